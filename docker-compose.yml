@@ -30,7 +30,7 @@ x-node: &node
   security_opt: ["no-new-privileges:true"]
   read_only: true
   stop_signal: SIGTERM
-  entrypoint: ["python", "-m", "cluster.reference.node.start_node", "--directory", "/node", "--nodes"]
+  entrypoint: ["python", "-m", "reprise.reference_node", "--directory", "/node", "--nodes"]
 
 services:
   # Runs `reprise control` from this folder. That starts a privileged container, which makes and breaks its own nodes.

@@ -25,20 +25,20 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from call_histories import brute_force, drawn, joined, window_from_any_state
 
-from harness.checkers.linearizable.certificate import order_of
-from harness.checkers.linearizable.counterexample import find_counterexample
-from harness.checkers.linearizable.jit_driver import (
+from reprise.harness.checkers.linearizable.certificate import order_of
+from reprise.harness.checkers.linearizable.counterexample import find_counterexample
+from reprise.harness.checkers.linearizable.jit_driver import (
     BREADTHS,
     CONVICTING,
     WIDE_BREADTHS,
     JitSettings,
     linearize_just_in_time,
 )
-from harness.checkers.linearizable.judge import judge
-from harness.checkers.linearizable.search import Budget, search
-from harness.checkers.linearizable.search_driver import search_each_key
-from harness.checkers.linearizable.sequential import MODELS
-from harness.checkers.linearizable.verify import problem_with
+from reprise.harness.checkers.linearizable.judge import judge
+from reprise.harness.checkers.linearizable.search import Budget, search
+from reprise.harness.checkers.linearizable.search_driver import search_each_key
+from reprise.harness.checkers.linearizable.sequential import MODELS
+from reprise.harness.checkers.linearizable.verify import problem_with
 
 OPERATIONS_MAX = 8
 SWEPT = ("register", "cas-register", "mutex")

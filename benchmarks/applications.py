@@ -79,7 +79,7 @@ def stored_search(
         return result
     shutil.rmtree(folder, ignore_errors=True)
     folder.mkdir(parents=True)
-    command = [sys.executable, "-m", "commands.cli", "search", "--json", "--quiet"]
+    command = [sys.executable, "-m", "reprise.commands.cli", "search", "--json", "--quiet"]
     command += [*prepare(), f"--store={folder / 'store'}", *words]
     began_s = time.monotonic()
     done = subprocess.run(command, cwd=ROOT, stdout=subprocess.PIPE, check=False)

@@ -20,7 +20,7 @@ ROOT = Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT))
 
 from benchmarks.scoring import add_options, score  # noqa: E402 - needs the path
-from cluster.worlds.tape import Stream  # noqa: E402 - needs the path
+from reprise.cluster.worlds.tape import Stream  # noqa: E402 - needs the path
 
 NOTICEABLE = [
     "R-A4",

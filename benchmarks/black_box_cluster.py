@@ -14,15 +14,11 @@ import secrets
 import sys
 from collections import Counter
 from collections.abc import Sequence
-from importlib import import_module
-from pathlib import Path
 from typing import Any
 
 from reprise import Fail, Node, System
-
-NodeConnection = import_module("cluster.client").NodeConnection
-Request = import_module("cluster.node.requests").Request
-ROOT = Path(import_module("reprise").__file__ or "").parent
+from reprise.cluster.python_path import IMPORT_FOLDER
+from reprise.reference_client import NodeConnection, Request
 
 CLUSTER = "black-box"
 MS = 1_000_000
@@ -68,15 +64,19 @@ class BlackBox(System):
             "listen": [node.address, node.port],
             "peers": {one.name: [one.address, one.port] for one in node.peers},
             "data": str(node.data),
-            "parts": ["cluster.bugs.catalogue", "node_parts", self.options["bug"], ""],
+            "parts": [
+                "reprise.cluster.reference.bugs.catalogue",
+                "node_parts",
+                self.options["bug"],
+                "",
+            ],
         }
         file = node.write("node.json", json.dumps(config))
-        main = "import sys, cluster; from cluster.node.main import main; sys.exit(main())"
-        return [sys.executable, "-c", main, "--config", str(file)]
+        return [sys.executable, "-m", "reprise.cluster.reference.node.main", "--config", str(file)]
 
     def environment(self, node: Node) -> dict[str, str]:
         """Let the node find the code that the harness runs."""
-        return {"PYTHONPATH": str(ROOT)}
+        return {"PYTHONPATH": str(IMPORT_FOLDER)}
 
     async def leader(self, nodes: Sequence[Node]) -> str:
         """Return the node that leads in the highest term."""

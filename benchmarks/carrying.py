@@ -23,18 +23,18 @@ from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from cluster.reference.bugs.catalogue import CATALOGUE, get
-from commands.campaign.cross_world.replay import (
+from reprise.cluster.reference.bugs.catalogue import CATALOGUE, get
+from reprise.commands.campaign.cross_world.replay import (
     FailureToReproduce,
     failure_for_world,
     reproduce_failure,
 )
-from commands.campaign.reference.shrink.exact import CannotShrink, shrink
-from commands.campaign.search.reference.bug_score import scenario_of, search_bug
-from commands.campaign.subjects.known_names import known
-from commands.campaign.subjects.single_run import run_seed
-from harness.errors import RunFailed, RunStuck, UserMistake
-from harness.store import Store, open_run
+from reprise.commands.campaign.reference.shrink.exact import CannotShrink, shrink
+from reprise.commands.campaign.search.reference.bug_score import scenario_of, search_bug
+from reprise.commands.campaign.subjects.known_names import known
+from reprise.commands.campaign.subjects.single_run import run_seed
+from reprise.harness.errors import RunFailed, RunStuck, UserMistake
+from reprise.harness.store import Store, open_run
 
 BUGS = (
     "R-B2",

@@ -33,7 +33,7 @@ from checked_files import write_file
 from long_histories import LONG, long_history
 from object_checkers import check
 
-from harness.check.models import JUDGES
+from reprise.harness.check.models import JUDGES
 
 CLIENTS = 10
 REPEATED = 3
@@ -72,7 +72,7 @@ def measure_command(model: str, operations: int) -> dict[str, Any]:
     with tempfile.TemporaryDirectory(prefix="reprise-checkers-") as folder:
         file = Path(folder) / "history.jsonl"
         asked = write_file(file, model, operations)
-        command = [sys.executable, "-m", "commands.cli", "check", str(file), *asked]
+        command = [sys.executable, "-m", "reprise.commands.cli", "check", str(file), *asked]
         command += ["--out", folder, "--json"]
         for _ in range(COMMANDS):
             began_s, before_s = time.perf_counter(), children_s()

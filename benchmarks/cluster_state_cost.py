@@ -29,23 +29,23 @@ from statistics import fmean, median
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))  # so the imports of this checkout must come after it
 
-from cluster.systems.system import Node, System  # noqa: E402
-from cluster.worlds.disks.crash_images.image_files import write_image  # noqa: E402
-from cluster.worlds.linux import entering  # noqa: E402
-from cluster.worlds.system.calls import CallThread, call  # noqa: E402
-from commands.campaign.run.executor import Processes  # noqa: E402
-from commands.campaign.subjects.catalogue import subject_of  # noqa: E402
-from commands.campaign.systems.lives.recorded_run import RecordedRun  # noqa: E402
-from commands.campaign.systems.lives.resumed_run import tried_state  # noqa: E402
-from commands.campaign.systems.lives.states import StateOrder  # noqa: E402
-from commands.campaign.systems.lives.survey import Survey  # noqa: E402
-from commands.campaign.systems.observation import OF_REAL_RUNS  # noqa: E402
-from commands.campaign.systems.resolved_run import resolve  # noqa: E402
-from harness.scenario import Scenario  # noqa: E402
-from harness.store import RunFolder  # noqa: E402
+from reprise.cluster.systems.system import Node, System  # noqa: E402
+from reprise.cluster.worlds.disks.crash_images.image_files import write_image  # noqa: E402
+from reprise.cluster.worlds.linux import entering  # noqa: E402
+from reprise.cluster.worlds.system.calls import CallThread, call  # noqa: E402
+from reprise.commands.campaign.run.executor import Processes  # noqa: E402
+from reprise.commands.campaign.subjects.catalogue import subject_of  # noqa: E402
+from reprise.commands.campaign.systems.lives.recorded_run import RecordedRun  # noqa: E402
+from reprise.commands.campaign.systems.lives.resumed_run import tried_state  # noqa: E402
+from reprise.commands.campaign.systems.lives.states import StateOrder  # noqa: E402
+from reprise.commands.campaign.systems.lives.survey import Survey  # noqa: E402
+from reprise.commands.campaign.systems.observation import OF_REAL_RUNS  # noqa: E402
+from reprise.commands.campaign.systems.resolved_run import resolve  # noqa: E402
+from reprise.harness.scenario import Scenario  # noqa: E402
+from reprise.harness.store import RunFolder  # noqa: E402
 
 NEW_NETWORK_AND_MOUNTS = 0x40020000
-PRELOAD = ["commands.campaign.search.many_seeds", *OF_REAL_RUNS]
+PRELOAD = ["reprise.commands.campaign.search.many_seeds", *OF_REAL_RUNS]
 WITH_HABITS = str(ROOT / "tests/support/habits/system.py")
 SUITE = runpy.run_path(WITH_HABITS)
 RATIO_MAX = 1.5

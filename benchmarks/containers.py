@@ -17,10 +17,10 @@ import time
 from collections.abc import Awaitable
 from pathlib import Path
 
-from cluster.reference.node.config import NodeConfig
-from cluster.worlds.hosts.docker.daemon import connect
-from cluster.worlds.reference.docker.image import node_image
-from cluster.worlds.reference.docker.world import DockerOptions, DockerWorld
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.worlds.hosts.docker.daemon import connect
+from reprise.cluster.worlds.reference.docker.image import node_image
+from reprise.cluster.worlds.reference.docker.world import DockerOptions, DockerWorld
 
 NODES = tuple(f"n{number}" for number in range(1, 6))
 ACTS = ("up", "kill", "start", "pause", "resume", "cut", "heal", "down")

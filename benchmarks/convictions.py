@@ -23,9 +23,9 @@ import numpy as np
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Kind
-from harness.checkers.linearizable.judge import Judgement, judge
-from harness.checkers.linearizable.search import Budget
+from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Kind
+from reprise.harness.checkers.linearizable.judge import Judgement, judge
+from reprise.harness.checkers.linearizable.search import Budget
 
 SIZES = (
     (1000, 10, 0.05, 20),

@@ -25,7 +25,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 from beside_linux import OWN_NETWORK
 from simulator_lab import ending_of
 
-from cluster.worlds.hosts.simulator.hosts import SUPERVISOR, SimulatedHosts
+from reprise.cluster.worlds.hosts.simulator.hosts import SUPERVISOR, SimulatedHosts
 
 MODULES = [
     *("test_socket", "test_select", "test_poll", "test_epoll", "test_selectors", "test_threading"),

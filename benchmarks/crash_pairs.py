@@ -19,8 +19,8 @@ from typing import NamedTuple
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
 
-from cluster.telling_line import failure_told
-from harness.checkers.signature import error_and_place, signed_fields, with_place
+from reprise.cluster.telling_line import failure_told
+from reprise.harness.checkers.signature import error_and_place, signed_fields, with_place
 
 ROOT = Path(__file__).resolve().parents[1]
 RECORDED = ROOT / "tests/corpora/crash_logs.json.gz"

@@ -36,7 +36,7 @@ sys.path[:0] = [str(ROOT), str(ROOT / "benchmarks/crash_libraries")]
 
 from libraries import HERE, Library, Measured, children_cpu_s, explored  # noqa: E402
 
-from cluster.worlds.linux.orphans import adopt_orphans  # noqa: E402 - after the path is set
+from reprise.cluster.worlds.linux.orphans import adopt_orphans  # noqa: E402 - after the path is set
 
 SQLITE = Library("module", "sqlite3")
 KNOWN: dict[Library, tuple[dict[str, Any], str]] = {

@@ -22,10 +22,10 @@ from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from cluster.reference.node.crash_points import CATALOGUE
-from commands.campaign.reference.simulation import simulate
-from harness.records.coverage import Cell, cells_of
-from harness.scenario import Scenario
+from reprise.cluster.reference.node.crash_points import CATALOGUE
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.harness.records.coverage import Cell, cells_of
+from reprise.harness.scenario import Scenario
 
 POINTS = tuple(point for point in CATALOGUE if not point.startswith("join."))
 """What a run passes whose membership stays as it is."""

@@ -16,7 +16,7 @@ from pathlib import Path
 from primary_backup import HALVES, SOURCE, built
 
 import reprise
-from nemesis.episodes.program_schedule import OPENINGS
+from reprise.nemesis.episodes.program_schedule import OPENINGS
 
 JOBS = 4
 

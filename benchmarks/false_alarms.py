@@ -18,11 +18,11 @@ from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from commands.campaign.search.many_seeds import search
-from commands.campaign.search.planner import SearchMode
-from commands.campaign.subjects.reference.subject import USUAL
-from harness.scenario import Scenario
-from workloads.catalogue import ON_REFERENCE
+from reprise.commands.campaign.search.many_seeds import search
+from reprise.commands.campaign.search.planner import SearchMode
+from reprise.commands.campaign.subjects.reference.subject import USUAL
+from reprise.harness.scenario import Scenario
+from reprise.workloads.catalogue import ON_REFERENCE
 
 SHOWN_MAX = 10
 

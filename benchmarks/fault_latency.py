@@ -31,14 +31,14 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 import ssh_lab
 
-from cluster.reference.client import NodeConnection
-from cluster.reference.node.config import NodeConfig
-from cluster.requests import Request
-from cluster.worlds.hosts.docker.daemon import connect
-from cluster.worlds.network.links import Matrix, render, render_removal
-from cluster.worlds.reference.docker.image import node_image
-from cluster.worlds.reference.docker.world import DockerOptions, DockerWorld
-from cluster.worlds.reference.ssh.world import SshOptions, SshWorld
+from reprise.cluster.reference.client import NodeConnection
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.requests import Request
+from reprise.cluster.worlds.hosts.docker.daemon import connect
+from reprise.cluster.worlds.network.links import Matrix, render, render_removal
+from reprise.cluster.worlds.reference.docker.image import node_image
+from reprise.cluster.worlds.reference.docker.world import DockerOptions, DockerWorld
+from reprise.cluster.worlds.reference.ssh.world import SshOptions, SshWorld
 
 NODES = tuple(f"n{number}" for number in range(1, 6))
 LINKS = [(source, target) for source in NODES for target in NODES if source != target]

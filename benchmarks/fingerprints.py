@@ -28,7 +28,7 @@ SEEDS = 10
 def fingerprint(checkout: Path, arguments: list[str]) -> str:
     """Simulate one seed with the source in `checkout`."""
     with tempfile.TemporaryDirectory() as store:
-        command = [sys.executable, "-m", "commands.cli", "run", *arguments]
+        command = [sys.executable, "-m", "reprise.commands.cli", "run", *arguments]
         command += ["--store", store, "--json", "--quiet"]
         run = subprocess.run(command, cwd=checkout, stdout=subprocess.PIPE, check=False)
     return str(json.loads(run.stdout)["fingerprint"])

@@ -59,7 +59,16 @@ def git(clone: Path, *words: str) -> str:
 def night(clone: Path, program: str, store: Path) -> dict[str, Any]:
     """Run a night of the program in the clone, and return its results and the time it took."""
     (clone / "plan.toml").write_text(PLAN.format(name=program, entry=ENTRIES[program]))
-    command = [sys.executable, "-P", "-m", "commands.cli", "nightly", "plan.toml", "--store", store]
+    command = [
+        sys.executable,
+        "-P",
+        "-m",
+        "reprise.commands.cli",
+        "nightly",
+        "plan.toml",
+        "--store",
+        store,
+    ]
     with store.with_suffix(".txt").open("a") as log:
         variables = {**os.environ, **({} if program == "store" else {"PYTHONPATH": str(clone)})}
         code = subprocess.call(command, cwd=clone, env=variables, stdout=log, stderr=log)

@@ -24,8 +24,8 @@ import numpy as np
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Kind
-from harness.checkers.linearizable.judge import Judgement, judge
+from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Kind
+from reprise.harness.checkers.linearizable.judge import Judgement, judge
 
 SEED = 7
 RUNS = 3

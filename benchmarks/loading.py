@@ -29,15 +29,15 @@ from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from harness.check.models import CONVENTIONS
-from harness.formats import jepsen_edn, jsonl
-from harness.formats.catalogue import load_columns, load_operations
-from harness.history.columns import Columns
-from harness.history.conventions import independent
-from harness.history.operation import Operation
-from reports.page import ReportData, render
-from reports.results.plots import write_plots
-from reports.results.run_data import load
+from reprise.harness.check.models import CONVENTIONS
+from reprise.harness.formats import jepsen_edn, jsonl
+from reprise.harness.formats.catalogue import load_columns, load_operations
+from reprise.harness.history.columns import Columns
+from reprise.harness.history.conventions import independent
+from reprise.harness.history.operation import Operation
+from reprise.reports.page import ReportData, render
+from reprise.reports.results.plots import write_plots
+from reprise.reports.results.run_data import load
 
 CLIENTS = 10
 KEYS = 100
@@ -165,7 +165,15 @@ def checked(folder: Path, rounds: int) -> dict[str, float]:
     }
     found = {}
     for name, arguments in asked.items():
-        command = [sys.executable, "-m", "commands.cli", "check", *arguments, "--out", str(folder)]
+        command = [
+            sys.executable,
+            "-m",
+            "reprise.commands.cli",
+            "check",
+            *arguments,
+            "--out",
+            str(folder),
+        ]
         wall_s = cpu_s = float("inf")
         for _ in range(rounds):
             began_s, before = time.perf_counter(), children_s()

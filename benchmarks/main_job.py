@@ -110,7 +110,16 @@ def run_job(checkout: Path, options: list[str]) -> tuple[dict[str, Any], str, fl
     with tempfile.TemporaryDirectory() as store:
         began_s = time.monotonic()
         done = subprocess.run(
-            [sys.executable, "-m", "commands.cli", "run", "--json", "--store", store, *options],
+            [
+                sys.executable,
+                "-m",
+                "reprise.commands.cli",
+                "run",
+                "--json",
+                "--store",
+                store,
+                *options,
+            ],
             cwd=checkout,
             env={**os.environ, "PYTHONPATH": str(checkout)},
             capture_output=True,

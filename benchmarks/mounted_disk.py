@@ -21,11 +21,11 @@ import time
 from pathlib import Path
 from typing import Any
 
-from cluster.reference.encryption.identity import full_node_id
-from cluster.reference.node.config import NodeConfig
-from cluster.requests import Request
-from cluster.worlds.disks.mounted.power_disk import PowerDisk
-from cluster.worlds.reference.local.world import LocalOptions, LocalWorld
+from reprise.cluster.reference.encryption.identity import full_node_id
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.requests import Request
+from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
+from reprise.cluster.worlds.reference.local.world import LocalOptions, LocalWorld
 
 SECOND_NS = 1_000_000_000
 ATTEMPTS = 500

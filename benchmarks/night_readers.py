@@ -40,7 +40,15 @@ def git(clone: Path, *words: str) -> None:
 
 def night(clone: Path, store: Path) -> int:
     """Run a night with the code of the clone, and return its exit code."""
-    command = [sys.executable, "-P", "-m", "commands.cli", "nightly", "plan.toml", "--quiet"]
+    command = [
+        sys.executable,
+        "-P",
+        "-m",
+        "reprise.commands.cli",
+        "nightly",
+        "plan.toml",
+        "--quiet",
+    ]
     with store.with_suffix(".txt").open("w") as log:
         variables = {**os.environ, "PYTHONPATH": str(clone)}
         return subprocess.call([*command, f"--store={store}"], cwd=clone, env=variables, stdout=log)

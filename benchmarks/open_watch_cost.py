@@ -14,9 +14,9 @@ from contextlib import closing
 from pathlib import Path
 from statistics import median
 
-from cluster.worlds.hosts.namespaces.opened_files import OpenedFiles
-from cluster.worlds.hosts.namespaces.orders import Surroundings, make_order
-from cluster.worlds.hosts.namespaces.process import Program
+from reprise.cluster.worlds.hosts.namespaces.opened_files import OpenedFiles
+from reprise.cluster.worlds.hosts.namespaces.orders import Surroundings, make_order
+from reprise.cluster.worlds.hosts.namespaces.process import Program
 
 OPENS = "import os\nfor _ in range(10_000): os.close(os.open(os.__file__, os.O_RDONLY))"
 COMMANDS = {

@@ -34,7 +34,7 @@ CONTROL_SEEDS = "8"
 def is_right(name: str, options: argparse.Namespace, store: str) -> bool:
     """Search one row, and print it."""
     file, mistake = ROWS[name]
-    command = [sys.executable, "-m", "commands.cli", "search", "--json", "--quiet"]
+    command = [sys.executable, "-m", "reprise.commands.cli", "search", "--json", "--quiet"]
     command += ["--system", f"tests/support/fragile/{file}", "-o", f"mistake={mistake}"]
     command += ["--seeds", CONTROL_SEEDS] if mistake == "none" else ["--budget", options.budget]
     command += ["--store", store, *options.words]

@@ -53,7 +53,16 @@ def is_right(name: str, options: argparse.Namespace, folder: Path) -> bool:
     words += ["--system", str(system), "-o", f"bug={bug}", "--store", str(folder / "runs")]
     words += ["--budget", options.budget] if checkers else ["--seeds", options.control_seeds]
     began_s = time.monotonic()
-    command = [sys.executable, "-m", "commands.cli", "search", "--json", "--quiet", "--jobs", "1"]
+    command = [
+        sys.executable,
+        "-m",
+        "reprise.commands.cli",
+        "search",
+        "--json",
+        "--quiet",
+        "--jobs",
+        "1",
+    ]
     done = subprocess.run([*command, *words], cwd=ROOT, stdout=subprocess.PIPE, check=False)
     summary = json.loads(done.stdout.splitlines()[-1])
     failed = {one for one, verdict in summary["checkers"].items() if verdict["valid"] is False}

@@ -20,12 +20,12 @@ from unittest.mock import patch
 
 import yaml
 
-from cluster.systems.compose import loading
-from cluster.systems.compose.composed import composed
-from cluster.systems.compose.deployment import Container
-from cluster.systems.compose.keys import Keys
-from cluster.systems.compose.logins import login_of
-from cluster.systems.compose.programs import likely_database, likely_protocol
+from reprise.cluster.systems.compose import loading
+from reprise.cluster.systems.compose.composed import composed
+from reprise.cluster.systems.compose.deployment import Container
+from reprise.cluster.systems.compose.keys import Keys
+from reprise.cluster.systems.compose.logins import login_of
+from reprise.cluster.systems.compose.programs import likely_database, likely_protocol
 
 LINES_MAX = 3
 OFFICIAL = {

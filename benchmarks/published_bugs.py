@@ -163,7 +163,7 @@ def search(
     """Search a release once; return when and in which run each of `bugs` showed."""
     paths = {"PATH": f"{release / 'bin'}:{os.environ['PATH']}", "PYTHONPATH": f"{ROOT}:{release}"}
     command = [
-        *(sys.executable, "-P", "-m", "commands.cli"),
+        *(sys.executable, "-P", "-m", "reprise.commands.cli"),
         "search",
         "--system",
         *(str(ROOT / word) if word.endswith(".py") else word for word in system.split()),

@@ -55,9 +55,9 @@ STACKS = {
 _REPORTING = """
 import json, os, sys
 sys.path.insert(0, os.environ["CHECKOUT"])
-from commands.campaign.search.recorder import Recorder
-from commands.cli.__main__ import main
-from harness.checkers.run.episode_facts import ENTRIES_DONE
+from reprise.commands.campaign.search.recorder import Recorder
+from reprise.commands.cli.__main__ import main
+from reprise.harness.checkers.run.episode_facts import ENTRIES_DONE
 
 def record(self, result, record=Recorder.record, **more):
     facts = result.record.facts if result.record.valid is True else {}
@@ -75,7 +75,7 @@ if __name__ == "__main__":
 def part_of(words: list[str]) -> str:
     """Return which part of a search the process with this command is."""
     command = " ".join(words)
-    if "cluster.worlds.disks.mounted" in command:
+    if "reprise.cluster.worlds.disks.mounted" in command:
         return "disk of the database" if "/db-1/" in command else "other disks"
     if "postgres" in command[:40] or "redis-server" in command[:40]:
         return "database"

@@ -22,7 +22,7 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from cluster.worlds.disks.loop_disk import LoopDisk
+from reprise.cluster.worlds.disks.loop_disk import LoopDisk
 
 REDIS = "redis-server --port 0 --unixsocket socket --appendonly yes --appendfsync always"
 LOAD = "redis-benchmark -s socket -t set -c 1 -d 50 -n 1000000"

@@ -33,9 +33,9 @@ from typing import NamedTuple
 from other_commit import ROOT, checkout_of
 from reference_mutants import REFERENCE, Fault, drawn_faults
 
-from harness.checkers.signature import Cause
-from harness.history.operation import NEMESIS
-from harness.store import open_run
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.history.operation import NEMESIS
+from reprise.harness.store import open_run
 
 AT_ONCE = 2
 PAIRS = 5
@@ -77,7 +77,7 @@ def night(commit: str, faults: Sequence[Fault], file: Path, accepted: Sequence[s
             (checkout / "plan.toml").write_text(PLAN.format(budget_s=20 if accepted else 60))
             (checkout / "known.txt").write_text("".join(f"{line}\n" for line in accepted))
             done = subprocess.run(
-                [sys.executable, "-m", "commands.cli", "nightly", "plan.toml", "--quiet"],
+                [sys.executable, "-m", "reprise.commands.cli", "nightly", "plan.toml", "--quiet"],
                 cwd=checkout,
                 env={**os.environ, "PYTHONPATH": str(checkout), "PYTHONDONTWRITEBYTECODE": ""},
                 capture_output=True,

@@ -125,7 +125,15 @@ def failure_of(checkout: Path) -> str:
     Its two worlds run one by one, to spare the second if the first has failed.
     """
     environment = {**os.environ, "PYTHONPATH": str(checkout)}
-    run = ["timeout", str(_TIMEOUT_S), sys.executable, "-m", "commands.cli", "run", "--quiet"]
+    run = [
+        "timeout",
+        str(_TIMEOUT_S),
+        sys.executable,
+        "-m",
+        "reprise.commands.cli",
+        "run",
+        "--quiet",
+    ]
     for world in ("sim", "local"):
         done = subprocess.run(
             # With a seed, real nodes run without the simulated seeds before them.

@@ -27,9 +27,9 @@ from browser import Browser, Page
 from log_traces import appended, applied, event, started
 from system_runs import MS, write_logs
 
-from cluster.trace import Committed, Event, SnapshotTaken, Stopped
-from harness.history.operation import Operation
-from harness.store import RunFolder
+from reprise.cluster.trace import Committed, Event, SnapshotTaken, Stopped
+from reprise.harness.history.operation import Operation
+from reprise.harness.store import RunFolder
 
 OPERATIONS = 100_000
 """One begins in each millisecond, and every second one writes."""
@@ -37,8 +37,8 @@ NODES = ("n1", "n2", "n3", "n4", "n5")
 
 WRITE_REPORT = """
 import pathlib, sys
-from harness.store import RunFolder
-from reports.loading import write_report
+from reprise.harness.store import RunFolder
+from reprise.reports.loading import write_report
 write_report(RunFolder(pathlib.Path(sys.argv[1])))
 """
 

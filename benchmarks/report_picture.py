@@ -30,7 +30,7 @@ sys.path[:0] = [str(ROOT), str(ROOT / "tests" / "support")]
 
 from browser import Browser  # noqa: E402
 
-from commands.cli import main  # noqa: E402
+from reprise.commands.cli import main  # noqa: E402
 
 WIDTH = 1200
 NIGHT_WIDTH = 1000

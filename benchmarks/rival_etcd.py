@@ -17,7 +17,7 @@ import urllib.request
 from pathlib import Path
 from typing import Any
 
-from cluster.worlds.reference.local.ports import HOST, HeldPorts
+from reprise.cluster.worlds.reference.local.ports import HOST, HeldPorts
 
 __all__ = ["Etcd"]
 

@@ -16,7 +16,7 @@ import time
 from pathlib import Path
 from typing import Any
 
-from cluster.worlds.reference.local.ports import HOST, HeldPorts
+from reprise.cluster.worlds.reference.local.ports import HOST, HeldPorts
 
 __all__ = ["PySyncObj"]
 

@@ -29,10 +29,10 @@ from typing import Any
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from commands.campaign.search.dask_pool import LOCAL, dask_pool
-from commands.campaign.search.many_seeds import search
-from commands.campaign.search.planner import SearchMode
-from harness.scenario import Scenario
+from reprise.commands.campaign.search.dask_pool import LOCAL, dask_pool
+from reprise.commands.campaign.search.many_seeds import search
+from reprise.commands.campaign.search.planner import SearchMode
+from reprise.harness.scenario import Scenario
 
 SCENARIO = Scenario(workload="registry", time_limit_s=6.0)
 

@@ -35,16 +35,16 @@ from recorded_searches import ROOT, recorded_search
 
 sys.path.insert(0, str(ROOT))
 
-from cluster.systems.catalogue import SHIPPED
-from commands.campaign.project.systems import load_system
-from commands.campaign.systems.options import system_with_options
-from harness.checkers.checker import verdict_word
-from harness.records.cause_groups import signature_of
-from harness.run_result import RunResult
-from harness.scenario import Scenario
-from harness.store import open_run
-from nemesis.catalogue import nemeses_in
-from reports.fault_counts import fault_count
+from reprise.cluster.systems.catalogue import SHIPPED
+from reprise.commands.campaign.project.systems import load_system
+from reprise.commands.campaign.systems.options import system_with_options
+from reprise.harness.checkers.checker import verdict_word
+from reprise.harness.records.cause_groups import signature_of
+from reprise.harness.run_result import RunResult
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import open_run
+from reprise.nemesis.catalogue import nemeses_in
+from reprise.reports.fault_counts import fault_count
 
 OPTIONS = {"maelstrom": ["set", "-o", f"command=python3 {ROOT}/examples/maelstrom/broadcast.py"]}
 HEALTHY = {"redis": "counter+queue+register+set", "etcd": "append+register+set"}

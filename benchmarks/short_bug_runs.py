@@ -8,12 +8,12 @@ Run it after adding a bug, or when a change of the simulation has made
 
 import msgspec
 
-from cluster.reference.bugs.bug import Bug
-from cluster.reference.bugs.catalogue import CATALOGUE
-from commands.campaign.reference.simulation import simulate
-from commands.campaign.search.reference.bug_score import scenario_of
-from harness.errors import UserMistake
-from harness.scenario import Scenario
+from reprise.cluster.reference.bugs.bug import Bug
+from reprise.cluster.reference.bugs.catalogue import CATALOGUE
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.commands.campaign.search.reference.bug_score import scenario_of
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import Scenario
 
 ATTEMPTS = ((1.0, 0), (1.0, 1), (1.0, 2), (2.0, 0), (2.0, 1), (2.0, 2), (3.0, 0))
 """Time limits and seeds, the cheapest first."""

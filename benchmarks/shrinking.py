@@ -31,15 +31,15 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 import msgspec
 
-from cluster.reference.bugs.catalogue import CATALOGUE, get
-from commands.campaign.reference.shrink.exact import REPLAYS, CannotShrink, shrink
-from commands.campaign.reference.simulation import simulate
-from commands.campaign.search.reference.bug_score import scenario_of, search_bug
-from commands.campaign.subjects.known_names import known
-from commands.campaign.subjects.single_run import run_seed
-from harness.records.failure_cause import Cause
-from harness.scenario import load_scenario
-from harness.store import Store, open_run
+from reprise.cluster.reference.bugs.catalogue import CATALOGUE, get
+from reprise.commands.campaign.reference.shrink.exact import REPLAYS, CannotShrink, shrink
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.commands.campaign.search.reference.bug_score import scenario_of, search_bug
+from reprise.commands.campaign.subjects.known_names import known
+from reprise.commands.campaign.subjects.single_run import run_seed
+from reprise.harness.records.failure_cause import Cause
+from reprise.harness.scenario import load_scenario
+from reprise.harness.store import Store, open_run
 
 OPERATIONS_TARGET, FAULTS_TARGET = 10, 3
 
@@ -122,7 +122,7 @@ def measure_server(failure: str, first_seed: int, budget_s: float, jobs: int) ->
 
 
 def _reprise(*words: object) -> dict[str, Any]:
-    command = [sys.executable, "-m", "commands.cli", *map(str, words), "--json", "--quiet"]
+    command = [sys.executable, "-m", "reprise.commands.cli", *map(str, words), "--json", "--quiet"]
     done = subprocess.run(command, cwd=sys.path[0], stdout=subprocess.PIPE, text=True, check=False)
     if done.returncode not in (0, 1, 2):
         sys.exit(f"reprise {words[0]} ended with exit code {done.returncode}: {done.stdout}")

@@ -42,14 +42,18 @@ from typing import Any
 import systems as tables
 from pysyncobj.journal import FileJournal
 
-from cluster.systems.catalogue import registered_systems
-from commands.campaign.subjects.catalogue import subject_of
-from commands.campaign.systems.resolved_run import resolve
-from commands.campaign.systems.simulation import first_difference, run_simulator, simulate_system
-from harness.checkers.checker import verdict_word
-from harness.errors import RunFailed
-from harness.scenario import Scenario
-from harness.store import open_run
+from reprise.cluster.systems.catalogue import registered_systems
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.commands.campaign.systems.simulation import (
+    first_difference,
+    run_simulator,
+    simulate_system,
+)
+from reprise.harness.checkers.checker import verdict_word
+from reprise.harness.errors import RunFailed
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import open_run
 
 ROOT = tables.ROOT
 SERVERS = ROOT / "benchmarks" / "set_servers"
@@ -264,7 +268,7 @@ def term(seeds: int, _only: str, store: str) -> bool:
     older = ROOT / "examples/systems/older"
     system = Path(store, "older.py")
     system.write_text(
-        "from cluster.systems import pysyncobj\n\n\nclass Older(pysyncobj.PySyncObj):\n"
+        "from reprise.cluster.systems import pysyncobj\n\n\nclass Older(pysyncobj.PySyncObj):\n"
         f"    def environment(self, node):\n        return {{'PYTHONPATH': '{older}'}}\n"
     )
     search = ["search", "set", "--system", system, "--world", "sim", "--jobs", 1, "--store", store]

@@ -48,17 +48,17 @@ import msgspec
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
-from cluster.trace import Applied
-from cluster.worlds.tape import Stream, Tape
-from commands.campaign.reference.plan import Plan, make_plan
-from commands.campaign.reference.simulation import simulate, simulate_plan
-from commands.campaign.run.outcome import Finished
-from harness.generator import PENDING, SECOND_NS, Answer, Context, Generator, sleep
-from harness.history.operation import Operation
-from harness.runner.test import arrange, exact_faults
-from harness.scenario import At, FaultEntry, Scenario
-from nemesis.partition import GRUDGES
-from workloads.catalogue import WORKLOADS
+from reprise.cluster.trace import Applied
+from reprise.cluster.worlds.tape import Stream, Tape
+from reprise.commands.campaign.reference.plan import Plan, make_plan
+from reprise.commands.campaign.reference.simulation import simulate, simulate_plan
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.harness.generator import PENDING, SECOND_NS, Answer, Context, Generator, sleep
+from reprise.harness.history.operation import Operation
+from reprise.harness.runner.test import arrange, exact_faults
+from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.nemesis.partition import GRUDGES
+from reprise.workloads.catalogue import WORKLOADS
 
 ROOT = Path(__file__).resolve().parent.parent
 BATCHES = 5

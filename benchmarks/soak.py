@@ -41,14 +41,14 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests" / "suppo
 from soak_machine import left, machine
 from soak_plans import PARTS, Case
 
-from commands.campaign.reference.real_nodes import execute
-from commands.campaign.reference.requirements import check_requirements
-from commands.campaign.reference.simulation import simulate
-from commands.campaign.run.outcome import Finished, store_run
-from commands.campaign.run.timestamps import start_time_now
-from commands.campaign.subjects.single_run import prepare
-from harness.scenario import Scenario
-from harness.store import RunFolder, Store
+from reprise.commands.campaign.reference.real_nodes import execute
+from reprise.commands.campaign.reference.requirements import check_requirements
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.commands.campaign.run.outcome import Finished, store_run
+from reprise.commands.campaign.run.timestamps import start_time_now
+from reprise.commands.campaign.subjects.single_run import prepare
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import RunFolder, Store
 
 MEMORY_MIB = 96
 """How much this process may grow between the first run and the last."""

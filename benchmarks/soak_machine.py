@@ -11,7 +11,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from cluster.worlds.linux.cleanup import runtime_directory
+from reprise.cluster.worlds.linux.cleanup import runtime_directory
 
 SETTLE_S = 20.0
 """How long what a run made may take to be gone."""
@@ -70,7 +70,8 @@ def _processes() -> Iterator[str]:
         except (FileNotFoundError, ProcessLookupError):
             continue
         if any(
-            word.startswith(("cluster.reference.node.main", "cluster.worlds.")) for word in words
+            word.startswith(("reprise.cluster.reference.node.main", "reprise.cluster.worlds."))
+            for word in words
         ):
             yield f"{path.parent.name} {' '.join(words)}"
 

@@ -18,11 +18,11 @@ from appendix_a import (
     example,
 )
 
-from cluster.reference.node.crash_points import CATALOGUE, FAILURE_POINTS
-from cluster.worlds.tape import Stream
-from commands.campaign.run.outcome import Finished
-from commands.campaign.subjects.known_names import known
-from harness.scenario import At, FaultEntry, Scenario, load_scenario
+from reprise.cluster.reference.node.crash_points import CATALOGUE, FAILURE_POINTS
+from reprise.cluster.worlds.tape import Stream
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.subjects.known_names import known
+from reprise.harness.scenario import At, FaultEntry, Scenario, load_scenario
 
 FAULT_MODEL = EXAMPLES / "fault-model"
 

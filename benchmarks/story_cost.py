@@ -13,12 +13,12 @@ from pathlib import Path
 
 sys.path.insert(0, str(Path(__file__).parents[1]))
 
-from cluster.worlds.log_times import LOG, TIMES, LogMarks
-from harness.history.operation import Operation
-from harness.run_result import RunResult
-from reports.findings import cards
-from reports.node_log import NodeLog
-from reports.page import ReportData, render
+from reprise.cluster.worlds.log_times import LOG, TIMES, LogMarks
+from reprise.harness.history.operation import Operation
+from reprise.harness.run_result import RunResult
+from reprise.reports.findings import cards
+from reprise.reports.node_log import NodeLog
+from reprise.reports.page import ReportData, render
 
 ELEMENT = 200_034
 HISTORY = [

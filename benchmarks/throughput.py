@@ -25,10 +25,10 @@ from typing import Any
 from rival_etcd import Etcd
 from rival_pysyncobj import PySyncObj
 
-from cluster.reference.client import NodeConnection
-from cluster.reference.node.config import NodeConfig
-from cluster.requests import Request
-from cluster.worlds.reference.local.world import LocalOptions, LocalWorld
+from reprise.cluster.reference.client import NodeConnection
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.requests import Request
+from reprise.cluster.worlds.reference.local.world import LocalOptions, LocalWorld
 
 IN_FLIGHT = (1, 32)
 VALUE = "x" * 100

@@ -43,9 +43,9 @@ from typing import NamedTuple
 
 import black_box
 
-from commands.campaign.systems.resolved_run import resolve
-from commands.campaign.systems.simulation import run_simulator
-from harness.scenario import Scenario
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.commands.campaign.systems.simulation import run_simulator
+from reprise.harness.scenario import Scenario
 
 ROOT = black_box.ROOT
 BLACK_BOX = f"--system {shlex.quote(str(ROOT / 'benchmarks/black_box_cluster.py'))} -o bug="

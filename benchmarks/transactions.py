@@ -29,10 +29,10 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests" / "suppo
 from transaction_anomalies import LISTS, REGISTERS
 from transaction_histories import at_once
 
-from harness.checkers.transactions.history import load
-from harness.checkers.transactions.judge import judge
-from harness.checkers.transactions.rw_register import KeyOrder
-from harness.history.operation import Operation
+from reprise.harness.checkers.transactions.history import load
+from reprise.harness.checkers.transactions.judge import judge
+from reprise.harness.checkers.transactions.rw_register import KeyOrder
+from reprise.harness.history.operation import Operation
 
 INJECTED = ("G0", "G1a", "G1b", "G1c", "G-single", "G2-item")
 PROCESSES = 20

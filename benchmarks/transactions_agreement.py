@@ -28,7 +28,7 @@ sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from transaction_oracle import MODELS, disagreement, drawn, holding
 
-from harness.checkers.transactions import judge
+from reprise.harness.checkers.transactions import judge
 
 BATCH = 500
 KINDS = {"list-append": "append", "rw-register": "w"}

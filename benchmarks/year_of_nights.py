@@ -16,7 +16,7 @@ from pathlib import Path
 from urllib.request import ProxyHandler, build_opener
 
 NIGHTS, CAUSES = 365, 50
-REPRISE = [sys.executable, "-P", "-m", "commands.cli"]
+REPRISE = [sys.executable, "-P", "-m", "reprise.commands.cli"]
 PLAN = """
 name = "year"
 shrink = "0s"

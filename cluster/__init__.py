@@ -1,5 +1,1 @@
 """What is tested (`reference`, `systems`), and the `worlds` in which its nodes run."""
-
-from cluster.old_names import install
-
-install()

@@ -12,9 +12,9 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from cluster import frames
-from cluster.frames import Frame, place_among
-from cluster.log_record import plain_text, read_record
+from reprise.cluster import frames
+from reprise.cluster.frames import Frame, place_among
+from reprise.cluster.log_record import plain_text, read_record
 
 TRACEBACK: Final = "Traceback (most recent call last):"
 CAUGHT_AT_TOP: Final = "Caught: "

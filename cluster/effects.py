@@ -2,7 +2,7 @@
 
 import msgspec
 
-from cluster.trace import Fault
+from reprise.cluster.trace import Fault
 
 EFFECTS = "effects"
 """Their key in the final state of a node. A run that was cut off has none."""

@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping
 from typing import Final
 
-from cluster.ledger import LedgerPart
+from reprise.cluster.ledger import LedgerPart
 
 _BEGIN: Final = "eng.before_apply"
 _ENDS: Final = frozenset({"eng.after_apply_before_set_applied", "eng.halt"})

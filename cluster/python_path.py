@@ -1,7 +1,8 @@
-"""Keeps the user's PYTHONPATH for the programs under test, and out of Reprise's own imports.
+"""Where Reprise is imported from, and how the Pythons that it starts find it.
 
-A folder named `harness` on it would be taken for ours. So the script `reprise` starts Python with
-the value under another name, and `restore_python_path` puts it back once Python has read its path.
+The user's PYTHONPATH is for the programs under test, and may hide libraries that Reprise needs. So
+the script `reprise` starts Python with the value under another name, and `restore_python_path` puts
+it back once Python has read its path.
 """
 
 import os
@@ -14,6 +15,17 @@ from types import ModuleType
 _NAME, _HIDDEN = "PYTHONPATH", "REPRISE_HIDDEN_PYTHONPATH"
 
 
+def _import_folder(root: Path) -> Path:
+    return root / "src" if (root / "src/reprise").is_dir() else root.parent
+
+
+ROOT = Path(__file__).resolve().parents[1]
+"""The folder that holds the subpackages and the manual: a checkout, or the installed package."""
+IN_CHECKOUT = (ROOT / "reprise").is_file()
+IMPORT_FOLDER = _import_folder(ROOT)
+"""The entry of `sys.path` in which Python finds the package `reprise`."""
+
+
 def restore_python_path() -> None:
     """Give the children of this process the PYTHONPATH that was hidden from it, if any."""
     if _HIDDEN in os.environ:
@@ -21,16 +33,16 @@ def restore_python_path() -> None:
 
 
 def module_path(package: ModuleType | None = None) -> str:
-    """Return a PYTHONPATH with which ``python -m cluster...`` finds these packages, not others of
-    their names. Of the present one it has only the folders from which this process imports.
+    """Return a PYTHONPATH with which another Python finds this copy of Reprise. Of the present one
+    it has only the folders from which this process imports.
 
-    A `package` in ``cluster`` chooses the copy of them: a bisection imports that of a commit.
+    A `package` in ``cluster`` chooses another copy: a bisection imports that of a commit.
     """
     folders = filter(None, os.environ.get(_NAME, "").split(os.pathsep))
     # Python makes these folders absolute without following links, as `Path.resolve` would.
     used = [folder for folder in folders if os.path.abspath(folder) in sys.path]  # noqa: PTH100
-    in_cluster = Path(package.__path__[0] if package else __file__)
-    return os.pathsep.join([str(in_cluster.parent.parent), *used])
+    root = Path(package.__path__[0]).parents[1] if package else ROOT
+    return os.pathsep.join([str(_import_folder(root)), *used])
 
 
 @contextmanager

@@ -16,9 +16,9 @@ from enum import IntEnum
 from itertools import pairwise, takewhile
 from typing import NamedTuple
 
-from cluster.backtraces import TRACEBACK, Crash, after_caught_error, crash_behind, is_caught
-from cluster.log_record import LogRecord, plain_text, read_record
-from cluster.random_tokens import without_tokens
+from reprise.cluster.backtraces import TRACEBACK, Crash, after_caught_error, crash_behind, is_caught
+from reprise.cluster.log_record import LogRecord, plain_text, read_record
+from reprise.cluster.random_tokens import without_tokens
 
 MESSAGE_MAX = 240
 """Characters of a line without its particulars."""

@@ -1,3 +1,1 @@
 """The command line, and the work behind its commands."""
-
-import cluster  # noqa: F401 - finds modules that moved

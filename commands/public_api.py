@@ -4,54 +4,55 @@ Type checkers read this module. Processes that fork runs import it first, so tha
 import, and no simulation depends on one. A new name also needs a row in ``reprise.py``.
 """
 
-from cluster.systems.etcd import Client as EtcdClient
-from cluster.systems.etcd import Etcd
-from cluster.systems.http_client import HttpClient
-from cluster.systems.kvrocks import Kvrocks
-from cluster.systems.maelstrom import Client as MaelstromClient
-from cluster.systems.maelstrom import Maelstrom
-from cluster.systems.mariadb import Client as MySQLClient
-from cluster.systems.mariadb import MariaDB
-from cluster.systems.mariadb_galera import MariaDBGalera
-from cluster.systems.mongodb import Client as MongoDBClient
-from cluster.systems.mongodb import MongoDB
-from cluster.systems.mysql import MySQL
-from cluster.systems.mysql_group_replication import MySQLGroupReplication
-from cluster.systems.nats import Client as NatsClient
-from cluster.systems.nats import Nats
-from cluster.systems.postgresql import Client as PostgreSQLClient
-from cluster.systems.postgresql import PostgreSQL
-from cluster.systems.postgresql_replica import PostgreSQLReplica
-from cluster.systems.pysyncobj import Client as PySyncObjClient
-from cluster.systems.pysyncobj import PySyncObj
-from cluster.systems.rabbitmq import Client as RabbitMQClient
-from cluster.systems.rabbitmq import RabbitMQ
-from cluster.systems.redis import Client as RedisClient
-from cluster.systems.redis import Redis
-from cluster.systems.redis_commands import redis_client_with
-from cluster.systems.redis_sentinel import RedisSentinel
-from cluster.systems.replies import BadReply, decoding
-from cluster.systems.system import Fail, Missing, Node, Service, System
-from cluster.systems.tarantool import Client as TarantoolClient
-from cluster.systems.tarantool import Tarantool
-from cluster.systems.valkey import Valkey
-from cluster.systems.zookeeper import Client as ZooKeeperClient
-from cluster.systems.zookeeper import ZooKeeper
-from cluster.worlds.world import LinkFault, World
-from commands.campaign.project.lookup import find_project
-from commands.cli.programs import Result, check, explore, load, replay, run, search, shrink
-from harness.check.durable_registers import DurableRegisters
-from harness.check.run_checker import Linearizability
-from harness.checkers.checker import Checker, Run, Verdict
-from harness.checkers.evidence import finding
-from harness.checkers.objects.bank import Bank
-from harness.checkers.objects.counter_sums import CounterSums
-from harness.checkers.objects.fenced_lock import FencedLock
-from harness.checkers.objects.set_full import SetFull
-from harness.checkers.objects.watch import Watch
-from harness.checkers.traits import Traits
-from harness.errors import HarnessError
-from harness.generator import (
+from reprise.child_process import Answer
+from reprise.cluster.systems.etcd import Client as EtcdClient
+from reprise.cluster.systems.etcd import Etcd
+from reprise.cluster.systems.http_client import HttpClient
+from reprise.cluster.systems.kvrocks import Kvrocks
+from reprise.cluster.systems.maelstrom import Client as MaelstromClient
+from reprise.cluster.systems.maelstrom import Maelstrom
+from reprise.cluster.systems.mariadb import Client as MySQLClient
+from reprise.cluster.systems.mariadb import MariaDB
+from reprise.cluster.systems.mariadb_galera import MariaDBGalera
+from reprise.cluster.systems.mongodb import Client as MongoDBClient
+from reprise.cluster.systems.mongodb import MongoDB
+from reprise.cluster.systems.mysql import MySQL
+from reprise.cluster.systems.mysql_group_replication import MySQLGroupReplication
+from reprise.cluster.systems.nats import Client as NatsClient
+from reprise.cluster.systems.nats import Nats
+from reprise.cluster.systems.postgresql import Client as PostgreSQLClient
+from reprise.cluster.systems.postgresql import PostgreSQL
+from reprise.cluster.systems.postgresql_replica import PostgreSQLReplica
+from reprise.cluster.systems.pysyncobj import Client as PySyncObjClient
+from reprise.cluster.systems.pysyncobj import PySyncObj
+from reprise.cluster.systems.rabbitmq import Client as RabbitMQClient
+from reprise.cluster.systems.rabbitmq import RabbitMQ
+from reprise.cluster.systems.redis import Client as RedisClient
+from reprise.cluster.systems.redis import Redis
+from reprise.cluster.systems.redis_commands import redis_client_with
+from reprise.cluster.systems.redis_sentinel import RedisSentinel
+from reprise.cluster.systems.replies import BadReply, decoding
+from reprise.cluster.systems.system import Fail, Missing, Node, Service, System
+from reprise.cluster.systems.tarantool import Client as TarantoolClient
+from reprise.cluster.systems.tarantool import Tarantool
+from reprise.cluster.systems.valkey import Valkey
+from reprise.cluster.systems.zookeeper import Client as ZooKeeperClient
+from reprise.cluster.systems.zookeeper import ZooKeeper
+from reprise.cluster.worlds.world import LinkFault, World
+from reprise.commands.campaign.project.lookup import find_project
+from reprise.commands.cli.programs import Result, check, explore, load, replay, run, search, shrink
+from reprise.harness.check.durable_registers import DurableRegisters
+from reprise.harness.check.run_checker import Linearizability
+from reprise.harness.checkers.checker import Checker, Run, Verdict
+from reprise.harness.checkers.evidence import finding
+from reprise.harness.checkers.objects.bank import Bank
+from reprise.harness.checkers.objects.counter_sums import CounterSums
+from reprise.harness.checkers.objects.fenced_lock import FencedLock
+from reprise.harness.checkers.objects.set_full import SetFull
+from reprise.harness.checkers.objects.watch import Watch
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.errors import HarnessError
+from reprise.harness.generator import (
     any_of,
     cycle,
     delay,
@@ -64,17 +65,16 @@ from harness.generator import (
     time_limit,
     until_ok,
 )
-from harness.history.journal import load_history
-from harness.history.operation import Operation
-from harness.runner.client import Nemesis
-from harness.runner.test import Workload
-from harness.version import VERSION
-from nemesis.package import Package
-from reports.results.nights import load_nights
-from reprise_child import Answer
-from workloads.promise.base import Promise
-from workloads.promise.calls import Call
-from workloads.promise.parts import (
+from reprise.harness.history.journal import load_history
+from reprise.harness.history.operation import Operation
+from reprise.harness.runner.client import Nemesis
+from reprise.harness.runner.test import Workload
+from reprise.harness.version import VERSION
+from reprise.nemesis.package import Package
+from reprise.reports.results.nights import load_nights
+from reprise.workloads.promise.base import Promise
+from reprise.workloads.promise.calls import Call
+from reprise.workloads.promise.parts import (
     Action,
     always,
     argument_of,

@@ -8,7 +8,7 @@ from pathlib import Path
 import apsw
 import msgspec
 
-from harness.version import VERSION
+from reprise.harness.version import VERSION
 
 _PACKAGES = ("cluster", "commands", "harness", "nemesis", "workloads")
 

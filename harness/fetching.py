@@ -13,8 +13,8 @@ import sys
 from importlib.machinery import PathFinder
 from pathlib import Path
 
-from cluster.systems.missing_library import install_command
-from harness.errors import UserMistake
+from reprise.cluster.systems.missing_library import install_command
+from reprise.harness.errors import UserMistake
 
 _ROOT = Path(__file__).resolve().parents[1]
 _PACKAGES = {"nats": "nats-py"}

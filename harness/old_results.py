@@ -12,7 +12,7 @@ from typing import Any, Final
 
 from msgspec.structs import asdict
 
-from harness.checkers.old_causes import cause_from_stored
+from reprise.harness.checkers.old_causes import cause_from_stored
 
 _Upgrades = Mapping[str, Callable[[Any], Any]]
 

@@ -6,8 +6,8 @@ from contextlib import suppress
 from functools import cache
 from typing import Final
 
-from harness.manual import HOME, IN_CHECKOUT
-from harness.version import VERSION
+from reprise.cluster.python_path import IN_CHECKOUT, ROOT
+from reprise.harness.version import VERSION
 
 _GIT_S: Final = 10
 
@@ -21,7 +21,7 @@ def release_words() -> str:
 @cache
 def installed_commit() -> str:
     """Return the commit that an install from a git URL has recorded (PEP 610), or ``""``."""
-    records = HOME.parent.glob(f"reprise_harness-{VERSION}.dist-info/direct_url.json")
+    records = ROOT.parent.glob(f"reprise_harness-{VERSION}.dist-info/direct_url.json")
     for record in () if IN_CHECKOUT else records:
         with suppress(OSError, ValueError, KeyError):
             return str(json.loads(record.read_bytes())["vcs_info"]["commit_id"])
@@ -31,7 +31,7 @@ def installed_commit() -> str:
 @cache
 def _commit_of_checkout() -> str:
     """A copy that lies in another repository has no ``.git`` of its own."""
-    command = ["git", f"--git-dir={HOME / '.git'}", "rev-parse", "--verify", "--quiet", "HEAD"]
+    command = ["git", f"--git-dir={ROOT / '.git'}", "rev-parse", "--verify", "--quiet", "HEAD"]
     with suppress(OSError, subprocess.SubprocessError):
         done = subprocess.run(command, capture_output=True, text=True, timeout=_GIT_S, check=True)
         return done.stdout.strip()

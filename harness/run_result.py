@@ -12,14 +12,14 @@ from typing import Any, NamedTuple, Self
 
 import msgspec
 
-from cluster.decoding import prepared
-from harness.checkers.acceptance import MASKED, Sighting
-from harness.checkers.checker import Valid
-from harness.checkers.finding import STIMULUS, Finding
-from harness.checkers.run.cut_off import BUDGET
-from harness.checkers.stored_traits import stored_traits
-from harness.old_results import RESULT_UPGRADES, SUMMARY_UPGRADES
-from harness.typed_record import Record
+from reprise.cluster.decoding import prepared
+from reprise.harness.checkers.acceptance import MASKED, Sighting
+from reprise.harness.checkers.checker import Valid
+from reprise.harness.checkers.finding import STIMULUS, Finding
+from reprise.harness.checkers.run.cut_off import BUDGET
+from reprise.harness.checkers.stored_traits import stored_traits
+from reprise.harness.old_results import RESULT_UPGRADES, SUMMARY_UPGRADES
+from reprise.harness.typed_record import Record
 
 
 class _Judged(Record):

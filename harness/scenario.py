@@ -22,10 +22,10 @@ from typing import Annotated, Any, Literal
 import msgspec
 from msgspec.structs import replace
 
-from cluster.masking.written import with_passwords
-from cluster.rules import Rules, rules_of_keys
-from harness.errors import UserMistake, allowed_names
-from harness.fault_names import (
+from reprise.cluster.masking.written import with_passwords
+from reprise.cluster.rules import Rules, rules_of_keys
+from reprise.harness.errors import UserMistake, allowed_names
+from reprise.harness.fault_names import (
     fault_name,
     listed_faults,
     shown_value,
@@ -34,12 +34,12 @@ from harness.fault_names import (
     stored_step,
     stored_word,
 )
-from harness.history.joint import JOINABLE, may_join
-from harness.history.operation import Kind
-from harness.toml_reader import NotToml, parse_toml
-from harness.toml_writer import dumps
-from harness.triggers import EVENTS, Trigger, chain_of, conditions_of
-from harness.typed_values import WrongValue, converted
+from reprise.harness.history.joint import JOINABLE, may_join
+from reprise.harness.history.operation import Kind
+from reprise.harness.toml_reader import NotToml, parse_toml
+from reprise.harness.toml_writer import dumps
+from reprise.harness.triggers import EVENTS, Trigger, chain_of, conditions_of
+from reprise.harness.typed_values import WrongValue, converted
 
 REFERENCE = "reprise"
 """The value of `system` for the reference cluster. Any other is a name or a

@@ -27,17 +27,17 @@ from typing import Any, BinaryIO, Literal
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.trace import Event
-from cluster.worlds.file_tree import entries_below, is_folder
-from cluster.worlds.linux.portable_files import make_portable
-from cluster.worlds.linux.sparse_files import dig_holes
-from cluster.worlds.log_cutting import cut_logs
-from harness.errors import UserMistake
-from harness.history.journal import History, load_history
-from harness.old_traces import upgraded_event
-from harness.run_result import RunResult
-from harness.version import FORMAT
+from reprise.cluster.decoding import prepared
+from reprise.cluster.trace import Event
+from reprise.cluster.worlds.file_tree import entries_below, is_folder
+from reprise.cluster.worlds.linux.portable_files import make_portable
+from reprise.cluster.worlds.linux.sparse_files import dig_holes
+from reprise.cluster.worlds.log_cutting import cut_logs
+from reprise.harness.errors import UserMistake
+from reprise.harness.history.journal import History, load_history
+from reprise.harness.old_traces import upgraded_event
+from reprise.harness.run_result import RunResult
+from reprise.harness.version import FORMAT
 
 SAME_START_MAX = 1_000
 """How many runs of one test may have the same start time."""

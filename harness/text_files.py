@@ -16,7 +16,7 @@ from pathlib import Path
 from tempfile import SpooledTemporaryFile
 from typing import Any, BinaryIO, Final, cast
 
-from harness.errors import UserMistake
+from reprise.harness.errors import UserMistake
 
 MEMORY_MAX: Final = 1 << 26
 """Size up to which a converted copy stays in memory."""

@@ -10,9 +10,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from harness.fault_names import shown_step
-from harness.toml_reader import TEXT_OR_COMMENT, NotToml, parse_toml
-from harness.toml_syntax import invisible_in
+from reprise.harness.fault_names import shown_step
+from reprise.harness.toml_reader import TEXT_OR_COMMENT, NotToml, parse_toml
+from reprise.harness.toml_syntax import invisible_in
 
 _Keys = tuple[str, ...]
 

@@ -10,9 +10,9 @@ import tomllib
 from pathlib import Path
 from typing import Any, Final
 
-from harness.errors import UserMistake
-from harness.text_files import read_bytes
-from harness.toml_syntax import explain_syntax
+from reprise.harness.errors import UserMistake
+from reprise.harness.text_files import read_bytes
+from reprise.harness.toml_syntax import explain_syntax
 
 BYTES_MAX: Final = 4 << 20
 """Maximum size of a file, in UTF-8."""

@@ -22,8 +22,8 @@ from typing import Annotated, Any, Final
 
 import msgspec
 
-from cluster.node_names import OWN, service_of
-from cluster.trace import (
+from reprise.cluster.node_names import OWN, service_of
+from reprise.cluster.trace import (
     Applied,
     Event,
     Fault,
@@ -37,8 +37,8 @@ from cluster.trace import (
     Started,
     Stopped,
 )
-from harness.generator.schedule import TRIGGER_PREFIX
-from harness.history.operation import Kind, Operation
+from reprise.harness.generator.schedule import TRIGGER_PREFIX
+from reprise.harness.history.operation import Kind, Operation
 
 ROLES: Final = ("leader", "follower", "candidate", "pre_candidate")
 DECISIONS: Final = (

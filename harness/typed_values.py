@@ -10,9 +10,9 @@ from typing import Annotated, Any, Final, Literal, TypeVar, Union, get_args, get
 
 import msgspec
 
-from cluster.decoding import prepared
-from harness.errors import UserMistake, allowed_names
-from harness.history.shown import brief
+from reprise.cluster.decoding import prepared
+from reprise.harness.errors import UserMistake, allowed_names
+from reprise.harness.history.shown import brief
 
 _Value = TypeVar("_Value")
 

@@ -3,15 +3,13 @@ mend, so messages name the line.
 """
 
 import sys
-from importlib import import_module
 from pathlib import Path
-from pkgutil import extend_path
 from traceback import walk_tb
 from types import ModuleType
 
-from cluster.systems.missing_library import with_remedy
-from harness.errors import UserMistake
-from harness.user_imports import UserSource, allow_imports_from, hidden_module, source_of
+from reprise.cluster.systems.missing_library import with_remedy
+from reprise.harness.errors import UserMistake
+from reprise.harness.user_imports import UserSource, allow_imports_from, hidden_module, source_of
 
 _PREFIX = "reprise_file_"
 """Modules from files of users have names that begin so."""
@@ -21,9 +19,6 @@ def load_module(path: Path) -> ModuleType:
     """Import a Python file of the user, of any name and also in UTF-16. It may import the
     modules beside it. Raises UserMistake with the line that failed.
     """
-    for ours in map(import_module, ("cluster", "commands", "harness", "reports", "workloads")):
-        # The user's project may have a package of this name: its modules are found after ours.
-        ours.__path__ = extend_path(ours.__path__, ours.__name__)
     name = f"{_PREFIX}{path.stem}"
     module = ModuleType(name)
     file = path.resolve()

@@ -15,8 +15,8 @@ from importlib.util import spec_from_file_location
 from pathlib import Path
 from types import CodeType, FrameType, ModuleType
 
-from cluster.systems.user_code import UserLoader
-from harness.text_files import read_bytes
+from reprise.cluster.systems.user_code import UserLoader
+from reprise.harness.text_files import read_bytes
 
 _BYTES_MAX = 16 << 20
 

@@ -16,8 +16,8 @@ from typing import Any
 
 import msgspec
 
-from cluster.trace import Event
-from harness.checkers.acceptance import (
+from reprise.cluster.trace import Event
+from reprise.harness.checkers.acceptance import (
     MASKED,
     MASKED_TRAITS,
     NOTHING_ACCEPTED,
@@ -27,8 +27,8 @@ from harness.checkers.acceptance import (
     masking,
     was_read_back,
 )
-from harness.checkers.checker import Checker, Run, Valid, Verdict, check_safely, merge_valid
-from harness.checkers.composition import (
+from reprise.harness.checkers.checker import Checker, Run, Valid, Verdict, check_safely, merge_valid
+from reprise.harness.checkers.composition import (
     HARNESS,
     OWN,
     STIMULI,
@@ -37,19 +37,19 @@ from harness.checkers.composition import (
     free_name,
     is_user_defined,
 )
-from harness.checkers.consequences import mark_consequences
-from harness.checkers.finding import Finding
-from harness.checkers.finding_order import finding_kinds, signed_causes
-from harness.checkers.run.circumstances import with_earlier_losses
-from harness.checkers.run.disk_differences import differences_in, doubted
-from harness.checkers.run.first_answers import FirstAnswers
-from harness.checkers.run.message_crashes import with_message_crashes
-from harness.checkers.run.repeated_errors import with_repeated_error
-from harness.checkers.signature import cause_in
-from harness.checkers.stored_traits import as_stored
-from harness.checkers.traits import DEFAULT_TRAITS, PROMISES, Promise, Traits, traits_of
-from harness.errors import HarnessError
-from harness.run_result import RunResult
+from reprise.harness.checkers.consequences import mark_consequences
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.finding_order import finding_kinds, signed_causes
+from reprise.harness.checkers.run.circumstances import with_earlier_losses
+from reprise.harness.checkers.run.disk_differences import differences_in, doubted
+from reprise.harness.checkers.run.first_answers import FirstAnswers
+from reprise.harness.checkers.run.message_crashes import with_message_crashes
+from reprise.harness.checkers.run.repeated_errors import with_repeated_error
+from reprise.harness.checkers.signature import cause_in
+from reprise.harness.checkers.stored_traits import as_stored
+from reprise.harness.checkers.traits import DEFAULT_TRAITS, PROMISES, Promise, Traits, traits_of
+from reprise.harness.errors import HarnessError
+from reprise.harness.run_result import RunResult
 
 __all__ = [
     "HARNESS",

@@ -4,5 +4,3 @@ The worlds (`cluster.worlds`) carry the faults out. One module for each kind of 
 combines them, `catalogue` lists them by name. `reference` has what only the reference cluster can
 have.
 """
-
-import cluster  # noqa: F401 - finds modules that moved

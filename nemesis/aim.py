@@ -9,8 +9,8 @@ from typing import Any
 
 import msgspec
 
-from harness.generator import PENDING, Answer, Context, Generator, Generatorish, generator
-from harness.history.operation import Operation
+from reprise.harness.generator import PENDING, Answer, Context, Generator, Generatorish, generator
+from reprise.harness.history.operation import Operation
 
 
 class Aimed(msgspec.Struct, frozen=True):

@@ -14,37 +14,37 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from harness.fault_names import (
+from reprise.harness.fault_names import (
     stored_nemeses,
 )
-from harness.scenario import FaultEntry
-from nemesis.clients import ClientsNemesis, clients
-from nemesis.clock import ClockNemesis, clock
-from nemesis.disk import DiskNemesis, disk, short_reads
-from nemesis.disk_crash import DiskCrashNemesis, disk_crash
-from nemesis.episodes.program_schedule import program_episodes
-from nemesis.episodes.runner import EpisodeNemesis
-from nemesis.episodes.schedule import EPISODES, damage
-from nemesis.episodes.steps import needs_of
-from nemesis.exact import ExactSteps
-from nemesis.fault_arguments import FaultKind, check_arguments
-from nemesis.files import FilesNemesis
-from nemesis.limits import LimitsNemesis
-from nemesis.package import ListedNemesis, Package
-from nemesis.packet import PacketNemesis, packet
-from nemesis.partition import PartitionNemesis, partition
-from nemesis.process import CrashCleanup, ProcessNemesis, kill, pause, power, restart_loop
-from nemesis.realtime import RealtimeNemesis, realtime
-from nemesis.timed import TimedNemesis, timed
-from nemesis.trigger_validation import check_trigger_names
-from nemesis.upgrade import UpgradeNemesis, downgrade, upgrade
+from reprise.harness.scenario import FaultEntry
+from reprise.nemesis.clients import ClientsNemesis, clients
+from reprise.nemesis.clock import ClockNemesis, clock
+from reprise.nemesis.disk import DiskNemesis, disk, short_reads
+from reprise.nemesis.disk_crash import DiskCrashNemesis, disk_crash
+from reprise.nemesis.episodes.program_schedule import program_episodes
+from reprise.nemesis.episodes.runner import EpisodeNemesis
+from reprise.nemesis.episodes.schedule import EPISODES, damage
+from reprise.nemesis.episodes.steps import needs_of
+from reprise.nemesis.exact import ExactSteps
+from reprise.nemesis.fault_arguments import FaultKind, check_arguments
+from reprise.nemesis.files import FilesNemesis
+from reprise.nemesis.limits import LimitsNemesis
+from reprise.nemesis.package import ListedNemesis, Package
+from reprise.nemesis.packet import PacketNemesis, packet
+from reprise.nemesis.partition import PartitionNemesis, partition
+from reprise.nemesis.process import CrashCleanup, ProcessNemesis, kill, pause, power, restart_loop
+from reprise.nemesis.realtime import RealtimeNemesis, realtime
+from reprise.nemesis.timed import TimedNemesis, timed
+from reprise.nemesis.trigger_validation import check_trigger_names
+from reprise.nemesis.upgrade import UpgradeNemesis, downgrade, upgrade
 
 _Value = TypeVar("_Value")
 
 
 def _reference(name: str) -> Any:
     """Import ``module:name`` from `nemesis.reference`."""
-    return resolve_name(f"nemesis.reference.{name}")
+    return resolve_name(f"reprise.nemesis.reference.{name}")
 
 
 def _deferred(name: str) -> Callable[[Any], Any]:

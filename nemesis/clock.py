@@ -10,12 +10,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, ClassVar, cast
 
-from cluster.worlds.world import ClockFaults, World
-from harness.generator import SECOND_NS, Context, Generatorish
-from harness.history.operation import Operation
-from nemesis.fault_arguments import Drawn, DriftPpm, Duration, FaultKind, Nanoseconds
-from nemesis.package import ListedNemesis, Package, random_faults
-from nemesis.targets import shuffled, targets_of
+from reprise.cluster.worlds.world import ClockFaults, World
+from reprise.harness.generator import SECOND_NS, Context, Generatorish
+from reprise.harness.history.operation import Operation
+from reprise.nemesis.fault_arguments import Drawn, DriftPpm, Duration, FaultKind, Nanoseconds
+from reprise.nemesis.package import ListedNemesis, Package, random_faults
+from reprise.nemesis.targets import shuffled, targets_of
 
 
 class _Skew(Duration, kw_only=True):

@@ -16,12 +16,12 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, ClassVar, Literal, cast
 
-from cluster.worlds.world import DiskError, DiskErrors, DiskFault, DiskFaults, World
-from harness.generator import SECOND_NS, Context, Generatorish
-from harness.history.operation import Operation
-from nemesis.fault_arguments import Drawn, FaultKind, Nanoseconds, PathAndCount
-from nemesis.package import ListedNemesis, Package, random_faults
-from nemesis.targets import shuffled, targets_of
+from reprise.cluster.worlds.world import DiskError, DiskErrors, DiskFault, DiskFaults, World
+from reprise.harness.generator import SECOND_NS, Context, Generatorish
+from reprise.harness.history.operation import Operation
+from reprise.nemesis.fault_arguments import Drawn, FaultKind, Nanoseconds, PathAndCount
+from reprise.nemesis.package import ListedNemesis, Package, random_faults
+from reprise.nemesis.targets import shuffled, targets_of
 
 _PATHS = ("g0/wal", "g0/store", "g0/snap", "")
 _KINDS = ("eio", "full", "slow")

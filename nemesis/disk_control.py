@@ -5,22 +5,22 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final, cast
 
-from cluster.ledger import legible
-from cluster.masking.in_force import masked
-from cluster.worlds.disks.control_copies import Copies
-from cluster.worlds.run_signals import signals_of
-from cluster.worlds.world import World
-from harness.checkers.run.disk_control import (
+from reprise.cluster.ledger import legible
+from reprise.cluster.masking.in_force import masked
+from reprise.cluster.worlds.disks.control_copies import Copies
+from reprise.cluster.worlds.run_signals import signals_of
+from reprise.cluster.worlds.world import World
+from reprise.harness.checkers.run.disk_control import (
     CHANGED_IN_FOLDERS,
     KEEP_FILES,
     PUT_DISKS_BACK,
     PUT_FOLDERS_BACK,
 )
-from harness.history.operation import Operation
-from harness.history.writes import may_have_written
-from harness.runner.client import IdleNemesis
-from nemesis.process import at_once, start_all
-from nemesis.ready import until
+from reprise.harness.history.operation import Operation
+from reprise.harness.history.writes import may_have_written
+from reprise.harness.runner.client import IdleNemesis
+from reprise.nemesis.process import at_once, start_all
+from reprise.nemesis.ready import until
 
 AWAIT_WRITES: Final = "await-writes"
 RESTART: Final = "restart-on-own-files"

@@ -15,16 +15,16 @@ from typing import Any, ClassVar, cast
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.node_names import is_majority
-from cluster.worlds.world import DiskCrash, DiskCrashes, DiskOperation, World
-from harness.generator import SECOND_NS, Context, Generatorish
-from harness.history.operation import Operation
-from nemesis.fault_arguments import Arguments, FaultKind, Nanoseconds, Times, drawn
-from nemesis.package import ListedNemesis, Package, random_faults
-from nemesis.process import start_all
-from nemesis.ready import ReadyChecks, until, until_ready
-from nemesis.targets import shuffled, targets_of
+from reprise.cluster.decoding import prepared
+from reprise.cluster.node_names import is_majority
+from reprise.cluster.worlds.world import DiskCrash, DiskCrashes, DiskOperation, World
+from reprise.harness.generator import SECOND_NS, Context, Generatorish
+from reprise.harness.history.operation import Operation
+from reprise.nemesis.fault_arguments import Arguments, FaultKind, Nanoseconds, Times, drawn
+from reprise.nemesis.package import ListedNemesis, Package, random_faults
+from reprise.nemesis.process import start_all
+from reprise.nemesis.ready import ReadyChecks, until, until_ready
+from reprise.nemesis.targets import shuffled, targets_of
 
 WAIT_NS = 2 * SECOND_NS
 """How long to wait for the operation, unless the fault has a `wait_ns`."""

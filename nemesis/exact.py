@@ -12,14 +12,14 @@ from typing import Annotated, Any, ClassVar
 
 import msgspec
 
-from cluster.worlds.world import World
-from harness.generator import SECOND_NS
-from harness.history.operation import Operation
-from harness.scenario import SECONDS_MAX
-from nemesis.fault_arguments import Arguments, FaultKind
-from nemesis.package import ListedNemesis
-from nemesis.partition import note_if_empty
-from nemesis.targets import targets_of
+from reprise.cluster.worlds.world import World
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.history.operation import Operation
+from reprise.harness.scenario import SECONDS_MAX
+from reprise.nemesis.fault_arguments import Arguments, FaultKind
+from reprise.nemesis.package import ListedNemesis
+from reprise.nemesis.partition import note_if_empty
+from reprise.nemesis.targets import targets_of
 
 AWAIT_EXIT_S = 5.0
 """How long ``await-exit`` waits unless its `timeout_s` says otherwise."""

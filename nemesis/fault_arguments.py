@@ -14,14 +14,14 @@ from typing import Annotated, Any, Literal
 
 import msgspec
 
-from cluster.node_names import by_service
-from harness.errors import UserMistake, allowed_names
-from harness.fault_names import (
+from reprise.cluster.node_names import by_service
+from reprise.harness.errors import UserMistake, allowed_names
+from reprise.harness.fault_names import (
     fault_name,
 )
-from harness.scenario import SECONDS_MAX, THERE, FaultEntry
-from harness.typed_values import WrongValue, converted
-from nemesis.targets import DOWN, TARGETS, service_words
+from reprise.harness.scenario import SECONDS_MAX, THERE, FaultEntry
+from reprise.harness.typed_values import WrongValue, converted
+from reprise.nemesis.targets import DOWN, TARGETS, service_words
 
 _OFFSET_MAX_NS = 10 * 365 * 86_400 * 1_000_000_000
 """Ten years: `clock_library.c` takes times further off for readings of the monotonic clock."""

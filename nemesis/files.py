@@ -9,11 +9,18 @@ either.
 from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar, cast
 
-from cluster.worlds.world import FileDamage, FileFaults, World
-from harness.history.operation import Operation
-from nemesis.fault_arguments import Arguments, Count, FaultKind, Path, PathAndCount, check_word
-from nemesis.package import ListedNemesis
-from nemesis.targets import targets_of
+from reprise.cluster.worlds.world import FileDamage, FileFaults, World
+from reprise.harness.history.operation import Operation
+from reprise.nemesis.fault_arguments import (
+    Arguments,
+    Count,
+    FaultKind,
+    Path,
+    PathAndCount,
+    check_word,
+)
+from reprise.nemesis.package import ListedNemesis
+from reprise.nemesis.targets import targets_of
 
 _KINDS: dict[str, Any] = {
     "bitflip": "flip",

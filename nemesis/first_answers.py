@@ -7,16 +7,16 @@ from collections.abc import Collection
 from math import inf
 from typing import Any, Final
 
-from cluster.node_names import service_of
-from cluster.worlds.run_signals import outage, signals_of
-from cluster.worlds.world import World
-from harness.checkers.run.first_answers import IS_EARLY, UNANSWERED
-from harness.checkers.run.kinds import is_answer
-from harness.generator import SECOND_NS
-from harness.history.joint import plain_name
-from harness.history.operation import NEMESIS, Operation
-from harness.history.promised import is_call
-from nemesis.episodes.refusals import READS, WRITES
+from reprise.cluster.node_names import service_of
+from reprise.cluster.worlds.run_signals import outage, signals_of
+from reprise.cluster.worlds.world import World
+from reprise.harness.checkers.run.first_answers import IS_EARLY, UNANSWERED
+from reprise.harness.checkers.run.kinds import is_answer
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.history.joint import plain_name
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.promised import is_call
+from reprise.nemesis.episodes.refusals import READS, WRITES
 
 _POLL_NS: Final = 50_000_000
 _UNCALLED_NS: Final = SECOND_NS

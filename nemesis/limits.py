@@ -8,11 +8,11 @@ values they remove the limit.
 from collections.abc import Mapping
 from typing import Any, ClassVar, cast
 
-from cluster.worlds.world import DiskLimits, FileLimits, Limits, ResourceFaults, World
-from harness.history.operation import Operation
-from nemesis.fault_arguments import Arguments, Count, FaultKind
-from nemesis.package import ListedNemesis
-from nemesis.targets import targets_of
+from reprise.cluster.worlds.world import DiskLimits, FileLimits, Limits, ResourceFaults, World
+from reprise.harness.history.operation import Operation
+from reprise.nemesis.fault_arguments import Arguments, Count, FaultKind
+from reprise.nemesis.package import ListedNemesis
+from reprise.nemesis.targets import targets_of
 
 
 class _OpenFiles(Arguments, kw_only=True):

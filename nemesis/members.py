@@ -8,7 +8,7 @@ from typing import cast
 
 import msgspec
 
-from cluster.worlds.world import SpareNodes, World
+from reprise.cluster.worlds.world import SpareNodes, World
 
 
 class Members(msgspec.Struct, frozen=True):

@@ -5,10 +5,10 @@ from typing import Annotated, Final
 import msgspec
 from msgspec.structs import replace
 
-from harness.generator import SECOND_NS
-from harness.scenario import SECONDS_MAX, Count, Scenario
-from nemesis.episodes.program_schedule import possible_openings
-from nemesis.episodes.schedule import Scope
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.scenario import SECONDS_MAX, Count, Scenario
+from reprise.nemesis.episodes.program_schedule import possible_openings
+from reprise.nemesis.episodes.schedule import Scope
 
 OLD_OPTIONS: Final = {
     "episodes_end_s": Annotated[float, msgspec.Meta(gt=0, le=SECONDS_MAX)],

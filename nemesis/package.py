@@ -9,12 +9,12 @@ from typing import Any, ClassVar
 
 import msgspec
 
-from cluster.worlds.world import World
-from harness.generator import SECOND_NS, Generatorish, any_of, once, stagger
-from harness.generator import nemesis as on_nemesis
-from harness.history.operation import Operation
-from harness.runner.client import Nemesis, watchers_of
-from nemesis.fault_arguments import FaultKind
+from reprise.cluster.worlds.world import World
+from reprise.harness.generator import SECOND_NS, Generatorish, any_of, once, stagger
+from reprise.harness.generator import nemesis as on_nemesis
+from reprise.harness.history.operation import Operation
+from reprise.harness.runner.client import Nemesis, watchers_of
+from reprise.nemesis.fault_arguments import FaultKind
 
 OPENING_GAP_NS = SECOND_NS // 10
 """Mean time between the first faults of nemeses that must all strike."""

@@ -11,12 +11,12 @@ from collections.abc import Mapping
 from itertools import permutations
 from typing import Any, ClassVar
 
-from cluster.worlds.world import LinkFault, World
-from harness.generator import SECOND_NS, Context, Generatorish
-from harness.history.operation import Operation
-from nemesis.fault_arguments import Count, Drawn, Duration, FaultKind, Nanoseconds, Percent
-from nemesis.package import ListedNemesis, Package, random_faults
-from nemesis.targets import shuffled, targets_of
+from reprise.cluster.worlds.world import LinkFault, World
+from reprise.harness.generator import SECOND_NS, Context, Generatorish
+from reprise.harness.history.operation import Operation
+from reprise.nemesis.fault_arguments import Count, Drawn, Duration, FaultKind, Nanoseconds, Percent
+from reprise.nemesis.package import ListedNemesis, Package, random_faults
+from reprise.nemesis.targets import shuffled, targets_of
 
 
 class _Degrade(Duration, kw_only=True):

@@ -12,14 +12,14 @@ from collections.abc import Callable, Mapping, Sequence
 from itertools import permutations
 from typing import Any, ClassVar
 
-from cluster.node_names import beside, by_service, service_of
-from cluster.worlds.world import Programs, World
-from harness.generator import Context, Generatorish, cycle, flip_flop
-from harness.history.operation import Operation
-from nemesis.fault_arguments import Arguments, FaultKind, check_word
-from nemesis.members import members_in, members_of
-from nemesis.package import ListedNemesis, Package, random_faults
-from nemesis.targets import leaders_of, shuffled
+from reprise.cluster.node_names import beside, by_service, service_of
+from reprise.cluster.worlds.world import Programs, World
+from reprise.harness.generator import Context, Generatorish, cycle, flip_flop
+from reprise.harness.history.operation import Operation
+from reprise.nemesis.fault_arguments import Arguments, FaultKind, check_word
+from reprise.nemesis.members import members_in, members_of
+from reprise.nemesis.package import ListedNemesis, Package, random_faults
+from reprise.nemesis.targets import leaders_of, shuffled
 
 Links = list[tuple[str, str]]
 

@@ -12,11 +12,11 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, ClassVar
 
-from cluster.requests import Durability
-from cluster.worlds.world import Mailbox, World
-from harness.generator import SECOND_NS, Context, Generatorish
-from harness.history.operation import Operation
-from nemesis.fault_arguments import (
+from reprise.cluster.requests import Durability
+from reprise.cluster.worlds.world import Mailbox, World
+from reprise.harness.generator import SECOND_NS, Context, Generatorish
+from reprise.harness.history.operation import Operation
+from reprise.nemesis.fault_arguments import (
     Arguments,
     Count,
     DrawnDuration,
@@ -26,8 +26,8 @@ from nemesis.fault_arguments import (
     Times,
     drawn,
 )
-from nemesis.package import ListedNemesis, Package, random_faults
-from nemesis.targets import shuffled, targets_of
+from reprise.nemesis.package import ListedNemesis, Package, random_faults
+from reprise.nemesis.targets import shuffled, targets_of
 
 _MS = 1_000_000
 

@@ -8,22 +8,22 @@ every node passes its ready check. Both wait no longer than that may take.
 from collections.abc import Callable, Mapping, Sequence
 from typing import Protocol, cast, runtime_checkable
 
-from cluster.long_waits import named_wait
-from cluster.node_names import is_majority
-from cluster.systems.system import System
-from cluster.trace import Stopped
-from cluster.worlds.run_settings import settings_of
-from cluster.worlds.run_signals import outage, signals_of
-from cluster.worlds.time_spent import ENDING, RECOVERIES
-from cluster.worlds.world import Programs, World
-from harness.checkers.exits import message_of
-from harness.checkers.run.availability import CATCH_UP
-from harness.checkers.run.paired_faults import faults_in_force
-from harness.checkers.run.recovery import AWAIT_SERVICE
-from harness.checkers.run.rejoin import CANNOT_START, broken_at
-from harness.history.operation import Operation
-from harness.runner.timeouts import RecoveryLimits, recovery_limits
-from nemesis.first_answers import AnswerWatch
+from reprise.cluster.long_waits import named_wait
+from reprise.cluster.node_names import is_majority
+from reprise.cluster.systems.system import System
+from reprise.cluster.trace import Stopped
+from reprise.cluster.worlds.run_settings import settings_of
+from reprise.cluster.worlds.run_signals import outage, signals_of
+from reprise.cluster.worlds.time_spent import ENDING, RECOVERIES
+from reprise.cluster.worlds.world import Programs, World
+from reprise.harness.checkers.exits import message_of
+from reprise.harness.checkers.run.availability import CATCH_UP
+from reprise.harness.checkers.run.paired_faults import faults_in_force
+from reprise.harness.checkers.run.recovery import AWAIT_SERVICE
+from reprise.harness.checkers.run.rejoin import CANNOT_START, broken_at
+from reprise.harness.history.operation import Operation
+from reprise.harness.runner.timeouts import RecoveryLimits, recovery_limits
+from reprise.nemesis.first_answers import AnswerWatch
 
 _POLL_NS = 50_000_000
 _SAME_EXITS = 3

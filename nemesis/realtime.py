@@ -14,11 +14,11 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar, cast
 
-from cluster.requests import Request
-from cluster.worlds.world import RealtimeFaults, World
-from harness.generator import SECOND_NS, Context, Generatorish
-from harness.history.operation import Operation
-from nemesis.fault_arguments import (
+from reprise.cluster.requests import Request
+from reprise.cluster.worlds.world import RealtimeFaults, World
+from reprise.harness.generator import SECOND_NS, Context, Generatorish
+from reprise.harness.history.operation import Operation
+from reprise.nemesis.fault_arguments import (
     Arguments,
     DriftPpm,
     Duration,
@@ -28,8 +28,8 @@ from nemesis.fault_arguments import (
     Period,
     drawn,
 )
-from nemesis.package import ListedNemesis, Package, random_faults
-from nemesis.targets import shuffled, targets_of
+from reprise.nemesis.package import ListedNemesis, Package, random_faults
+from reprise.nemesis.targets import shuffled, targets_of
 
 _TIMEOUT_NS = SECOND_NS
 _OFFSET_BITS = 19

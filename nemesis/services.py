@@ -10,11 +10,11 @@ from typing import Any
 
 import msgspec
 
-from harness.generator import PENDING, Answer, Context, Generator, Generatorish, generator
-from harness.history.operation import Operation
-from nemesis.aim import Aimed
-from nemesis.package import Package
-from nemesis.targets import shuffled
+from reprise.harness.generator import PENDING, Answer, Context, Generator, Generatorish, generator
+from reprise.harness.history.operation import Operation
+from reprise.nemesis.aim import Aimed
+from reprise.nemesis.package import Package
+from reprise.nemesis.targets import shuffled
 
 
 def _draw_service(context: Context, count: int) -> int:

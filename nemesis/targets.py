@@ -14,11 +14,11 @@ and ``etcd`` all of them.
 from collections.abc import Mapping, Sequence
 from typing import Any, cast
 
-from cluster.node_names import beside, by_service, first_service
-from cluster.worlds.world import Programs, World
-from harness.generator import Context
-from nemesis.members import members_in, members_of, voters_in
-from nemesis.ready import ReadyChecks
+from reprise.cluster.node_names import beside, by_service, first_service
+from reprise.cluster.worlds.world import Programs, World
+from reprise.harness.generator import Context
+from reprise.nemesis.members import members_in, members_of, voters_in
+from reprise.nemesis.ready import ReadyChecks
 
 TARGETS = ("one", "minority", "majority", "all", "leader", "follower")
 DOWN = "down"

@@ -20,15 +20,15 @@ from typing import Any, ClassVar, cast
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.worlds.world import Moment, MomentName, Moments, MomentStrike, World
-from harness.generator import SECOND_NS, Context, Generatorish
-from harness.history.operation import Operation
-from nemesis.fault_arguments import Arguments, FaultKind, Nanoseconds, Times, drawn
-from nemesis.package import ListedNemesis, Package, random_faults
-from nemesis.partition import between
-from nemesis.ready import until_ready
-from nemesis.targets import shuffled, targets_of
+from reprise.cluster.decoding import prepared
+from reprise.cluster.worlds.world import Moment, MomentName, Moments, MomentStrike, World
+from reprise.harness.generator import SECOND_NS, Context, Generatorish
+from reprise.harness.history.operation import Operation
+from reprise.nemesis.fault_arguments import Arguments, FaultKind, Nanoseconds, Times, drawn
+from reprise.nemesis.package import ListedNemesis, Package, random_faults
+from reprise.nemesis.partition import between
+from reprise.nemesis.ready import until_ready
+from reprise.nemesis.targets import shuffled, targets_of
 
 TIMED = "timed"
 """The name of the nemesis."""

@@ -5,13 +5,13 @@ The syntax of triggers is checked where the scenario is read (`harness.scenario`
 
 from collections.abc import Callable, Sequence
 
-from harness.errors import UserMistake
-from harness.fault_names import (
+from reprise.harness.errors import UserMistake
+from reprise.harness.fault_names import (
     fault_name,
 )
-from harness.scenario import THERE, FaultEntry, OnEvent
-from harness.triggers import ROLES, Trigger, chain_of
-from nemesis.fault_arguments import check_word
+from reprise.harness.scenario import THERE, FaultEntry, OnEvent
+from reprise.harness.triggers import ROLES, Trigger, chain_of
+from reprise.nemesis.fault_arguments import check_word
 
 
 def check_trigger_names(

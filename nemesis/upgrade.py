@@ -13,15 +13,15 @@ from typing import Any, ClassVar, cast
 
 import msgspec
 
-from cluster.worlds.world import Versions, World
-from harness.checkers.run.missed_faults import FAILURE
-from harness.generator import SECOND_NS, Context, Generatorish, cycle, limit, once, stagger
-from harness.generator import nemesis as on_nemesis
-from harness.history.operation import Operation
-from nemesis.fault_arguments import Arguments, FaultKind, Nanoseconds, Target
-from nemesis.package import ListedNemesis, Package
-from nemesis.ready import until_ready
-from nemesis.targets import shuffled, targets_of
+from reprise.cluster.worlds.world import Versions, World
+from reprise.harness.checkers.run.missed_faults import FAILURE
+from reprise.harness.generator import SECOND_NS, Context, Generatorish, cycle, limit, once, stagger
+from reprise.harness.generator import nemesis as on_nemesis
+from reprise.harness.history.operation import Operation
+from reprise.nemesis.fault_arguments import Arguments, FaultKind, Nanoseconds, Target
+from reprise.nemesis.package import ListedNemesis, Package
+from reprise.nemesis.ready import until_ready
+from reprise.nemesis.targets import shuffled, targets_of
 
 _STEPS = {"upgrade": 1, "downgrade": -1}
 

@@ -21,5 +21,3 @@ runs.
 Times for the page are microseconds since the start of the run, which a JavaScript number holds
 exactly.
 """
-
-import cluster  # noqa: F401 - finds modules that moved

@@ -6,8 +6,8 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final
 
-from harness.records.cause_groups import signature_of
-from reports.wording import counted
+from reprise.harness.records.cause_groups import signature_of
+from reprise.reports.wording import counted
 
 _WHY: Final = {
     "trial": "{outcome} in a trial of {what}",

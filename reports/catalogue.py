@@ -5,19 +5,19 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from cluster.trace import Appended, Applied, Event
-from harness.checkers.trace_views import once_per_trace
-from harness.history.operation import Operation
-from harness.run_result import RunResult
-from reports.replica_lanes import PlannedHalt
+from reprise.cluster.trace import Appended, Applied, Event
+from reprise.harness.checkers.trace_views import once_per_trace
+from reprise.harness.history.operation import Operation
+from reprise.harness.run_result import RunResult
+from reprise.reports.replica_lanes import PlannedHalt
 
 if TYPE_CHECKING:
-    from reports.reference.window_picture import Window
+    from reprise.reports.reference.window_picture import Window
 
 
 def bug_with_title(bug: str) -> str:
     """Return the name of a seeded bug, with its title if the catalogue has it."""
-    from cluster.reference.bugs.catalogue import CATALOGUE
+    from reprise.cluster.reference.bugs.catalogue import CATALOGUE
 
     return f"{bug} ({CATALOGUE[bug].title})" if bug in CATALOGUE else bug
 
@@ -26,7 +26,7 @@ def window_of(parts: Sequence[RunResult]) -> Window | None:
     """Return the picture of the crashes between apply and snapshot, if these `parts` had any."""
     if not any(part.facts.get("crashes_by_point") for part in parts):
         return None
-    from reports.reference.window_picture import window_picture
+    from reprise.reports.reference.window_picture import window_picture
 
     return window_picture(part.facts for part in parts)
 
@@ -35,7 +35,7 @@ def keys_and_gaps(runs: Sequence[RunResult]) -> tuple[str, str]:
     """Return what runs of ``registry`` have tried under data keys, and what they have left out."""
     if any(run.system or run.workload != "registry" for run in runs):
         return "", ""
-    from reports.reference.job_gaps import gaps_phrase, keys_phrase
+    from reprise.reports.reference.job_gaps import gaps_phrase, keys_phrase
 
     return keys_phrase(runs), gaps_phrase(runs)
 
@@ -44,7 +44,7 @@ def halts_on_purpose(results: RunResult, trace: Sequence[Event]) -> list[Planned
     """Return the halts that the run planned and saw."""
     if not results.plan.get("poison"):
         return []
-    from reports.reference.expected_halts import planned_halts
+    from reprise.reports.reference.expected_halts import planned_halts
 
     return planned_halts(results, trace)
 
@@ -53,7 +53,7 @@ def raft_logs(trace: Sequence[Event], moments_us: Sequence[int]) -> dict[str, An
     """Return the log of each replica over time, if the trace shows any."""
     if not any(type(event) is Appended for event in trace):
         return None
-    from reports.reference.replica_logs import log_picture
+    from reprise.reports.reference.replica_logs import log_picture
 
     return log_picture(trace, moments_us)
 
@@ -62,7 +62,7 @@ def entries_phrase(operation: Operation, invoked_ns: int, trace: Sequence[Event]
     """Say which log entries hold the request of an operation; ``""`` if the trace shows none."""
     if not _has_log_entries(trace):
         return ""
-    from reports.reference.log_entries import describe_entries
+    from reprise.reports.reference.log_entries import describe_entries
 
     return describe_entries(operation, invoked_ns, trace)
 

@@ -3,17 +3,17 @@
 from collections.abc import Sequence
 from typing import Any, Final
 
-from harness.checkers.run.struck_faults import STRUCK
-from harness.history.journal import without_collector
-from harness.run_result import RunResult
-from reports.catalogue import raft_logs
-from reports.clocks import clock_series
-from reports.columns import columns, rows
-from reports.fault_counts import FAULT_NAMES
-from reports.fault_spans import KINDS, collect_fault_spans, crash_point_labels
-from reports.findings import Card, Context
-from reports.rates import rate_series
-from reports.replica_lanes import lanes
+from reprise.harness.checkers.run.struck_faults import STRUCK
+from reprise.harness.history.journal import without_collector
+from reprise.harness.run_result import RunResult
+from reprise.reports.catalogue import raft_logs
+from reprise.reports.clocks import clock_series
+from reprise.reports.columns import columns, rows
+from reprise.reports.fault_counts import FAULT_NAMES
+from reprise.reports.fault_spans import KINDS, collect_fault_spans, crash_point_labels
+from reprise.reports.findings import Card, Context
+from reprise.reports.rates import rate_series
+from reprise.reports.replica_lanes import lanes
 
 SCRIPTS: Final = (
     "data.js",

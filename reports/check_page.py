@@ -10,13 +10,13 @@ from typing import Any, Final
 
 import msgspec
 
-from harness.checkers.checker import verdict_word
-from harness.checkers.invariant_names import name_of
-from harness.run_result import CheckResult
-from reports.facts import single_facts, tables
-from reports.page import render_template
-from reports.svg import Bar, cycle, timeline
-from reports.wording import counted
+from reprise.harness.checkers.checker import verdict_word
+from reprise.harness.checkers.invariant_names import name_of
+from reprise.harness.run_result import CheckResult
+from reprise.reports.facts import single_facts, tables
+from reprise.reports.page import render_template
+from reprise.reports.svg import Bar, cycle, timeline
+from reprise.reports.wording import counted
 
 FINDINGS_MAX: Final = 25
 """Maximum number of findings on a page; results.json has all."""

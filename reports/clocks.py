@@ -11,7 +11,7 @@ from typing import Any
 
 import msgspec
 
-from harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.operation import NEMESIS, Operation
 
 _MILLION = 1_000_000
 

@@ -2,8 +2,8 @@
 
 from typing import Final
 
-from harness.records.cluster_states import ClusterCrash, crash_of
-from harness.run_result import RunResult
+from reprise.harness.records.cluster_states import ClusterCrash, crash_of
+from reprise.harness.run_result import RunResult
 
 _STAGES: Final = {
     "load": "under load",

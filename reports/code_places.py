@@ -5,8 +5,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.trace import Event
-from harness.records.explanation import CodePlaces, Frame
+from reprise.cluster.trace import Event
+from reprise.harness.records.explanation import CodePlaces, Frame
 
 CALLED_IN: Final = ", called "
 CALLS_SHOWN: Final = 2

@@ -19,11 +19,11 @@ from typing import Any, Final
 
 import msgspec
 
-from harness.fault_names import fault_name, shown_value
-from harness.history.operation import NEMESIS, Operation
-from harness.history.promised import is_call
-from reports.operation_keys import keys_of
-from reports.wording import compact
+from reprise.harness.fault_names import fault_name, shown_value
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.promised import is_call
+from reprise.reports.operation_keys import keys_of
+from reprise.reports.wording import compact
 
 JSON_ROWS_MAX: Final = 20_000
 ROWS_MAX: Final = 1_000_000

@@ -11,12 +11,12 @@ from typing import Final
 
 import msgspec
 
-from cluster.crash_points import CATALOGUE
-from harness.records.coverage import CRASH, RAFT, Cell
-from harness.records.coverage_files import Coverage, page_file, read_coverage
-from harness.store import RunFolder
-from reports.page import render_template
-from reports.wording import counted
+from reprise.cluster.crash_points import CATALOGUE
+from reprise.harness.records.coverage import CRASH, RAFT, Cell
+from reprise.harness.records.coverage_files import Coverage, page_file, read_coverage
+from reprise.harness.store import RunFolder
+from reprise.reports.page import render_template
+from reprise.reports.wording import counted
 
 ROLES: Final = ("leader", "follower", "candidate")
 PHASES: Final = ("serving", "electing", "replaying")

@@ -7,15 +7,20 @@ from collections.abc import Collection
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
-from cluster.command_name import CALLED
-from harness.records.explanation import EXPLANATION_FILE, CrashStack, Frame, read_explanation
-from harness.run_result import RunResult
-from harness.store import RunFolder
-from reports.totals import shown_kinds
-from reports.wording import counted
+from reprise.cluster.command_name import CALLED
+from reprise.harness.records.explanation import (
+    EXPLANATION_FILE,
+    CrashStack,
+    Frame,
+    read_explanation,
+)
+from reprise.harness.run_result import RunResult
+from reprise.harness.store import RunFolder
+from reprise.reports.totals import shown_kinds
+from reprise.reports.wording import counted
 
 if TYPE_CHECKING:
-    from reports.findings import Card
+    from reprise.reports.findings import Card
 
 PLACES_MAX: Final = 3
 _FRAMES_MAX: Final = 3
@@ -28,8 +33,8 @@ def until_option(crash_ns: int) -> str:
 
 def first_card(run: RunFolder, results: RunResult) -> Card | None:
     """Return the card of the first finding of an invalid run. Raises NotARunFolder."""
-    from reports.findings import cards  # noqa: PLC0415 - workers need no pages
-    from reports.loading import read_run  # noqa: PLC0415 - workers need no pages
+    from reprise.reports.findings import cards  # noqa: PLC0415 - workers need no pages
+    from reprise.reports.loading import read_run  # noqa: PLC0415 - workers need no pages
 
     firsts = [kind.first for kind in shown_kinds(results) if not kind.first.is_accepted]
     return next(iter(cards(firsts[:1], read_run(run).context)), None)

@@ -3,11 +3,11 @@
 import shlex
 from pathlib import Path
 
-from cluster.command_name import CALLED, as_called
-from harness.checkers.checker import verdict_word
-from harness.records.crash_causes import STATE_KINDS, CrashCause, Exploration
-from reports.page import render_template
-from reports.wording import counted
+from reprise.cluster.command_name import CALLED, as_called
+from reprise.harness.checkers.checker import verdict_word
+from reprise.harness.records.crash_causes import STATE_KINDS, CrashCause, Exploration
+from reprise.reports.page import render_template
+from reprise.reports.wording import counted
 
 
 def render_crash_page(found: Exploration) -> str:

@@ -9,8 +9,8 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.crash_points import point_phrase
-from reports.wording import fact_amount, fact_name
+from reprise.cluster.crash_points import point_phrase
+from reprise.reports.wording import fact_amount, fact_name
 
 _OF_RAFT: Final = (
     "halted_exits",

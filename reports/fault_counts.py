@@ -8,10 +8,10 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
-from harness.checkers.run.struck_faults import AT_POINTS, CRASHES, struck_counts
-from harness.fault_names import fault_name
-from harness.run_result import RunResult
-from reports.wording import counted
+from reprise.harness.checkers.run.struck_faults import AT_POINTS, CRASHES, struck_counts
+from reprise.harness.fault_names import fault_name
+from reprise.harness.run_result import RunResult
+from reprise.reports.wording import counted
 
 _NOUNS: Final = {
     "kill": ("kill", ""),

@@ -12,8 +12,16 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.trace import LIMIT_LIFTED, Event, Fault, HitPoint, Started, Stopped, effective_ns
-from harness.checkers.run.paired_faults import (
+from reprise.cluster.trace import (
+    LIMIT_LIFTED,
+    Event,
+    Fault,
+    HitPoint,
+    Started,
+    Stopped,
+    effective_ns,
+)
+from reprise.harness.checkers.run.paired_faults import (
     CUTS,
     ENDING,
     IGNORED,
@@ -25,8 +33,8 @@ from harness.checkers.run.paired_faults import (
     kind_of,
     paired_faults,
 )
-from harness.history.operation import NEMESIS, Operation
-from reports.wording import LINKS_MAX, compact, links_phrase, strike_phrase
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.reports.wording import LINKS_MAX, compact, links_phrase, strike_phrase
 
 __all__ = [
     "KINDS",

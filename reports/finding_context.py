@@ -4,12 +4,12 @@ from collections.abc import Sequence
 
 import msgspec
 
-from cluster.trace import Event
-from cluster.worlds.activity import Activity
-from harness.history.operation import Operation
-from harness.records.explanation import CodePlaces, CrashStack
-from reports.node_log import NodeLog
-from reports.replica_lanes import PlannedHalt
+from reprise.cluster.trace import Event
+from reprise.cluster.worlds.activity import Activity
+from reprise.harness.history.operation import Operation
+from reprise.harness.records.explanation import CodePlaces, CrashStack
+from reprise.reports.node_log import NodeLog
+from reprise.reports.replica_lanes import PlannedHalt
 
 
 class Context(msgspec.Struct, frozen=True, kw_only=True):

@@ -7,12 +7,20 @@ Any node of another program may have taken part in an operation, so there the ti
 from collections.abc import Sequence
 from typing import Final
 
-from cluster.node_names import service_of
-from cluster.trace import Event, Fault, Restored, RoleChanged, Stopped, WorkLost, effective_ns
-from harness.checkers.trace_views import once_per_trace
-from reports.fault_spans import PairedFault, paired_faults
-from reports.finding_operations import Named
-from reports.wording import duration_phrase, event_phrase, fault_phrase
+from reprise.cluster.node_names import service_of
+from reprise.cluster.trace import (
+    Event,
+    Fault,
+    Restored,
+    RoleChanged,
+    Stopped,
+    WorkLost,
+    effective_ns,
+)
+from reprise.harness.checkers.trace_views import once_per_trace
+from reprise.reports.fault_spans import PairedFault, paired_faults
+from reprise.reports.finding_operations import Named
+from reprise.reports.wording import duration_phrase, event_phrase, fault_phrase
 
 FAULTS_MAX: Final = 12
 """Maximum number of faults that are chosen by their time."""

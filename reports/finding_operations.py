@@ -6,13 +6,13 @@ from typing import Any, Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from cluster.decoding import prepared
-from cluster.trace import Event
-from harness.checkers.run.circumstances import compared, elements_of, steps_of_loss
-from harness.history.operation import NEMESIS, Operation
-from reports.catalogue import entries_phrase
-from reports.operation_context import answer_to
-from reports.wording import ROLES, compact, counted, injection_phrase
+from reprise.cluster.decoding import prepared
+from reprise.cluster.trace import Event
+from reprise.harness.checkers.run.circumstances import compared, elements_of, steps_of_loss
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.reports.catalogue import entries_phrase
+from reprise.reports.operation_context import answer_to
+from reprise.reports.wording import ROLES, compact, counted, injection_phrase
 
 OPERATIONS_MAX: Final = 12
 """Maximum number of operations on a card."""

@@ -11,30 +11,39 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from cluster.trace import Applied, Event, Fault, Halted, Started, Stopped, WorkLost, effective_ns
-from harness.checkers.finding import Finding
-from harness.checkers.finding_order import FindingKind, alike, summary
-from harness.checkers.invariant_names import name_of, named_finding
-from harness.checkers.run.circumstances import (
+from reprise.cluster.trace import (
+    Applied,
+    Event,
+    Fault,
+    Halted,
+    Started,
+    Stopped,
+    WorkLost,
+    effective_ns,
+)
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.finding_order import FindingKind, alike, summary
+from reprise.harness.checkers.invariant_names import name_of, named_finding
+from reprise.harness.checkers.run.circumstances import (
     CIRCUMSTANCES,
     UNSYNCED,
     ZEROS,
     steps_of_loss,
     where_it_showed,
 )
-from harness.checkers.run.struck_faults import CRASHES
-from harness.history.operation import NEMESIS
-from harness.records.explanation import Excerpt
-from harness.records.stuck_nodes import WAITS
-from reports.code_places import CALLS_SHOWN, frames_of_events, place_phrase
-from reports.element.crashes import Stack, code_of, crash_stacks, shown_stack
-from reports.element.in_history import answer_phrase
-from reports.element.steps import STUCK, Step
-from reports.element.subject import Subject
-from reports.element.telling import ElementStory, element_story
-from reports.element.wrong_value import with_source
-from reports.finding_context import Context
-from reports.finding_faults import (
+from reprise.harness.checkers.run.struck_faults import CRASHES
+from reprise.harness.history.operation import NEMESIS
+from reprise.harness.records.explanation import Excerpt
+from reprise.harness.records.stuck_nodes import WAITS
+from reprise.reports.code_places import CALLS_SHOWN, frames_of_events, place_phrase
+from reprise.reports.element.crashes import Stack, code_of, crash_stacks, shown_stack
+from reprise.reports.element.in_history import answer_phrase
+from reprise.reports.element.steps import STUCK, Step
+from reprise.reports.element.subject import Subject
+from reprise.reports.element.telling import ElementStory, element_story
+from reprise.reports.element.wrong_value import with_source
+from reprise.reports.finding_context import Context
+from reprise.reports.finding_faults import (
     FAULTS_MAX,
     faults_in_time,
     last_restore,
@@ -42,7 +51,7 @@ from reports.finding_faults import (
     lost_work,
     with_both_ends,
 )
-from reports.finding_operations import (
+from reprise.reports.finding_operations import (
     Named,
     compared_operations,
     completion_phrase,
@@ -50,16 +59,16 @@ from reports.finding_operations import (
     named_operations,
     shown_operations,
 )
-from reports.node_past import NodePast, past_of
-from reports.operation_context import (
+from reprise.reports.node_past import NodePast, past_of
+from reprise.reports.operation_context import (
     answer_to,
     applied_together,
     crashes_between,
     unsynced_sentence,
 )
-from reports.story import story
-from reports.svg import cycle
-from reports.wording import (
+from reprise.reports.story import story
+from reprise.reports.svg import cycle
+from reprise.reports.wording import (
     INJECTOR,
     ROLES,
     compact,
@@ -69,7 +78,7 @@ from reports.wording import (
     time_phrase,
     zeros_phrase,
 )
-from workloads.recognisable import FOLLOWED
+from reprise.workloads.recognisable import FOLLOWED
 
 __all__ = ["FINDINGS_MAX", "Card", "Context", "DifferingRow", "Line", "Occurrence", "cards"]
 

@@ -9,14 +9,14 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from harness.checkers.run.accounts import unanswered_kinds, used_up_kinds
-from harness.checkers.signature import Cause
-from harness.checkers.stored_traits import stored_traits
-from harness.checkers.traits import Tick
-from harness.records.cause_groups import signature_of
-from harness.run_result import CheckerResult, Guarantee, RunResult, UndecidedGuarantee
-from reports.fault_counts import crashes_phrase
-from reports.wording import counted, fact_amount, fact_name
+from reprise.harness.checkers.run.accounts import unanswered_kinds, used_up_kinds
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.checkers.stored_traits import stored_traits
+from reprise.harness.checkers.traits import Tick
+from reprise.harness.records.cause_groups import signature_of
+from reprise.harness.run_result import CheckerResult, Guarantee, RunResult, UndecidedGuarantee
+from reprise.reports.fault_counts import crashes_phrase
+from reprise.reports.wording import counted, fact_amount, fact_name
 
 _USER_FACTS: Final = 3
 _FACT: Final = re.compile(r"\{(\w+)(?::([^{}]*))?\}")

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Final
 
-from harness.history.shown import printable
-from harness.records.bisection import Bisection, Cure, TestedCommit
-from harness.records.changes import Hunk
-from reports.wording import counted
+from reprise.harness.history.shown import printable
+from reprise.harness.records.bisection import Bisection, Cure, TestedCommit
+from reprise.harness.records.changes import Hunk
+from reprise.reports.wording import counted
 
 _GOES_ON: Final = "the next night goes on"
 _ENDS_OF_A_NIGHT: Final = {

@@ -7,11 +7,11 @@ one card. If its cause is accepted, the page and the console fold all of it into
 from collections.abc import Mapping, Sequence
 from typing import Any, NamedTuple
 
-from harness.checkers.finding import Finding
-from harness.checkers.finding_order import FindingKind
-from harness.checkers.signature import cause_in, error_and_place
-from harness.records.cause_groups import signature_of
-from reports.wording import counted
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.finding_order import FindingKind
+from reprise.harness.checkers.signature import cause_in, error_and_place
+from reprise.harness.records.cause_groups import signature_of
+from reprise.reports.wording import counted
 
 
 class Incident(NamedTuple):

@@ -15,18 +15,18 @@ from typing import Any
 
 import msgspec
 
-from cluster.decoding import prepared
-from harness.checkers.checker import verdict_word
-from harness.checkers.finding_order import finding_kinds, summary
-from harness.errors import UserMistake
-from harness.fault_names import fault_name
-from harness.records.job import JOB_PAGE, Job, JobPart, stored_job
-from harness.records.night_evidence import Commit
-from harness.run_result import CheckResult, RunResult
-from harness.store import NotARunFolder, RunFolder, Store
-from reports.page import render_template
-from reports.verdicts import planted_bug
-from reports.wording import counted, options_phrase, start_phrase, time_phrase
+from reprise.cluster.decoding import prepared
+from reprise.harness.checkers.checker import verdict_word
+from reprise.harness.checkers.finding_order import finding_kinds, summary
+from reprise.harness.errors import UserMistake
+from reprise.harness.fault_names import fault_name
+from reprise.harness.records.job import JOB_PAGE, Job, JobPart, stored_job
+from reprise.harness.records.night_evidence import Commit
+from reprise.harness.run_result import CheckResult, RunResult
+from reprise.harness.store import NotARunFolder, RunFolder, Store
+from reprise.reports.page import render_template
+from reprise.reports.verdicts import planted_bug
+from reprise.reports.wording import counted, options_phrase, start_phrase, time_phrase
 
 _FAULTS_MAX = 3
 

@@ -6,11 +6,11 @@ often it has held in the others.
 
 from collections.abc import Callable, Sequence
 
-from harness.checkers.finding import Finding
-from harness.run_result import Guarantee, RunResult, Summary
-from reports.guarantees import guarantees
-from reports.standing import Breach, Standing, standing_of, violations_in
-from reports.wording import counted
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.run_result import Guarantee, RunResult, Summary
+from reprise.reports.guarantees import guarantees
+from reprise.reports.standing import Breach, Standing, standing_of, violations_in
+from reprise.reports.wording import counted
 
 
 def job_guarantees(summaries: Sequence[Summary], places: Sequence[str]) -> list[Guarantee]:

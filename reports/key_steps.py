@@ -9,10 +9,10 @@ from typing import Any, Final
 
 import msgspec
 
-from reports.element.steps import LOG, MESSAGE, WRITE
-from reports.findings import Card, Line, cards
-from reports.page import ReportData
-from reports.replica_lanes import Lane, lanes
+from reprise.reports.element.steps import LOG, MESSAGE, WRITE
+from reprise.reports.findings import Card, Line, cards
+from reprise.reports.page import ReportData
+from reprise.reports.replica_lanes import Lane, lanes
 
 STEPS_MAX: Final = 9
 

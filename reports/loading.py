@@ -6,15 +6,15 @@ results.json and damaged files raise `harness.store.NotARunFolder`.
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.worlds.activity import ACTIVITY, Activity
-from harness.records.coverage_files import coverage_file
-from harness.records.explanation import read_explanation
-from harness.run_result import RunResult
-from harness.store import RunFolder
-from reports.node_log import NodeLog
-from reports.page import ReportData
-from reports.short_stories import short_stories
+from reprise.cluster.decoding import prepared
+from reprise.cluster.worlds.activity import ACTIVITY, Activity
+from reprise.harness.records.coverage_files import coverage_file
+from reprise.harness.records.explanation import read_explanation
+from reprise.harness.run_result import RunResult
+from reprise.harness.store import RunFolder
+from reprise.reports.node_log import NodeLog
+from reprise.reports.page import ReportData
+from reprise.reports.short_stories import short_stories
 
 
 def read_run(folder: RunFolder) -> ReportData:
@@ -49,8 +49,8 @@ def _activity(folder: RunFolder) -> Activity | None:
 
 def write_report(folder: RunFolder) -> None:
     """Write the report of a run into its folder, and the coverage of its search if there is one."""
-    from reports.coverage_page import write_coverage_page  # noqa: PLC0415 - imports jinja2
-    from reports.page import render  # noqa: PLC0415
+    from reprise.reports.coverage_page import write_coverage_page  # noqa: PLC0415 - imports jinja2
+    from reprise.reports.page import render  # noqa: PLC0415
 
     write_coverage_page(folder)
     folder.report.write_text(render(read_run(folder)), encoding="utf-8")

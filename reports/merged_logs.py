@@ -8,14 +8,14 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from cluster.trace import Event, HitPoint, Started, Stopped, effective_ns
-from harness.checkers.invariant_names import named_finding
-from reports.byte_text import line_text
-from reports.element.steps import LOG
-from reports.finding_faults import with_both_ends
-from reports.findings import Card
-from reports.node_log import NodeLog, Piece, Room
-from reports.wording import counted, event_phrase
+from reprise.cluster.trace import Event, HitPoint, Started, Stopped, effective_ns
+from reprise.harness.checkers.invariant_names import named_finding
+from reprise.reports.byte_text import line_text
+from reprise.reports.element.steps import LOG
+from reprise.reports.finding_faults import with_both_ends
+from reprise.reports.findings import Card
+from reprise.reports.node_log import NodeLog, Piece, Room
+from reprise.reports.wording import counted, event_phrase
 
 ROOM: Final = Room(lines=3000, size=1 << 19)
 """For all logs of a run with findings; other runs have a quarter. Escaped, a byte may take five."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import NamedTuple
 
-from harness.records.bisection import Bisection
+from reprise.harness.records.bisection import Bisection
 
 
 class CardFacts(NamedTuple):

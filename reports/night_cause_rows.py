@@ -18,27 +18,27 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from cluster.command_name import REPRISE, as_called
-from cluster.crash_points import point_phrase
-from cluster.masking.written import with_stand_ins
-from harness.checkers.entries import without_covered
-from harness.checkers.finding import Finding
-from harness.checkers.finding_order import after_meaning, summary
-from harness.checkers.signature import Cause
-from harness.checkers.traits import PROMISES
-from harness.errors import HarnessError
-from harness.fault_names import (
+from reprise.cluster.command_name import REPRISE, as_called
+from reprise.cluster.crash_points import point_phrase
+from reprise.cluster.masking.written import with_stand_ins
+from reprise.cluster.python_path import IN_CHECKOUT
+from reprise.harness.checkers.entries import without_covered
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.finding_order import after_meaning, summary
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.checkers.traits import PROMISES
+from reprise.harness.errors import HarnessError
+from reprise.harness.fault_names import (
     fault_name,
     shown_step,
 )
-from harness.manual import IN_CHECKOUT
-from harness.records.bisection import Bisection
-from harness.records.changes import Changes
-from harness.records.crash_causes import read_cause
-from harness.records.explanation import read_explanation
-from harness.records.failure_cause import signatures_of
-from harness.records.night_bisections import read_bisection
-from harness.records.night_causes import (
+from reprise.harness.records.bisection import Bisection
+from reprise.harness.records.changes import Changes
+from reprise.harness.records.crash_causes import read_cause
+from reprise.harness.records.explanation import read_explanation
+from reprise.harness.records.failure_cause import signatures_of
+from reprise.harness.records.night_bisections import read_bisection
+from reprise.harness.records.night_causes import (
     FAILING,
     MARKS_KEPT,
     STATES,
@@ -49,21 +49,21 @@ from harness.records.night_causes import (
     needed_of_reproducer,
     needed_of_search,
 )
-from harness.records.night_evidence import Sample, digest
-from harness.records.night_folder import NightFolder
-from harness.records.night_memory import read_memory
-from harness.records.night_plan import NightPlan, Step
-from harness.records.project import read_project
-from harness.records.shrunk import TEST_FILE, shrunk_for
-from harness.store import RunFolder
-from reports.findings import Line
-from reports.guilt import cure_lines, without_commit
-from reports.key_steps import key_steps
-from reports.loading import read_run, write_report
-from reports.night_cards import CardFacts, first_of_cards
-from reports.own_words import explained
-from reports.verdicts import planted_bug, portable_command, shrink_command
-from reports.wording import counted, start_phrase
+from reprise.harness.records.night_evidence import Sample, digest
+from reprise.harness.records.night_folder import NightFolder
+from reprise.harness.records.night_memory import read_memory
+from reprise.harness.records.night_plan import NightPlan, Step
+from reprise.harness.records.project import read_project
+from reprise.harness.records.shrunk import TEST_FILE, shrunk_for
+from reprise.harness.store import RunFolder
+from reprise.reports.findings import Line
+from reprise.reports.guilt import cure_lines, without_commit
+from reprise.reports.key_steps import key_steps
+from reprise.reports.loading import read_run, write_report
+from reprise.reports.night_cards import CardFacts, first_of_cards
+from reprise.reports.own_words import explained
+from reprise.reports.verdicts import planted_bug, portable_command, shrink_command
+from reprise.reports.wording import counted, start_phrase
 
 FAULTS_SHOWN: Final = 12
 _COMMITS_SHOWN: Final = 5

@@ -8,17 +8,17 @@ from pathlib import Path
 
 import msgspec
 
-from harness.errors import HarnessError
-from harness.records.explanation import read_explanation
-from harness.records.night_progress import RunLine
-from harness.run_result import RunResult
-from harness.store import RunFolder
-from reports.fault_counts import faults_phrase
-from reports.guarantees import of_all_seeds
-from reports.key_steps import KeySteps, key_steps
-from reports.loading import read_run
-from reports.totals import shown_kinds
-from reports.verdicts import headline, portable_command, reproduce_command
+from reprise.harness.errors import HarnessError
+from reprise.harness.records.explanation import read_explanation
+from reprise.harness.records.night_progress import RunLine
+from reprise.harness.run_result import RunResult
+from reprise.harness.store import RunFolder
+from reprise.reports.fault_counts import faults_phrase
+from reprise.reports.guarantees import of_all_seeds
+from reprise.reports.key_steps import KeySteps, key_steps
+from reprise.reports.loading import read_run
+from reprise.reports.totals import shown_kinds
+from reprise.reports.verdicts import headline, portable_command, reproduce_command
 
 
 class RunDetails(msgspec.Struct, frozen=True, kw_only=True):

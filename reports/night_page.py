@@ -20,22 +20,22 @@ from xml.sax.saxutils import escape, quoteattr
 
 import msgspec
 
-from cluster.command_name import REPRISE, as_called
-from harness import code_version
-from harness.errors import UserMistake
-from harness.history.shown import printable
-from harness.own_release import release_words
-from harness.records.night_folder import NightFolder, nights_of
-from harness.records.night_plan import NightPlan
-from harness.records.night_progress import RunLine
-from harness.run_result import Guarantee, RunResult
-from harness.store import write_atomically
-from harness.version import FORMAT
-from reports.guarantees import guarantee_table, guarantees
-from reports.night_cause_rows import cause_lines, cause_rows, causes_phrase
-from reports.night_details import details, shrunk_page
-from reports.night_standing import further_evidence, night_standing
-from reports.night_summary import (
+from reprise.cluster.command_name import REPRISE, as_called
+from reprise.harness import code_version
+from reprise.harness.errors import UserMistake
+from reprise.harness.history.shown import printable
+from reprise.harness.own_release import release_words
+from reprise.harness.records.night_folder import NightFolder, nights_of
+from reprise.harness.records.night_plan import NightPlan
+from reprise.harness.records.night_progress import RunLine
+from reprise.harness.run_result import Guarantee, RunResult
+from reprise.harness.store import write_atomically
+from reprise.harness.version import FORMAT
+from reprise.reports.guarantees import guarantee_table, guarantees
+from reprise.reports.night_cause_rows import cause_lines, cause_rows, causes_phrase
+from reprise.reports.night_details import details, shrunk_page
+from reprise.reports.night_standing import further_evidence, night_standing
+from reprise.reports.night_summary import (
     PAST_SHOWN,
     NightRow,
     NightView,
@@ -45,10 +45,10 @@ from reports.night_summary import (
     past_of,
     verdict_of,
 )
-from reports.page import render_template
-from reports.standing import Standing
-from reports.verdicts import badge_of, portable_command, shrink_command
-from reports.wording import start_phrase
+from reprise.reports.page import render_template
+from reprise.reports.standing import Standing
+from reprise.reports.verdicts import badge_of, portable_command, shrink_command
+from reprise.reports.wording import start_phrase
 
 __all__ = [
     "can_shrink",

@@ -4,13 +4,13 @@ from collections.abc import Callable, Iterator
 from contextlib import suppress
 from pathlib import Path
 
-from harness.checkers.invariant_names import name_of
-from harness.errors import HarnessError
-from harness.run_result import RunResult
-from harness.store import RunFolder
-from reports.loading import write_report
-from reports.night_summary import NightRow, NightView
-from reports.standing import (
+from reprise.harness.checkers.invariant_names import name_of
+from reprise.harness.errors import HarnessError
+from reprise.harness.run_result import RunResult
+from reprise.harness.store import RunFolder
+from reprise.reports.loading import write_report
+from reprise.reports.night_summary import NightRow, NightView
+from reprise.reports.standing import (
     Breach,
     Standing,
     breaches_of_search,

@@ -11,16 +11,16 @@ from typing import Any, Final
 
 import msgspec
 
-from harness.checkers.checker import verdict_word
-from harness.records.night_evidence import Commit
-from harness.records.night_plan import NightPlan, Step
-from harness.records.night_progress import Outcome, Progress, RunLine, grade
-from harness.run_result import Summary
-from reports.accounts import runs_phrase, thin_phrase
-from reports.night_cause_rows import CauseRow
-from reports.tested import states_phrase
-from reports.verdicts import planted_bug
-from reports.wording import counted
+from reprise.harness.checkers.checker import verdict_word
+from reprise.harness.records.night_evidence import Commit
+from reprise.harness.records.night_plan import NightPlan, Step
+from reprise.harness.records.night_progress import Outcome, Progress, RunLine, grade
+from reprise.harness.run_result import Summary
+from reprise.reports.accounts import runs_phrase, thin_phrase
+from reprise.reports.night_cause_rows import CauseRow
+from reprise.reports.tested import states_phrase
+from reprise.reports.verdicts import planted_bug
+from reprise.reports.wording import counted
 
 GRADES: Final = ("error", "failed", "unknown", "unfinished", "passed", "skipped")
 """The possible results of an entry, in the order in which rows are shown."""

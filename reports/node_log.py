@@ -7,10 +7,10 @@ from typing import BinaryIO, Final, NamedTuple, Self
 
 import msgspec
 
-from cluster.backtraces import announces_uncaught
-from cluster.decoding import prepared
-from cluster.worlds.log_times import LOG, TIMES, LogTimes
-from cluster.worlds.system.log_search import BLOCK_BYTES, undecorated
+from reprise.cluster.backtraces import announces_uncaught
+from reprise.cluster.decoding import prepared
+from reprise.cluster.worlds.log_times import LOG, TIMES, LogTimes
+from reprise.cluster.worlds.system.log_search import BLOCK_BYTES, undecorated
 
 _PAUSE_NS: Final = 100_000_000
 """What is added to a line after such a pause is a line of its own: some logs have no newlines."""

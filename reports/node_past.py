@@ -5,20 +5,20 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from cluster.log_record import plain_text, read_record
-from cluster.telling_line import signed_message, tells_of_trouble
-from cluster.trace import Event, Fault, Repaired, Restored, Started, Stopped, VersionStarted
-from harness.checkers.finding import Finding
-from harness.checkers.run.paired_faults import paired_faults
-from harness.checkers.run.recovery import is_about_recovery
-from harness.checkers.run.struck_faults import CRASHES
-from harness.checkers.trace_views import once_per_trace, rare_events
-from harness.fault_names import fault_name
-from harness.log_gist import gist
-from reports.fault_counts import FAULT_NAMES
-from reports.finding_context import Context
-from reports.node_log import NodeLog, Room
-from reports.wording import duration_phrase, links_phrase
+from reprise.cluster.log_record import plain_text, read_record
+from reprise.cluster.telling_line import signed_message, tells_of_trouble
+from reprise.cluster.trace import Event, Fault, Repaired, Restored, Started, Stopped, VersionStarted
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.run.paired_faults import paired_faults
+from reprise.harness.checkers.run.recovery import is_about_recovery
+from reprise.harness.checkers.run.struck_faults import CRASHES
+from reprise.harness.checkers.trace_views import once_per_trace, rare_events
+from reprise.harness.fault_names import fault_name
+from reprise.harness.log_gist import gist
+from reprise.reports.fault_counts import FAULT_NAMES
+from reprise.reports.finding_context import Context
+from reprise.reports.node_log import NodeLog, Room
+from reprise.reports.wording import duration_phrase, links_phrase
 
 _DEEDS_MAX: Final = 3
 _ROOM: Final = Room(lines=300, size=200_000)

@@ -6,10 +6,10 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
-from cluster.trace import Applied, Event, ReadAnswered, Stopped, WorkLost
-from harness.checkers.trace_views import once_per_trace
-from harness.history.operation import Operation
-from reports.wording import LOST_MAX
+from reprise.cluster.trace import Applied, Event, ReadAnswered, Stopped, WorkLost
+from reprise.harness.checkers.trace_views import once_per_trace
+from reprise.harness.history.operation import Operation
+from reprise.reports.wording import LOST_MAX
 
 _READS: Final = ("read", "txn")
 _CRASHES_MAX: Final = 8

@@ -16,40 +16,46 @@ from zlib import crc32
 import msgspec
 from jinja2 import Environment, FileSystemBytecodeCache, FileSystemLoader, StrictUndefined
 
-from cluster.node_names import first_service
-from cluster.trace import Event
-from cluster.worlds.activity import Activity
-from harness.checkers.checker import verdict_word
-from harness.checkers.finding_order import after_meaning, summary
-from harness.checkers.run.struck_faults import STRUCK
-from harness.history.operation import Operation
-from harness.history.shown import printable
-from harness.manual import with_installed_pages
-from harness.own_release import release_words
-from harness.records.cause_groups import signature_of
-from harness.records.cluster_states import crash_of
-from harness.records.explanation import Explanation
-from harness.records.job import JOB_PAGE, stored_job
-from harness.records.night_evidence import Commit
-from harness.run_result import CheckerResult, RunResult
-from harness.verdict import STIMULI
-from reports.accounts import group_phrase, happened_phrase, runs_phrase
-from reports.catalogue import halts_on_purpose, window_of
-from reports.chart_data import SCRIPTS, chart_data
-from reports.cluster_crash import failed_node, state_phrase
-from reports.facts import idle_facts_of_raft, single_facts, tables
-from reports.fault_counts import faults_phrase
-from reports.findings import Card, Context, cards
-from reports.guarantees import guarantees, of_all_seeds
-from reports.guilt import cure_sentence
-from reports.incidents import Incident, accepted_phrase, excused_checkers, findings_of, incidents
-from reports.merged_logs import logged_lines, merged_logs, with_time_of_line
-from reports.node_log import NodeLog
-from reports.own_words import explained
-from reports.sequence_diagram import DIAGRAMS_MAX, Diagram, diagram
-from reports.services import limit_phrases, services_phrase, slowdown_phrase
-from reports.short_stories import ShortStory
-from reports.standing import (
+from reprise.cluster.node_names import first_service
+from reprise.cluster.trace import Event
+from reprise.cluster.worlds.activity import Activity
+from reprise.harness.checkers.checker import verdict_word
+from reprise.harness.checkers.finding_order import after_meaning, summary
+from reprise.harness.checkers.run.struck_faults import STRUCK
+from reprise.harness.history.operation import Operation
+from reprise.harness.history.shown import printable
+from reprise.harness.manual import with_installed_pages
+from reprise.harness.own_release import release_words
+from reprise.harness.records.cause_groups import signature_of
+from reprise.harness.records.cluster_states import crash_of
+from reprise.harness.records.explanation import Explanation
+from reprise.harness.records.job import JOB_PAGE, stored_job
+from reprise.harness.records.night_evidence import Commit
+from reprise.harness.run_result import CheckerResult, RunResult
+from reprise.harness.verdict import STIMULI
+from reprise.reports.accounts import group_phrase, happened_phrase, runs_phrase
+from reprise.reports.catalogue import halts_on_purpose, window_of
+from reprise.reports.chart_data import SCRIPTS, chart_data
+from reprise.reports.cluster_crash import failed_node, state_phrase
+from reprise.reports.facts import idle_facts_of_raft, single_facts, tables
+from reprise.reports.fault_counts import faults_phrase
+from reprise.reports.findings import Card, Context, cards
+from reprise.reports.guarantees import guarantees, of_all_seeds
+from reprise.reports.guilt import cure_sentence
+from reprise.reports.incidents import (
+    Incident,
+    accepted_phrase,
+    excused_checkers,
+    findings_of,
+    incidents,
+)
+from reprise.reports.merged_logs import logged_lines, merged_logs, with_time_of_line
+from reprise.reports.node_log import NodeLog
+from reprise.reports.own_words import explained
+from reprise.reports.sequence_diagram import DIAGRAMS_MAX, Diagram, diagram
+from reprise.reports.services import limit_phrases, services_phrase, slowdown_phrase
+from reprise.reports.short_stories import ShortStory
+from reprise.reports.standing import (
     Breach,
     Standing,
     breaches_of_search,
@@ -57,10 +63,10 @@ from reports.standing import (
     standing_of,
     violations_in,
 )
-from reports.story_chart import story_chart
-from reports.tested import states_phrase, table_of
-from reports.totals import CAPPED, is_capped, shown_kinds, totals
-from reports.verdicts import (
+from reprise.reports.story_chart import story_chart
+from reprise.reports.tested import states_phrase, table_of
+from reprise.reports.totals import CAPPED, is_capped, shown_kinds, totals
+from reprise.reports.verdicts import (
     badge_of,
     headline,
     planted_bug,
@@ -68,7 +74,7 @@ from reports.verdicts import (
     shrink_command,
     stimuli,
 )
-from reports.wording import (
+from reprise.reports.wording import (
     counted,
     options_phrase,
     start_phrase,

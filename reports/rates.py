@@ -10,8 +10,8 @@ from typing import Any, Final
 
 import msgspec
 
-from harness.history.operation import NEMESIS
-from reports.columns import TYPES, Row
+from reprise.harness.history.operation import NEMESIS
+from reprise.reports.columns import TYPES, Row
 
 WINDOWS_MAX: Final = 120
 SERIES_MAX: Final = 6

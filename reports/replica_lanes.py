@@ -11,8 +11,8 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.node_names import service_of
-from cluster.trace import (
+from reprise.cluster.node_names import service_of
+from reprise.cluster.trace import (
     Applied,
     Event,
     FalseClaim,
@@ -27,8 +27,8 @@ from cluster.trace import (
     VersionStarted,
     effective_ns,
 )
-from harness.checkers.invariant_names import DURABLE_WRITES
-from reports.wording import STRIKES, event_phrase
+from reprise.harness.checkers.invariant_names import DURABLE_WRITES
+from reprise.reports.wording import STRIKES, event_phrase
 
 APPLIED_POINTS_MAX: Final = 4_000
 """Maximum points of an applied line. Longer lines are thinned, but keep the first and last point of

@@ -11,11 +11,11 @@ from typing import Final
 
 import msgspec
 
-from cluster.worlds.activity import Activity, DiskCall, Message
-from reports.byte_text import data_text, line_text
-from reports.element.steps import LOG, MESSAGE, WRITE
-from reports.findings import Card
-from reports.sequence_records import (
+from reprise.cluster.worlds.activity import Activity, DiskCall, Message
+from reprise.reports.byte_text import data_text, line_text
+from reprise.reports.element.steps import LOG, MESSAGE, WRITE
+from reprise.reports.findings import Card
+from reprise.reports.sequence_records import (
     CLIENTS,
     Numbered,
     chosen_records,
@@ -24,7 +24,7 @@ from reports.sequence_records import (
     records_of,
     sort_of,
 )
-from reports.wording import counted, duration_phrase, time_phrase
+from reprise.reports.wording import counted, duration_phrase, time_phrase
 
 DIAGRAMS_MAX: Final = 3
 """Maximum number of findings with a diagram."""

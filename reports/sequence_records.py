@@ -9,9 +9,9 @@ from bisect import bisect_right, insort
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from cluster.worlds.activity import Activity, DiskCall, Message, Record
-from reports.element.steps import LOG, MESSAGE, WRITE
-from reports.findings import Card
+from reprise.cluster.worlds.activity import Activity, DiskCall, Message, Record
+from reprise.reports.element.steps import LOG, MESSAGE, WRITE
+from reprise.reports.findings import Card
 
 CLIENTS: Final = "clients"
 RECORDS_MAX: Final = 150

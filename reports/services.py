@@ -3,11 +3,11 @@
 from collections.abc import Sequence
 from typing import Final
 
-from cluster.node_names import OWN, by_service
-from harness.checkers.run.unused_disks import TRUSTED_FILES, some_files
-from harness.list_entries import AFTER_FIRST_START
-from harness.run_result import RunResult
-from reports.wording import version_phrase
+from reprise.cluster.node_names import OWN, by_service
+from reprise.harness.checkers.run.unused_disks import TRUSTED_FILES, some_files
+from reprise.harness.list_entries import AFTER_FIRST_START
+from reprise.harness.run_result import RunResult
+from reprise.reports.wording import version_phrase
 
 _NODES_IN: Final = {
     "sim": "simulated",

@@ -3,9 +3,9 @@
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from harness.records.explanation import read_explanation
-from harness.records.shrunk import SHRUNK
-from harness.store import RunFolder
+from reprise.harness.records.explanation import read_explanation
+from reprise.harness.records.shrunk import SHRUNK
+from reprise.harness.store import RunFolder
 
 
 class ShortStory(NamedTuple):

@@ -12,7 +12,7 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from cluster.trace import (
+from reprise.cluster.trace import (
     Event,
     FalseClaim,
     Halted,
@@ -23,15 +23,15 @@ from cluster.trace import (
     Started,
     Stopped,
 )
-from harness.history.operation import NEMESIS, Operation
-from harness.records.failure_cause import findings_of
-from harness.records.shrunk import Shrunk, ShrunkFiles
-from reports.fault_spans import is_fault
-from reports.key_steps import KeySteps, key_steps
-from reports.loading import read_run
-from reports.page import ReportData, render_template
-from reports.verdicts import failure_headline, portable_command
-from reports.wording import INJECTOR, compact, event_phrase, injection_phrase, time_phrase
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.records.failure_cause import findings_of
+from reprise.harness.records.shrunk import Shrunk, ShrunkFiles
+from reprise.reports.fault_spans import is_fault
+from reprise.reports.key_steps import KeySteps, key_steps
+from reprise.reports.loading import read_run
+from reprise.reports.page import ReportData, render_template
+from reprise.reports.verdicts import failure_headline, portable_command
+from reprise.reports.wording import INJECTOR, compact, event_phrase, injection_phrase, time_phrase
 
 EVENTS_MAX: Final = 150
 """Maximum number of listed events. For a longer run the page says how many are missing."""

@@ -8,17 +8,23 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import NamedTuple
 from urllib.parse import quote
 
-from harness.checkers.finding import STIMULUS, Finding
-from harness.checkers.invariant_names import name_of
-from harness.checkers.run.circumstances import UNSYNCED
-from harness.checkers.run.synced_writes import SURVIVED
-from harness.checkers.signature import Cause
-from harness.checkers.stored_traits import stored_traits
-from harness.checkers.traits import Tick, Traits
-from harness.records.cause_groups import signature_of
-from harness.run_result import BrokenGuarantee, Guarantee, RunResult, Summary, UndecidedGuarantee
-from reports.failure_words import OF_PROMISES, failure_of
-from reports.guarantees import checkers_of, tick_lines
+from reprise.harness.checkers.finding import STIMULUS, Finding
+from reprise.harness.checkers.invariant_names import name_of
+from reprise.harness.checkers.run.circumstances import UNSYNCED
+from reprise.harness.checkers.run.synced_writes import SURVIVED
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.checkers.stored_traits import stored_traits
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.records.cause_groups import signature_of
+from reprise.harness.run_result import (
+    BrokenGuarantee,
+    Guarantee,
+    RunResult,
+    Summary,
+    UndecidedGuarantee,
+)
+from reprise.reports.failure_words import OF_PROMISES, failure_of
+from reprise.reports.guarantees import checkers_of, tick_lines
 
 
 class Breach(NamedTuple):

@@ -10,8 +10,8 @@ import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from cluster.node_names import OWN, service_of
-from cluster.trace import (
+from reprise.cluster.node_names import OWN, service_of
+from reprise.cluster.trace import (
     Appended,
     Applied,
     Committed,
@@ -34,8 +34,8 @@ from cluster.trace import (
     VersionStarted,
     VoteDecided,
 )
-from harness.checkers.trace_views import once_per_trace, rare_events
-from reports.fault_spans import faults_in_force
+from reprise.harness.checkers.trace_views import once_per_trace, rare_events
+from reprise.reports.fault_spans import faults_in_force
 
 EVENTS_MAX: Final = 24
 """Maximum events of one story; those nearest to the finding are kept."""

@@ -5,8 +5,8 @@ from typing import Final
 
 import msgspec
 
-from reports.findings import Card, Line
-from reports.wording import INJECTOR
+from reprise.reports.findings import Card, Line
+from reprise.reports.wording import INJECTOR
 
 _MARGIN: Final = 0.08
 _MARGIN_MIN_US: Final = 1_000

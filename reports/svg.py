@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import msgspec
 
-from reports.wording import compact
+from reprise.reports.wording import compact
 
 BARS_MAX: Final = 60
 """Maximum operations in one picture."""

@@ -4,14 +4,14 @@ from collections import Counter, defaultdict
 from collections.abc import Mapping
 from typing import Final, NamedTuple
 
-from harness.checkers.run.crash_facts import in_vain
-from harness.checkers.run.waits_sat_out import WAITED_OUT
-from harness.list_entries import FilePlace, fault_and_place
-from harness.records.cluster_states import counts_of
-from harness.run_result import RunResult, Summary
-from reports.accounts import lack_phrase
-from reports.services import service_name
-from reports.wording import counted
+from reprise.harness.checkers.run.crash_facts import in_vain
+from reprise.harness.checkers.run.waits_sat_out import WAITED_OUT
+from reprise.harness.list_entries import FilePlace, fault_and_place
+from reprise.harness.records.cluster_states import counts_of
+from reprise.harness.run_result import RunResult, Summary
+from reprise.reports.accounts import lack_phrase
+from reprise.reports.services import service_name
+from reprise.reports.wording import counted
 
 _HEADINGS: Final = {
     "tried": "tried",

@@ -3,11 +3,11 @@
 from collections.abc import Mapping
 from typing import Any, Final
 
-from harness.checkers.evidence import EVIDENCE_MAX
-from harness.checkers.finding_order import FindingKind, finding_kinds
-from harness.run_result import RunResult
-from harness.verdict import STIMULI
-from reports.wording import fact_amount, fact_name
+from reprise.harness.checkers.evidence import EVIDENCE_MAX
+from reprise.harness.checkers.finding_order import FindingKind, finding_kinds
+from reprise.harness.run_result import RunResult
+from reprise.harness.verdict import STIMULI
+from reprise.reports.wording import fact_amount, fact_name
 
 CAPPED: Final = f"a checker keeps at most {EVIDENCE_MAX} findings"
 

@@ -9,16 +9,16 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from cluster.command_name import REPRISE, as_called
-from cluster.node_names import first_service
-from harness.checkers.finding_order import after_meaning
-from harness.run_result import RunResult
-from harness.verdict import OWN, Stimulus
-from reports.accounts import lack_phrase
-from reports.catalogue import bug_with_title
-from reports.findings import Card
-from reports.incidents import accepted_phrase
-from reports.wording import counted, fact_name
+from reprise.cluster.command_name import REPRISE, as_called
+from reprise.cluster.node_names import first_service
+from reprise.harness.checkers.finding_order import after_meaning
+from reprise.harness.run_result import RunResult
+from reprise.harness.verdict import OWN, Stimulus
+from reprise.reports.accounts import lack_phrase
+from reprise.reports.catalogue import bug_with_title
+from reprise.reports.findings import Card
+from reprise.reports.incidents import accepted_phrase
+from reprise.reports.wording import counted, fact_name
 
 _FAULTS_NAMED: Final = 3
 _STORED_RUN: Final = re.compile(r"(/|/.*/)([^/]+/\d{8}T\d{6}[^/]*(?:/.*)?)")

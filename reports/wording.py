@@ -10,8 +10,8 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.crash_points import point_phrase
-from cluster.trace import (
+from reprise.cluster.crash_points import point_phrase
+from reprise.cluster.trace import (
     DRIFT_ENDED,
     LIMIT_LIFTED,
     Appended,
@@ -50,14 +50,14 @@ from cluster.trace import (
     WorkLost,
     ZerosLeft,
 )
-from harness.checkers.invariant_names import DURABLE_WRITES, writer_name
-from harness.checkers.run.assertions import unread_words
-from harness.checkers.run.assertions import words as assertion_words
-from harness.checkers.run.logged_errors import logged_words
-from harness.fault_names import fault_name, shown_value
-from harness.history.operation import Operation
-from harness.history.promised import ARGS, RESULT, has_answer, is_call
-from harness.log_gist import gist
+from reprise.harness.checkers.invariant_names import DURABLE_WRITES, writer_name
+from reprise.harness.checkers.run.assertions import unread_words
+from reprise.harness.checkers.run.assertions import words as assertion_words
+from reprise.harness.checkers.run.logged_errors import logged_words
+from reprise.harness.fault_names import fault_name, shown_value
+from reprise.harness.history.operation import Operation
+from reprise.harness.history.promised import ARGS, RESULT, has_answer, is_call
+from reprise.harness.log_gist import gist
 
 VALUE_LENGTH_MAX: Final = 120
 

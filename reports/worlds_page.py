@@ -9,21 +9,21 @@ from itertools import zip_longest
 from pathlib import Path
 from typing import NamedTuple
 
-from harness.checkers.checker import UNKNOWN, verdict_word
-from harness.records.job import JOB_PAGE, JobPart, job_of, main_part
-from harness.records.night_evidence import Commit
-from harness.run_result import Guarantee, Summary
-from harness.store import write_atomically
-from reports.catalogue import keys_and_gaps, window_of
-from reports.fault_counts import faults_phrase
-from reports.guarantees import guarantees
-from reports.job_lines import job_standing, rollbacks_phrase
-from reports.own_words import explained
-from reports.page import render_template
-from reports.services import slowdown_phrase
-from reports.standing import Standing, link_to_run
-from reports.verdicts import planted_bug, reproduce_command, shrink_command
-from reports.wording import start_phrase
+from reprise.harness.checkers.checker import UNKNOWN, verdict_word
+from reprise.harness.records.job import JOB_PAGE, JobPart, job_of, main_part
+from reprise.harness.records.night_evidence import Commit
+from reprise.harness.run_result import Guarantee, Summary
+from reprise.harness.store import write_atomically
+from reprise.reports.catalogue import keys_and_gaps, window_of
+from reprise.reports.fault_counts import faults_phrase
+from reprise.reports.guarantees import guarantees
+from reprise.reports.job_lines import job_standing, rollbacks_phrase
+from reprise.reports.own_words import explained
+from reprise.reports.page import render_template
+from reprise.reports.services import slowdown_phrase
+from reprise.reports.standing import Standing, link_to_run
+from reprise.reports.verdicts import planted_bug, reproduce_command, shrink_command
+from reprise.reports.wording import start_phrase
 
 
 class Part(NamedTuple):

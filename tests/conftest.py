@@ -22,7 +22,7 @@ from pathlib import Path
 import pytest
 from hypothesis import HealthCheck, settings
 
-from cluster.node_names import name_services
+from reprise.cluster.node_names import name_services
 
 # The same inputs in every run, and no failure because the machine is busy.
 settings.register_profile(
@@ -72,7 +72,7 @@ def _exists(path: str) -> Callable[[], str | None]:
 
 
 def _mysql() -> str | None:
-    from cluster.worlds.system.programs import which  # noqa: PLC0415 - few tests need it
+    from reprise.cluster.worlds.system.programs import which  # noqa: PLC0415 - few tests need it
 
     return which("mysqld")  # not MariaDB's link of this name
 
@@ -165,7 +165,7 @@ def thorough() -> bool:
 def _no_files_in_the_catalogues() -> Iterator[None]:
     """Forget workloads and nemeses that a test has added from a file."""
     yield
-    extensions = sys.modules.get("commands.campaign.project.extensions")
+    extensions = sys.modules.get("reprise.commands.campaign.project.extensions")
     if extensions is not None:
         for table in (extensions.NEMESES, extensions.WORKLOADS, extensions.ON_SYSTEMS):
             for name in filter(extensions.is_file, list(table)):

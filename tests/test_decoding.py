@@ -17,7 +17,7 @@ PLAIN = {*vars(builtins), "Any", "msgspec"}
 
 RACE = """
 import os, sys, threading, msgspec
-from cluster.decoding import prepared
+from reprise.cluster.decoding import prepared
 
 halfway, decoded = threading.Event(), threading.Event()
 

@@ -15,25 +15,25 @@ import offered
 import page_commands
 import pytest
 
-from cluster.systems.catalogue import SHIPPED
-from cluster.systems.compose import settings
-from commands.campaign.project.systems import load_system
-from commands.campaign.reference.world_abilities import CAPABILITIES, named_nemeses
-from commands.campaign.run.options import CLUSTER_OPTIONS
-from commands.campaign.run.shared_plan import node_names
-from commands.campaign.systems.fault_choice import check_faults
-from commands.campaign.systems.options import OF_RUNS
-from commands.cli import main
-from commands.cli.error_handling import COMMANDS
-from harness.fault_names import (
+from reprise.cluster.systems.catalogue import SHIPPED
+from reprise.cluster.systems.compose import settings
+from reprise.commands.campaign.project.systems import load_system
+from reprise.commands.campaign.reference.world_abilities import CAPABILITIES, named_nemeses
+from reprise.commands.campaign.run.options import CLUSTER_OPTIONS
+from reprise.commands.campaign.run.shared_plan import node_names
+from reprise.commands.campaign.systems.fault_choice import check_faults
+from reprise.commands.campaign.systems.options import OF_RUNS
+from reprise.commands.cli import main
+from reprise.commands.cli.error_handling import COMMANDS
+from reprise.harness.fault_names import (
     fault_name,
 )
-from harness.scenario import REFERENCE, After, At, InOrder, OnEvent, Scenario
-from nemesis.catalogue import ARGUMENTS, CATALOGUE
-from nemesis.episodes.steps import _WORDS, ROLES, VERBS
-from nemesis.old_options import OLD_OPTIONS
-from nemesis.targets import DOWN, TARGETS
-from workloads.catalogue import WORKLOADS
+from reprise.harness.scenario import REFERENCE, After, At, InOrder, OnEvent, Scenario
+from reprise.nemesis.catalogue import ARGUMENTS, CATALOGUE
+from reprise.nemesis.episodes.steps import _WORDS, ROLES, VERBS
+from reprise.nemesis.old_options import OLD_OPTIONS
+from reprise.nemesis.targets import DOWN, TARGETS
+from reprise.workloads.catalogue import WORKLOADS
 
 ROOT = Path(__file__).parents[1]
 _PATTERNS = ("*.md", "docs/*.md", "benchmarks/**/README.md", "examples/*/*.md", "cluster/*/*.md")
@@ -103,7 +103,7 @@ def leads_somewhere(file: Path, anchor: str) -> bool:
 
 def options_of(words: list[str]) -> set[str]:
     """The options of the command that `words` begin with."""
-    command: click.Command = importlib.import_module(f"commands.cli.{words[0]}").command
+    command: click.Command = importlib.import_module(f"reprise.commands.cli.{words[0]}").command
     if isinstance(command, click.Group):
         command = command.commands.get(words[1], command)
     options = {name for one in command.params for name in (*one.opts, *one.secondary_opts)}
@@ -271,7 +271,9 @@ def test_every_option_and_key_is_documented() -> None:
     code = " ".join(re.findall(r"(?ms)^```.*?^```|`[^`\n]+`", manual))
     names = public_keys()
     for name in COMMANDS:
-        names.update(options_without_help(importlib.import_module(f"commands.cli.{name}").command))
+        names.update(
+            options_without_help(importlib.import_module(f"reprise.commands.cli.{name}").command)
+        )
 
     assert sorted(names - {*re.findall(r"[\w-]+", code)}) == []
 
@@ -338,7 +340,7 @@ def test_every_argument_of_a_fault_is_documented() -> None:
 @pytest.mark.parametrize("command", COMMANDS)
 def test_every_command_explains_itself(command: str) -> None:
     """Each command has a help text."""
-    assert importlib.import_module(f"commands.cli.{command}").command.help
+    assert importlib.import_module(f"reprise.commands.cli.{command}").command.help
 
 
 def lacking_nemeses(world: str, system: str) -> list[str]:

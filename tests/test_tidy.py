@@ -16,19 +16,13 @@ from pathlib import Path
 
 import pytest
 
-import cluster
-import harness
-import nemesis
-import reports
-import workloads
-from harness.version import VERSION
+from reprise import cluster, harness, nemesis, reports, workloads
+from reprise.harness.version import VERSION
 
 ROOT = Path(__file__).parents[1]
 PACKAGES = ("cluster", "commands", "harness", "nemesis", "reports", "workloads")
 
 MODULE_LINES_MAX = 600
-TABLES = ("cluster/moved_names.py",)
-"""Modules that hold nothing but a long table."""
 FUNCTION_LINES_MAX = 70
 
 EDGES = {
@@ -211,7 +205,7 @@ def test_modules_are_short() -> None:
     long = [
         name(path)
         for path in sources(*PACKAGES)
-        if len(path.read_text().splitlines()) > MODULE_LINES_MAX and name(path) not in TABLES
+        if len(path.read_text().splitlines()) > MODULE_LINES_MAX
     ]
 
     assert long == []
@@ -316,7 +310,7 @@ def test_nothing_needs_a_certain_build_of_python() -> None:
     """Calls and constants that a build may lack come from `cluster.worlds.linux.linux_calls`."""
     uses = [
         f"{name(path)}: {used}"
-        for path in [*sources(*PACKAGES, "examples", "installation"), *ROOT.glob("reprise*.py")]
+        for path in [*sources(*PACKAGES, "examples"), *ROOT.glob("src/reprise/*.py")]
         for used in names_of_some_builds(tree(path))
     ]
 
@@ -483,9 +477,7 @@ def test_version_is_said_once() -> None:
 
 
 def test_imports_come_from_the_checkout() -> None:
-    """The packages under test are ours: on package indexes there are others called cluster,
-    harness, reports.
-    """
+    """The packages under test are the folders at the top, so that tracebacks name them."""
     strangers = [
         package.__name__
         for package in (cluster, harness, nemesis, reports, workloads)

@@ -15,10 +15,10 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from harness.checkers.objects.last_values import Change, possible_values
-from harness.history.operation import READ_BACK, SPARE_DELETE, SPARE_WRITE, Operation
-from harness.history.paired import NEVER
-from workloads.system_client import Carry, NodeCaller, Unsuccessful
+from reprise.harness.checkers.objects.last_values import Change, possible_values
+from reprise.harness.history.operation import READ_BACK, SPARE_DELETE, SPARE_WRITE, Operation
+from reprise.harness.history.paired import NEVER
+from reprise.workloads.system_client import Carry, NodeCaller, Unsuccessful
 
 _CHANGES = ("write", "cas", "delete", SPARE_WRITE, SPARE_DELETE)
 

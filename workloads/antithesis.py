@@ -8,22 +8,22 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, Final, cast
 
-from cluster.systems.compose.antithesis import EVENTUALLY, FIRST, FOLDER, LAST, UNDER_FAULTS
-from cluster.systems.compose.deployment import Templates
-from cluster.worlds.tape import Stream
-from cluster.worlds.world import World
-from harness.checkers.run.exit_codes import EXIT_CODE, TOO_SLOW, ExitCodes
-from harness.checkers.run.stats import Stats
-from harness.errors import UserMistake
-from harness.generator import once
-from harness.history.journal import Journal
-from harness.history.operation import Operation
-from harness.runner.test import Test, Workload
-from harness.runner.timeouts import ClientTimeouts
-from workloads.command_order import choose, drawn_load, last_command, named
+from reprise.cluster.systems.compose.antithesis import EVENTUALLY, FIRST, FOLDER, LAST, UNDER_FAULTS
+from reprise.cluster.systems.compose.deployment import Templates
+from reprise.cluster.worlds.tape import Stream
+from reprise.cluster.worlds.world import World
+from reprise.harness.checkers.run.exit_codes import EXIT_CODE, TOO_SLOW, ExitCodes
+from reprise.harness.checkers.run.stats import Stats
+from reprise.harness.errors import UserMistake
+from reprise.harness.generator import once
+from reprise.harness.history.journal import Journal
+from reprise.harness.history.operation import Operation
+from reprise.harness.runner.test import Test, Workload
+from reprise.harness.runner.timeouts import ClientTimeouts
+from reprise.workloads.command_order import choose, drawn_load, last_command, named
 
 if TYPE_CHECKING:
-    from cluster.worlds.system.world import SystemWorld
+    from reprise.cluster.worlds.system.world import SystemWorld
 
 TEST_COMMANDS: Final = "test-commands"
 OPTIONS: Final = dict.fromkeys(("template", "first", "singleton", "last"), str)

@@ -12,11 +12,11 @@ from typing import Annotated, Any
 
 import msgspec
 
-from cluster.worlds.tape import Stream
-from harness.runner.test import Workload
-from harness.scenario import Percent
-from workloads.operation_mix import Mix, NumbersUsed
-from workloads.transactions import last_reads, unique_writes
+from reprise.cluster.worlds.tape import Stream
+from reprise.harness.runner.test import Workload
+from reprise.harness.scenario import Percent
+from reprise.workloads.operation_mix import Mix, NumbersUsed
+from reprise.workloads.transactions import last_reads, unique_writes
 
 OPTIONS: dict[str, Any] = {
     "keys": Annotated[int, msgspec.Meta(ge=1, le=100)],

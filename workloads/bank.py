@@ -12,11 +12,11 @@ from typing import Annotated, Any
 
 import msgspec
 
-from cluster.worlds.tape import Stream
-from harness.generator import Generator, RandomSource, each_thread
-from harness.runner.test import Workload
-from harness.scenario import Percent
-from workloads.operation_mix import Mix, NextOperation, NumbersUsed
+from reprise.cluster.worlds.tape import Stream
+from reprise.harness.generator import Generator, RandomSource, each_thread
+from reprise.harness.runner.test import Workload
+from reprise.harness.scenario import Percent
+from reprise.workloads.operation_mix import Mix, NextOperation, NumbersUsed
 
 AMOUNT_MAX = 5
 """Largest amount of a transfer."""

@@ -15,10 +15,10 @@ from typing import Any
 
 import msgspec
 
-from cluster.worlds.tape import Stream
-from harness.runner.test import Workload
-from workloads import antithesis, append, bank, counter, jobs, lock, queue, register, watch
-from workloads import set as growing_set
+from reprise.cluster.worlds.tape import Stream
+from reprise.harness.runner.test import Workload
+from reprise.workloads import antithesis, append, bank, counter, jobs, lock, queue, register, watch
+from reprise.workloads import set as growing_set
 
 _Make = Callable[[Mapping[str, Any]], Workload]
 
@@ -111,7 +111,7 @@ def _shared(module: ModuleType, **fields: Any) -> WorkloadEntry:
     name = module.__name__.removeprefix("workloads.")
 
     def make(options: Mapping[str, Any]) -> Workload:
-        workload: Workload = import_module(f"workloads.reference.{name}").workload(options)
+        workload: Workload = import_module(f"reprise.workloads.reference.{name}").workload(options)
         return workload
 
     return entry_of(module, make, operations=module.operations, aside=_NEED_TRACE, **fields)
@@ -128,7 +128,7 @@ class _ReferenceOnly:
     @cached_property
     def entry(self) -> WorkloadEntry:
         """Its entry, for which the module is imported."""
-        module = import_module(f"workloads.reference.{self._module}")
+        module = import_module(f"reprise.workloads.reference.{self._module}")
         return entry_of(
             module,
             opcode=getattr(module, "OPCODE", 0),

@@ -3,10 +3,10 @@
 from contextlib import closing, suppress
 from typing import Any
 
-from cluster.requests import LOCK_IS_HELD, MISMATCH, NO_CLIENT, TOKEN_REFUSED
-from harness.checkers.objects.bank import balances_of
-from harness.checkers.run.read_back import ALL_NODES_DID, READS_WORKED
-from harness.history.operation import (
+from reprise.cluster.requests import LOCK_IS_HELD, MISMATCH, NO_CLIENT, TOKEN_REFUSED
+from reprise.harness.checkers.objects.bank import balances_of
+from reprise.harness.checkers.run.read_back import ALL_NODES_DID, READS_WORKED
+from reprise.harness.history.operation import (
     COMPARE,
     READ_BACK,
     REVISION,
@@ -14,9 +14,9 @@ from harness.history.operation import (
     SPARE_WRITE,
     Operation,
 )
-from harness.runner.client import WrongAnswer
-from workloads.old_tokens import KEEP
-from workloads.system_client import Carry, NodeCaller, Unsuccessful
+from reprise.harness.runner.client import WrongAnswer
+from reprise.workloads.old_tokens import KEEP
+from reprise.workloads.system_client import Carry, NodeCaller, Unsuccessful
 
 
 async def carry_register(caller: NodeCaller, operation: Operation) -> Any:

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.systems.compose.antithesis import (
+from reprise.cluster.systems.compose.antithesis import (
     ANYTIME,
     DRIVERS,
     EVENTUALLY,
@@ -22,10 +22,10 @@ from cluster.systems.compose.antithesis import (
     SINGLETON,
     UNDER_FAULTS,
 )
-from cluster.systems.compose.deployment import Templates
-from cluster.worlds.tape import Stream
-from harness.errors import UserMistake
-from harness.generator import (
+from reprise.cluster.systems.compose.deployment import Templates
+from reprise.cluster.worlds.tape import Stream
+from reprise.harness.errors import UserMistake
+from reprise.harness.generator import (
     PENDING,
     SECOND_NS,
     Answer,
@@ -38,9 +38,9 @@ from harness.generator import (
     repeat,
     stagger,
 )
-from harness.generator.base import Wrapper
-from harness.history.operation import Operation
-from workloads.exact import exact_load
+from reprise.harness.generator.base import Wrapper
+from reprise.harness.history.operation import Operation
+from reprise.workloads.exact import exact_load
 
 DRIVER_INTERVAL_NS: Final = SECOND_NS // 10
 ANYTIME_INTERVAL_NS: Final = SECOND_NS // 2

@@ -10,11 +10,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from cluster.worlds.tape import Stream
-from harness.generator import RandomSource, each_thread
-from harness.runner.test import Workload
-from harness.scenario import Percent
-from workloads.operation_mix import Mix, NextOperation, NumbersUsed
+from reprise.cluster.worlds.tape import Stream
+from reprise.harness.generator import RandomSource, each_thread
+from reprise.harness.runner.test import Workload
+from reprise.harness.scenario import Percent
+from reprise.workloads.operation_mix import Mix, NextOperation, NumbersUsed
 
 OPTIONS: dict[str, Any] = {"read_percent": Percent, "insists": bool}
 

@@ -3,11 +3,11 @@
 from collections.abc import Collection, Mapping
 from typing import Any
 
-from harness.checkers.run.kinds import Kind
-from workloads.jobs import AtLeastOnce
-from workloads.promise.definition import Definition
-from workloads.promise.listed_values import listed_places
-from workloads.promise.parts import Earlier
+from reprise.harness.checkers.run.kinds import Kind
+from reprise.workloads.jobs import AtLeastOnce
+from reprise.workloads.promise.definition import Definition
+from reprise.workloads.promise.listed_values import listed_places
+from reprise.workloads.promise.parts import Earlier
 
 
 def kinds_of_shipped(

@@ -6,13 +6,13 @@ lost.
 
 import msgspec
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import obstructed, untested
-from harness.checkers.objects.total_queue import TotalQueue
-from harness.checkers.run.availability import RECOVERY_LIMIT_NS, healed_at_ns
-from harness.checkers.traits import Tick
-from harness.generator import PENDING, Answer, Context, Generator, each_thread, time_limit
-from harness.history.operation import Operation
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import obstructed, untested
+from reprise.harness.checkers.objects.total_queue import TotalQueue
+from reprise.harness.checkers.run.availability import RECOVERY_LIMIT_NS, healed_at_ns
+from reprise.harness.checkers.traits import Tick
+from reprise.harness.generator import PENDING, Answer, Context, Generator, each_thread, time_limit
+from reprise.harness.history.operation import Operation
 
 
 class _Drain(msgspec.Struct, frozen=True):

@@ -17,7 +17,7 @@ from typing import Final, Protocol
 import msgspec
 from msgspec.structs import replace
 
-from harness.generator import (
+from reprise.harness.generator import (
     NOTHING,
     PENDING,
     SECOND_NS,
@@ -35,10 +35,10 @@ from harness.generator import (
     time_limit,
     until_ok,
 )
-from harness.history.operation import READ_BACK, Operation
-from harness.history.paired import NEVER
-from harness.runner.timeouts import ClientTimeouts
-from workloads.acknowledged import Acknowledged
+from reprise.harness.history.operation import READ_BACK, Operation
+from reprise.harness.history.paired import NEVER
+from reprise.harness.runner.timeouts import ClientTimeouts
+from reprise.workloads.acknowledged import Acknowledged
 
 RETRY_NS: Final = SECOND_NS // 5
 """Time between two attempts of a final read."""

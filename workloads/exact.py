@@ -14,8 +14,8 @@ from typing import Annotated, Any
 
 import msgspec
 
-from harness.errors import UserMistake
-from harness.generator import (
+from reprise.harness.errors import UserMistake
+from reprise.harness.generator import (
     NOTHING,
     PENDING,
     SECOND_NS,
@@ -26,9 +26,9 @@ from harness.generator import (
     in_order,
     refused_without_leader,
 )
-from harness.history.operation import Operation
-from harness.scenario import InOrder
-from harness.typed_values import converted
+from reprise.harness.history.operation import Operation
+from reprise.harness.scenario import InOrder
+from reprise.harness.typed_values import converted
 
 EXACT = "exact_operations"
 """The option that replaces a workload's load and final reads with listed operations."""

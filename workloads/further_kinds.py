@@ -10,13 +10,13 @@ from contextlib import closing
 from itertools import count
 from typing import Any, Final
 
-from cluster.requests import MISMATCH
-from harness.checkers.run.accounts import FURTHER_KINDS
-from harness.history.operation import SPARE_DELETE, WRITE_AGAIN, Operation
-from harness.runner.node_states import client_nodes
-from workloads.ending import RETRY_NS
-from workloads.stuck_keys import KeyWrites
-from workloads.system_client import NodeCaller, Unsuccessful
+from reprise.cluster.requests import MISMATCH
+from reprise.harness.checkers.run.accounts import FURTHER_KINDS
+from reprise.harness.history.operation import SPARE_DELETE, WRITE_AGAIN, Operation
+from reprise.harness.runner.node_states import client_nodes
+from reprise.workloads.ending import RETRY_NS
+from reprise.workloads.stuck_keys import KeyWrites
+from reprise.workloads.system_client import NodeCaller, Unsuccessful
 
 _FIRST_VALUE: Final = 1_500_000_000
 """Above the values of all other writes, and within 32 bits."""

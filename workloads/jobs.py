@@ -8,10 +8,10 @@ from collections import Counter
 from collections.abc import Collection, Mapping
 from typing import Any, Final
 
-from harness.history.shown import brief
-from harness.runner.test import Workload
-from workloads.promise.base import Promise
-from workloads.promise.parts import always, eventually, operation, read, unique
+from reprise.harness.history.shown import brief
+from reprise.harness.runner.test import Workload
+from reprise.workloads.promise.base import Promise
+from reprise.workloads.promise.parts import always, eventually, operation, read, unique
 
 _JOBS_SHOWN: Final = 5
 

@@ -13,12 +13,12 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from cluster.worlds.world import World
-from harness.checkers.checker import Checker
-from harness.checkers.run.joint import ForEachWorkload, OfWorkloads
-from harness.checkers.run.stats import Stats
-from harness.checkers.traits import traits_of
-from harness.generator import (
+from reprise.cluster.worlds.world import World
+from reprise.harness.checkers.checker import Checker
+from reprise.harness.checkers.run.joint import ForEachWorkload, OfWorkloads
+from reprise.harness.checkers.run.stats import Stats
+from reprise.harness.checkers.traits import traits_of
+from reprise.harness.generator import (
     NOTHING,
     PENDING,
     Answer,
@@ -29,11 +29,11 @@ from harness.generator import (
     generator,
     phases,
 )
-from harness.generator.context import mask_of
-from harness.history.joint import plain_name, qualified
-from harness.history.operation import BESIDE_THE_LOAD, NEMESIS, Operation
-from harness.runner.client import Client
-from harness.runner.test import Workload
+from reprise.harness.generator.context import mask_of
+from reprise.harness.history.joint import plain_name, qualified
+from reprise.harness.history.operation import BESIDE_THE_LOAD, NEMESIS, Operation
+from reprise.harness.runner.client import Client
+from reprise.harness.runner.test import Workload
 
 FIRST_LIST, FIRST_ELEMENT = 100_000, 1_000_000
 """Keys of lists and elements of the set begin here. Some clients use an element as a key, or the

@@ -8,9 +8,9 @@ from typing import Annotated, Any, Final, Literal, TypedDict
 
 import msgspec
 
-from harness.history.joint import plain_name, workload_of
-from harness.scenario import ScenarioError, workloads_in
-from harness.typed_values import WrongValue, converted
+from reprise.harness.history.joint import plain_name, workload_of
+from reprise.harness.scenario import ScenarioError, workloads_in
+from reprise.harness.typed_values import WrongValue, converted
 
 _Word = Annotated[int, msgspec.Meta(ge=0, lt=1 << 32)]
 _Transfer = TypedDict("_Transfer", {"from": str, "to": str, "amount": int})

@@ -15,12 +15,12 @@ from typing import Any
 
 import msgspec
 
-from cluster.worlds.tape import Stream
-from harness.generator import PENDING, Answer, Context, Generator, each_thread
-from harness.history.operation import Operation
-from harness.runner.test import Workload
-from harness.scenario import Percent
-from workloads.old_tokens import WithOldTokens
+from reprise.cluster.worlds.tape import Stream
+from reprise.harness.generator import PENDING, Answer, Context, Generator, each_thread
+from reprise.harness.history.operation import Operation
+from reprise.harness.runner.test import Workload
+from reprise.harness.scenario import Percent
+from reprise.workloads.old_tokens import WithOldTokens
 
 NOBODY = 0
 """Stands for no token in the state of the load; tokens begin with 1."""

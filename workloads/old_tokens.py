@@ -12,8 +12,8 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from harness.generator import NOTHING, PENDING, SECOND_NS, Answer, Context, Generator
-from harness.history.operation import Operation
+from reprise.harness.generator import NOTHING, PENDING, SECOND_NS, Answer, Context, Generator
+from reprise.harness.history.operation import Operation
 
 _OLD_PERCENT: Final = 20
 """How many acquires give way to a write with an old token."""

@@ -12,48 +12,48 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from cluster.systems.system import System
-from harness.check.run_checker import LinearizableObject
-from harness.checkers.checker import Checker
-from harness.checkers.objects.fenced_lock import FencedLock
-from harness.checkers.objects.last_values import LastValues
-from harness.checkers.objects.revisions import Revisions
-from harness.checkers.objects.seen_appends import SeenAppends
-from harness.checkers.run.accounts import Accounts, WorksAgain
-from harness.checkers.run.assertions import Assertions
-from harness.checkers.run.availability import Availability
-from harness.checkers.run.circumstances import WithCircumstances
-from harness.checkers.run.client_doubts import ClientDoubts
-from harness.checkers.run.crash_facts import CrashFacts
-from harness.checkers.run.dead_replies import DeadReplies
-from harness.checkers.run.kinds import Kind
-from harness.checkers.run.logged_errors import LoggedErrors
-from harness.checkers.run.node_agreement import NodeAgreement
-from harness.checkers.run.read_back import FinalAnswers, ReadBack
-from harness.checkers.run.recovery import LockAwareRecovery, Recovery
-from harness.checkers.run.rejoin import Rejoin
-from harness.checkers.run.stats import Stats
-from harness.checkers.run.stuck_keys import StuckKeys
-from harness.checkers.run.unexpected_exits import UnexpectedExits
-from harness.checkers.run.wrong_answers import WrongAnswers
-from harness.errors import UserMistake
-from harness.generator import (
+from reprise.cluster.systems.system import System
+from reprise.harness.check.run_checker import LinearizableObject
+from reprise.harness.checkers.checker import Checker
+from reprise.harness.checkers.objects.fenced_lock import FencedLock
+from reprise.harness.checkers.objects.last_values import LastValues
+from reprise.harness.checkers.objects.revisions import Revisions
+from reprise.harness.checkers.objects.seen_appends import SeenAppends
+from reprise.harness.checkers.run.accounts import Accounts, WorksAgain
+from reprise.harness.checkers.run.assertions import Assertions
+from reprise.harness.checkers.run.availability import Availability
+from reprise.harness.checkers.run.circumstances import WithCircumstances
+from reprise.harness.checkers.run.client_doubts import ClientDoubts
+from reprise.harness.checkers.run.crash_facts import CrashFacts
+from reprise.harness.checkers.run.dead_replies import DeadReplies
+from reprise.harness.checkers.run.kinds import Kind
+from reprise.harness.checkers.run.logged_errors import LoggedErrors
+from reprise.harness.checkers.run.node_agreement import NodeAgreement
+from reprise.harness.checkers.run.read_back import FinalAnswers, ReadBack
+from reprise.harness.checkers.run.recovery import LockAwareRecovery, Recovery
+from reprise.harness.checkers.run.rejoin import Rejoin
+from reprise.harness.checkers.run.stats import Stats
+from reprise.harness.checkers.run.stuck_keys import StuckKeys
+from reprise.harness.checkers.run.unexpected_exits import UnexpectedExits
+from reprise.harness.checkers.run.wrong_answers import WrongAnswers
+from reprise.harness.errors import UserMistake
+from reprise.harness.generator import (
     NOTHING,
     Generatorish,
     each_thread,
     generator,
     on_threads,
 )
-from harness.history.operation import (
+from reprise.harness.history.operation import (
     BESIDE_THE_LOAD,
     COMPARE,
     SPARE_DELETE,
 )
-from harness.runner.test import Workload
-from harness.runner.timeouts import ClientTimeouts, RecoveryLimits, recovery_limits
-from workloads import bank, jobs, watch
-from workloads.acknowledged import Acknowledged
-from workloads.client_calls import (
+from reprise.harness.runner.test import Workload
+from reprise.harness.runner.timeouts import ClientTimeouts, RecoveryLimits, recovery_limits
+from reprise.workloads import bank, jobs, watch
+from reprise.workloads.acknowledged import Acknowledged
+from reprise.workloads.client_calls import (
     carry_append,
     carry_bank,
     carry_counter,
@@ -65,9 +65,9 @@ from workloads.client_calls import (
     carry_with_comparison,
     carry_with_hooks,
 )
-from workloads.declared_kinds import kinds_of_promise, kinds_of_shipped
-from workloads.drain import drain
-from workloads.ending import (
+from reprise.workloads.declared_kinds import kinds_of_promise, kinds_of_shipped
+from reprise.workloads.drain import drain
+from reprise.workloads.ending import (
     LAST_READS_NS,
     ReadLimits,
     all_lists,
@@ -77,32 +77,36 @@ from workloads.ending import (
     plain_ending,
     when_due,
 )
-from workloads.further_kinds import FurtherKinds
-from workloads.joint import FIRST_LIST
-from workloads.lock import load_with_old_tokens, load_without_writes
-from workloads.old_tokens import LastOldToken
-from workloads.promise.checker import PromiseChecker, definition_in
-from workloads.promise.definition import Definition
-from workloads.promise.ending import Ending, patience_ns, watch_ns
-from workloads.promise.load import Load
-from workloads.recognisable import BASE_OF_PROMISES, with_large_values
-from workloads.stuck_keys import KeyWrites, LastWrite
-from workloads.system_client import Carry, Clients, NodeCaller, SystemClient
-from workloads.system_loads import (
+from reprise.workloads.further_kinds import FurtherKinds
+from reprise.workloads.joint import FIRST_LIST
+from reprise.workloads.lock import load_with_old_tokens, load_without_writes
+from reprise.workloads.old_tokens import LastOldToken
+from reprise.workloads.promise.checker import PromiseChecker, definition_in
+from reprise.workloads.promise.definition import Definition
+from reprise.workloads.promise.ending import Ending, patience_ns, watch_ns
+from reprise.workloads.promise.load import Load
+from reprise.workloads.recognisable import BASE_OF_PROMISES, with_large_values
+from reprise.workloads.stuck_keys import KeyWrites, LastWrite
+from reprise.workloads.system_client import Carry, Clients, NodeCaller, SystemClient
+from reprise.workloads.system_loads import (
     RetiringRegisters,
     counter_load,
     readers,
     set_load,
     with_spares,
 )
-from workloads.system_promises import (
+from reprise.workloads.system_promises import (
     MAY_BE_STALE,
     PROMISES,
     isolation,
     one_of,
     with_further_rules,
 )
-from workloads.user_operations import answering_operations, with_answers_of, with_argument_for_none
+from reprise.workloads.user_operations import (
+    answering_operations,
+    with_answers_of,
+    with_argument_for_none,
+)
 
 __all__ = [
     "ANY_METHODS",

@@ -10,8 +10,8 @@ from typing import Any
 
 import msgspec
 
-from harness.generator import PENDING, Answer, Context, Generator, RandomSource
-from harness.history.operation import Operation
+from reprise.harness.generator import PENDING, Answer, Context, Generator, RandomSource
+from reprise.harness.history.operation import Operation
 
 
 class NextOperation(msgspec.Struct, frozen=True):

@@ -12,9 +12,9 @@ from typing import Any
 
 import msgspec
 
-from cluster.worlds.tape import Stream
-from harness.checkers.run.availability import RECOVERY_LIMIT_NS
-from harness.generator import (
+from reprise.cluster.worlds.tape import Stream
+from reprise.harness.checkers.run.availability import RECOVERY_LIMIT_NS
+from reprise.harness.generator import (
     PENDING,
     Answer,
     Context,
@@ -23,10 +23,10 @@ from harness.generator import (
     each_thread,
     time_limit,
 )
-from harness.history.operation import Operation
-from harness.runner.test import Workload
-from harness.scenario import Percent
-from workloads.operation_mix import Mix, NextOperation, NumbersUsed
+from reprise.harness.history.operation import Operation
+from reprise.harness.runner.test import Workload
+from reprise.harness.scenario import Percent
+from reprise.workloads.operation_mix import Mix, NextOperation, NumbersUsed
 
 
 class _Drain(msgspec.Struct, frozen=True):

@@ -9,9 +9,9 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from harness.generator import PENDING, Answer, Context, Generator, Generatorish, generator
-from harness.generator.base import Wrapper
-from harness.history.operation import Operation
+from reprise.harness.generator import PENDING, Answer, Context, Generator, Generatorish, generator
+from reprise.harness.generator.base import Wrapper
+from reprise.harness.history.operation import Operation
 
 Scalar = int | str
 

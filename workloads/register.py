@@ -11,11 +11,11 @@ from typing import Annotated, Any
 
 import msgspec
 
-from cluster.worlds.tape import Stream
-from harness.generator import PENDING, Answer, Context, Generator, each_thread
-from harness.history.operation import Operation
-from harness.runner.test import Workload
-from harness.scenario import Percent
+from reprise.cluster.worlds.tape import Stream
+from reprise.harness.generator import PENDING, Answer, Context, Generator, each_thread
+from reprise.harness.history.operation import Operation
+from reprise.harness.runner.test import Workload
+from reprise.harness.scenario import Percent
 
 
 class _Load(msgspec.Struct, frozen=True):

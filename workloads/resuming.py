@@ -10,11 +10,11 @@ from typing import Any, Final, cast
 
 from msgspec.structs import replace
 
-from cluster.requests import Reply, ok, refused, unknown
-from cluster.trace import Event, Fault, Stopped
-from cluster.worlds.world import World
-from harness.checkers.run.cut_off import pending_operations
-from harness.generator import (
+from reprise.cluster.requests import Reply, ok, refused, unknown
+from reprise.cluster.trace import Event, Fault, Stopped
+from reprise.cluster.worlds.world import World
+from reprise.harness.checkers.run.cut_off import pending_operations
+from reprise.harness.generator import (
     SECOND_NS,
     Generator,
     Generatorish,
@@ -25,10 +25,10 @@ from harness.generator import (
     time_limit,
     until_ok,
 )
-from harness.history.operation import NEMESIS, SPARE_DELETE, SPARE_WRITE, Operation
-from harness.runner.test import Test
-from harness.runner.timeouts import ClientTimeouts
-from workloads.system_client import SystemClient
+from reprise.harness.history.operation import NEMESIS, SPARE_DELETE, SPARE_WRITE, Operation
+from reprise.harness.runner.test import Test
+from reprise.harness.runner.timeouts import ClientTimeouts
+from reprise.workloads.system_client import SystemClient
 
 _UNUSED: Final = 900_000_000
 """Above the keys and values of any load, and below those of `workloads.stuck_keys`."""

@@ -7,9 +7,9 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from harness.history.joint import plain_name
-from harness.history.operation import Operation
-from workloads.exact import ExactStep
+from reprise.harness.history.joint import plain_name
+from reprise.harness.history.operation import Operation
+from reprise.workloads.exact import ExactStep
 
 
 def loads_around(named: Sequence[Operation], steps: Sequence[ExactStep]) -> list[list[ExactStep]]:

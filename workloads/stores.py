@@ -12,18 +12,18 @@ from typing import Any, NamedTuple, cast
 import msgspec
 from msgspec.structs import replace
 
-from cluster.worlds.world import World
-from harness.checkers.checker import Checker
-from harness.checkers.composition import compose_checkers
-from harness.checkers.run.of_store import OfStore, fact_of
-from harness.checkers.run.stats import Stats
-from harness.generator import PENDING, Answer, Context, Generator, any_of, generator
-from harness.generator.context import NEMESIS_MASK
-from harness.history.operation import NEMESIS, Operation
-from harness.history.stores import StoreThreads
-from harness.runner.client import Client
-from harness.runner.test import Workload
-from workloads.joint import SharedLoad
+from reprise.cluster.worlds.world import World
+from reprise.harness.checkers.checker import Checker
+from reprise.harness.checkers.composition import compose_checkers
+from reprise.harness.checkers.run.of_store import OfStore, fact_of
+from reprise.harness.checkers.run.stats import Stats
+from reprise.harness.generator import PENDING, Answer, Context, Generator, any_of, generator
+from reprise.harness.generator.context import NEMESIS_MASK
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.stores import StoreThreads
+from reprise.harness.runner.client import Client
+from reprise.harness.runner.test import Workload
+from reprise.workloads.joint import SharedLoad
 
 
 class StoreLoad(NamedTuple):

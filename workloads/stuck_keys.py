@@ -12,12 +12,12 @@ from contextlib import ExitStack, closing
 from itertools import count
 from typing import Any, Final
 
-from harness.checkers.run.rejoin import broken_at
-from harness.generator import SECOND_NS, Generator, numbered
-from harness.history.operation import WRITE_AGAIN, Operation
-from harness.runner.node_states import client_nodes, given_up
-from workloads.acknowledged import Acknowledged
-from workloads.system_client import Carry, NodeCaller, Unsuccessful
+from reprise.harness.checkers.run.rejoin import broken_at
+from reprise.harness.generator import SECOND_NS, Generator, numbered
+from reprise.harness.history.operation import WRITE_AGAIN, Operation
+from reprise.harness.runner.node_states import client_nodes, given_up
+from reprise.workloads.acknowledged import Acknowledged
+from reprise.workloads.system_client import Carry, NodeCaller, Unsuccessful
 
 KEYS_MAX: Final = 20
 """Of more keys the oldest are tried: lists are replaced also while a fault lets all writes fail."""

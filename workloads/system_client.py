@@ -11,20 +11,20 @@ from typing import TYPE_CHECKING, Any, cast
 
 import msgspec
 
-from cluster.requests import BAD_REPLY
-from cluster.trace import Fault, Stopped
-from cluster.worlds.run_signals import RunSignals, signals_of
-from cluster.worlds.world import Mailbox, World
-from harness.checkers.run.node_agreement import differ_at_rest
-from harness.checkers.run.rejoin import broken_at, damaged_nodes
-from harness.generator import SECOND_NS
-from harness.history.operation import WRONG_ANSWER, Operation
-from harness.runner.client import WrongAnswer
-from harness.runner.node_states import client_nodes, compare_nodes, compare_once, given_up
-from harness.runner.timeouts import ClientTimeouts
+from reprise.cluster.requests import BAD_REPLY
+from reprise.cluster.trace import Fault, Stopped
+from reprise.cluster.worlds.run_signals import RunSignals, signals_of
+from reprise.cluster.worlds.world import Mailbox, World
+from reprise.harness.checkers.run.node_agreement import differ_at_rest
+from reprise.harness.checkers.run.rejoin import broken_at, damaged_nodes
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.history.operation import WRONG_ANSWER, Operation
+from reprise.harness.runner.client import WrongAnswer
+from reprise.harness.runner.node_states import client_nodes, compare_nodes, compare_once, given_up
+from reprise.harness.runner.timeouts import ClientTimeouts
 
 if TYPE_CHECKING:
-    from cluster.worlds.system.connection import SystemConnection
+    from reprise.cluster.worlds.system.connection import SystemConnection
 
 
 READERS = 16

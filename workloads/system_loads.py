@@ -12,7 +12,7 @@ from typing import Any
 
 import msgspec
 
-from harness.generator import (
+from reprise.harness.generator import (
     PENDING,
     SECOND_NS,
     Answer,
@@ -25,9 +25,9 @@ from harness.generator import (
     each_thread,
     generator,
 )
-from harness.generator.base import Wrapper
-from harness.history.operation import REVISION, SPARE_DELETE, SPARE_WRITE, Operation
-from workloads.operation_mix import Mix, NextOperation, NumbersUsed
+from reprise.harness.generator.base import Wrapper
+from reprise.harness.history.operation import REVISION, SPARE_DELETE, SPARE_WRITE, Operation
+from reprise.workloads.operation_mix import Mix, NextOperation, NumbersUsed
 
 _LIFE_OF_A_KEY = (SPARE_WRITE, SPARE_WRITE, SPARE_DELETE, SPARE_WRITE, SPARE_DELETE)
 _SPARES_AMONG = 18

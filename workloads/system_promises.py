@@ -7,13 +7,13 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any, Final
 
-from harness.check.durable_registers import DurableRegisters
-from harness.check.run_checker import Linearizability, LinearizableObject
-from harness.checkers.checker import Checker
-from harness.checkers.objects.bank import Bank
-from harness.checkers.objects.counter_sums import CounterSums
-from harness.checkers.objects.fenced_lock import FencedWrites
-from harness.checkers.objects.further_rules import (
+from reprise.harness.check.durable_registers import DurableRegisters
+from reprise.harness.check.run_checker import Linearizability, LinearizableObject
+from reprise.harness.checkers.checker import Checker
+from reprise.harness.checkers.objects.bank import Bank
+from reprise.harness.checkers.objects.counter_sums import CounterSums
+from reprise.harness.checkers.objects.fenced_lock import FencedWrites
+from reprise.harness.checkers.objects.further_rules import (
     AfterFinalRead,
     WithRule,
     balances_within_reach,
@@ -21,15 +21,15 @@ from harness.checkers.objects.further_rules import (
     mismatches_are_true,
     set_at_each_node,
 )
-from harness.checkers.objects.last_balances import LastBalances
-from harness.checkers.objects.late_writes import LATE_WRITES
-from harness.checkers.objects.set_full import SetFull
-from harness.checkers.objects.watch import Watch
-from harness.errors import UserMistake, allowed_names
-from workloads.drain import AcknowledgedQueue
-from workloads.jobs import AtLeastOnce, ExactlyOnce
-from workloads.promise.checker import PromiseChecker
-from workloads.promise.definition import define
+from reprise.harness.checkers.objects.last_balances import LastBalances
+from reprise.harness.checkers.objects.late_writes import LATE_WRITES
+from reprise.harness.checkers.objects.set_full import SetFull
+from reprise.harness.checkers.objects.watch import Watch
+from reprise.harness.errors import UserMistake, allowed_names
+from reprise.workloads.drain import AcknowledgedQueue
+from reprise.workloads.jobs import AtLeastOnce, ExactlyOnce
+from reprise.workloads.promise.checker import PromiseChecker
+from reprise.workloads.promise.definition import define
 
 Promises = Mapping[str, Callable[[], Checker]]
 
@@ -81,7 +81,7 @@ def with_further_rules(workload: str, promise: str, checker: Checker) -> Checker
 
 def isolation(promise: str) -> Checker:
     """Return the checker of a consistency model of transactions. Raises UserMistake."""
-    from harness.checkers.transactions.judge import Isolation  # noqa: PLC0415 - loads numpy
+    from reprise.harness.checkers.transactions.judge import Isolation  # noqa: PLC0415 - loads numpy
 
     return Isolation((promise,))
 

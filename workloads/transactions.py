@@ -10,8 +10,8 @@ from collections.abc import Callable, Mapping
 from functools import partial
 from typing import Any
 
-from harness.generator import Generator, Generatorish, RandomSource, each_thread, limit
-from workloads.operation_mix import NextOperation, NumbersUsed
+from reprise.harness.generator import Generator, Generatorish, RandomSource, each_thread, limit
+from reprise.workloads.operation_mix import NextOperation, NumbersUsed
 
 LAST_READ_KEYS_MAX = 128
 """The most keys of a final read; the reference cluster refuses longer transactions."""

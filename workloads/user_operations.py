@@ -5,9 +5,9 @@ from typing import Any
 
 import msgspec
 
-from harness.generator import Generatorish
-from harness.history.operation import Operation
-from workloads.system_client import Carry, NodeCaller
+from reprise.harness.generator import Generatorish
+from reprise.harness.history.operation import Operation
+from reprise.workloads.system_client import Carry, NodeCaller
 
 
 async def with_argument_for_none(caller: NodeCaller, operation: Operation) -> Any:

@@ -13,14 +13,14 @@ from typing import Annotated, Any
 
 import msgspec
 
-from cluster.worlds.tape import Stream
-from harness.checkers.objects.watch import Watch
-from harness.generator import SECOND_NS, RandomSource, each_thread
-from harness.history.operation import Operation
-from harness.runner.test import Workload
-from harness.scenario import Percent
-from workloads.operation_mix import Mix, NextOperation, NumbersUsed
-from workloads.system_client import NodeCaller
+from reprise.cluster.worlds.tape import Stream
+from reprise.harness.checkers.objects.watch import Watch
+from reprise.harness.generator import SECOND_NS, RandomSource, each_thread
+from reprise.harness.history.operation import Operation
+from reprise.harness.runner.test import Workload
+from reprise.harness.scenario import Percent
+from reprise.workloads.operation_mix import Mix, NextOperation, NumbersUsed
+from reprise.workloads.system_client import NodeCaller
 
 PREFIX = "watched"
 

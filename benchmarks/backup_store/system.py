@@ -9,8 +9,8 @@ from contextlib import aclosing, suppress
 from pathlib import Path
 from typing import Any
 
-from commands.templates.system import NewName
 from reprise import Fail, Node, System
+from reprise.commands.templates.system import NewName
 
 BUGS = tomllib.loads(Path(__file__).with_name("bugs.toml").read_text())
 

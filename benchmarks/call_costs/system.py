@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import shutil
 
-from cluster.systems import redis
 from reprise import Node
+from reprise.cluster.systems import redis
 
 
 class AfterCalls(redis.Redis):

@@ -17,7 +17,7 @@ from typing import Any, NamedTuple
 from engines import opener
 from load import Load
 
-from reprise_child import Answer, explore
+from reprise.child_process import Answer, explore
 
 HERE = Path(__file__).resolve().parent
 _PACKAGES = "site-packages"

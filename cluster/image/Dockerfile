@@ -5,7 +5,7 @@ ARG BASE_IMAGE=python:3.11-slim-bookworm
 FROM ${BASE_IMAGE}
 
 ENV PATH=/opt/reprise/bin:$PATH
-CMD ["python", "-m", "cluster.reference.node.main", "--help"]
+CMD ["python", "-m", "reprise.cluster.reference.node.main", "--help"]
 WORKDIR /node
 RUN python3 -m venv /opt/reprise \
     && useradd --system --uid 10001 --user-group --home-dir /node --shell /usr/sbin/nologin reprise \

@@ -10,7 +10,7 @@ import zlib
 from collections.abc import Hashable
 from contextlib import suppress
 
-from cluster.masking.mask import Mask
+from reprise.cluster.masking.mask import Mask
 
 _DEFLATED = re.compile(rb"\x78[\x01\x5e\x9c\xda]")
 """The header of zlib, which may follow a short one of the program."""

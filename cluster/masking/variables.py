@@ -10,8 +10,8 @@ import os
 import re
 from collections.abc import Collection, Iterable
 
-from cluster.masking.mask import Secrets, is_ordinary
-from cluster.masking.recognition import (
+from reprise.cluster.masking.mask import Secrets, is_ordinary
+from reprise.cluster.masking.recognition import (
     is_generated,
     is_harmless,
     is_key,
@@ -19,7 +19,7 @@ from cluster.masking.recognition import (
     passwords_of,
     suggests_a_secret,
 )
-from cluster.masking.standard_variables import is_standard
+from reprise.cluster.masking.standard_variables import is_standard
 
 _NAMES_A_SETTING = re.compile(
     r".*_(MODE|METHOD|TYPE|BACKEND|PROVIDER|PREFIX|NAME|USER|USERNAME|ENABLED|TTL|SIZE|COUNT)$"

@@ -13,8 +13,8 @@ from pathlib import PurePath
 from typing import Any, Final, NamedTuple
 from urllib.parse import unquote
 
-from cluster.masking.mask import Mask, is_ordinary
-from cluster.masking.recognition import is_generated, names_a_password, passwords_of
+from reprise.cluster.masking.mask import Mask, is_ordinary
+from reprise.cluster.masking.recognition import is_generated, names_a_password, passwords_of
 
 STAND_IN: Final = "masked-by-reprise"
 

@@ -12,7 +12,7 @@ from __future__ import annotations
 
 import asyncio
 
-from cluster.reference.node.frames import (
+from reprise.cluster.reference.node.frames import (
     PROTOCOL_VERSION,
     REQUEST_BYTES_MAX,
     FrameDamaged,
@@ -24,8 +24,8 @@ from cluster.reference.node.frames import (
     decode_reply_frame,
     frame,
 )
-from cluster.reference.node.process_config import Address
-from cluster.requests import Reply, Request, refused, unknown
+from reprise.cluster.reference.node.process_config import Address
+from reprise.cluster.requests import Reply, Request, refused, unknown
 
 _CONNECT_TIMEOUT_S = 2.0
 """Limit for one attempt to connect. TCP retries at growing intervals, so a longer attempt would

@@ -6,7 +6,7 @@ are the plain ones.
 
 from itertools import count
 
-from cluster.reference.machine.key_ranges import group_of
+from reprise.cluster.reference.machine.key_ranges import group_of
 
 
 def key_in(group: int, name: str, groups: int) -> str:

@@ -21,7 +21,7 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Protocol
 
 if TYPE_CHECKING:
-    from cluster.trace import Event
+    from reprise.cluster.trace import Event
 
 
 class Crash(BaseException):

@@ -1,4 +1,4 @@
-"""Command-line client for a running cluster: ``python -m cluster.reference.query_cli put colour
+"""Command-line client for a running cluster: ``python -m reprise.reference_client put colour
 blue``.
 
 For manual use with docker-compose.yml. A follower refuses the request and names the leader, to
@@ -13,10 +13,10 @@ import secrets
 import sys
 from collections.abc import Mapping, Sequence
 
-from cluster.reference.client import NodeConnection
-from cluster.reference.node.process_config import Address
-from cluster.reference.node.start_node import CLUSTER, PORT, parse_addresses
-from cluster.requests import Reply, Request
+from reprise.cluster.reference.client import NodeConnection
+from reprise.cluster.reference.node.process_config import Address
+from reprise.cluster.reference.node.start_node import CLUSTER, PORT, parse_addresses
+from reprise.cluster.requests import Reply, Request
 
 ROUNDS_MAX = 20
 PAUSE_S = 0.1
@@ -27,7 +27,7 @@ EXIT_STATUS = {"ok": 0, "refused": 1, "unknown": 2}
 def main(arguments: Sequence[str] | None = None) -> int:
     """Print the reply as JSON; return 0 (took effect), 1 (had no effect) or 2 (outcome unknown)."""
     parser = argparse.ArgumentParser(
-        prog="python -m cluster.reference.query_cli",
+        prog="python -m reprise.reference_client",
         description="Send one request to a running cluster.",
     )
     parser.add_argument(
@@ -85,7 +85,3 @@ def _as_data(reply: Reply) -> dict[str, object]:
     details = {"code": reply.code, "message": reply.message, "leader": reply.leader}
     present = {name: detail for name, detail in details.items() if detail}
     return {"status": reply.status, "value": reply.value, **present}
-
-
-if __name__ == "__main__":
-    sys.exit(main())

@@ -10,12 +10,12 @@ from collections.abc import Callable, Collection, Mapping
 from itertools import permutations
 from typing import Any
 
-from cluster.node_names import OWN
-from cluster.old_disks import MUST_CATCH_UP, MUST_REFUSE
-from cluster.systems.dependency import Dependency
-from cluster.systems.placeholders import NAMES
-from cluster.systems.services import names_a_service, services_of
-from cluster.systems.system import Service, System
+from reprise.cluster.node_names import OWN
+from reprise.cluster.old_disks import MUST_CATCH_UP, MUST_REFUSE
+from reprise.cluster.systems.dependency import Dependency
+from reprise.cluster.systems.placeholders import NAMES
+from reprise.cluster.systems.services import names_a_service, services_of
+from reprise.cluster.systems.system import Service, System
 
 NODES_MAX = 99
 PORT_MAX = 65_535

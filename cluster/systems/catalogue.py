@@ -7,28 +7,30 @@ from importlib.metadata import EntryPoint, entry_points
 GROUP = "reprise.systems"
 
 SHIPPED = (
-    EntryPoint("etcd", "cluster.systems.etcd:Etcd", GROUP),
-    EntryPoint("kvrocks", "cluster.systems.kvrocks:Kvrocks", GROUP),
-    EntryPoint("maelstrom", "cluster.systems.maelstrom:Maelstrom", GROUP),
-    EntryPoint("mariadb", "cluster.systems.mariadb:MariaDB", GROUP),
-    EntryPoint("mariadb-galera", "cluster.systems.mariadb_galera:MariaDBGalera", GROUP),
-    EntryPoint("mongodb", "cluster.systems.mongodb:MongoDB", GROUP),
-    EntryPoint("mysql", "cluster.systems.mysql:MySQL", GROUP),
+    EntryPoint("etcd", "reprise.cluster.systems.etcd:Etcd", GROUP),
+    EntryPoint("kvrocks", "reprise.cluster.systems.kvrocks:Kvrocks", GROUP),
+    EntryPoint("maelstrom", "reprise.cluster.systems.maelstrom:Maelstrom", GROUP),
+    EntryPoint("mariadb", "reprise.cluster.systems.mariadb:MariaDB", GROUP),
+    EntryPoint("mariadb-galera", "reprise.cluster.systems.mariadb_galera:MariaDBGalera", GROUP),
+    EntryPoint("mongodb", "reprise.cluster.systems.mongodb:MongoDB", GROUP),
+    EntryPoint("mysql", "reprise.cluster.systems.mysql:MySQL", GROUP),
     EntryPoint(
         "mysql-group-replication",
-        "cluster.systems.mysql_group_replication:MySQLGroupReplication",
+        "reprise.cluster.systems.mysql_group_replication:MySQLGroupReplication",
         GROUP,
     ),
-    EntryPoint("nats", "cluster.systems.nats:Nats", GROUP),
-    EntryPoint("postgresql", "cluster.systems.postgresql:PostgreSQL", GROUP),
-    EntryPoint("postgresql-replica", "cluster.systems.postgresql_replica:PostgreSQLReplica", GROUP),
-    EntryPoint("rabbitmq", "cluster.systems.rabbitmq:RabbitMQ", GROUP),
-    EntryPoint("pysyncobj", "cluster.systems.pysyncobj:PySyncObj", GROUP),
-    EntryPoint("redis", "cluster.systems.redis:Redis", GROUP),
-    EntryPoint("redis-sentinel", "cluster.systems.redis_sentinel:RedisSentinel", GROUP),
-    EntryPoint("tarantool", "cluster.systems.tarantool:Tarantool", GROUP),
-    EntryPoint("valkey", "cluster.systems.valkey:Valkey", GROUP),
-    EntryPoint("zookeeper", "cluster.systems.zookeeper:ZooKeeper", GROUP),
+    EntryPoint("nats", "reprise.cluster.systems.nats:Nats", GROUP),
+    EntryPoint("postgresql", "reprise.cluster.systems.postgresql:PostgreSQL", GROUP),
+    EntryPoint(
+        "postgresql-replica", "reprise.cluster.systems.postgresql_replica:PostgreSQLReplica", GROUP
+    ),
+    EntryPoint("rabbitmq", "reprise.cluster.systems.rabbitmq:RabbitMQ", GROUP),
+    EntryPoint("pysyncobj", "reprise.cluster.systems.pysyncobj:PySyncObj", GROUP),
+    EntryPoint("redis", "reprise.cluster.systems.redis:Redis", GROUP),
+    EntryPoint("redis-sentinel", "reprise.cluster.systems.redis_sentinel:RedisSentinel", GROUP),
+    EntryPoint("tarantool", "reprise.cluster.systems.tarantool:Tarantool", GROUP),
+    EntryPoint("valkey", "reprise.cluster.systems.valkey:Valkey", GROUP),
+    EntryPoint("zookeeper", "reprise.cluster.systems.zookeeper:ZooKeeper", GROUP),
 )
 """The systems that ship with Reprise."""
 _OF_ANY_PROGRAM = ("maelstrom",)

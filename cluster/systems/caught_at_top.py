@@ -18,9 +18,9 @@ from contextlib import suppress
 from functools import cache
 from typing import Final
 
-from cluster.backtraces import CAUGHT_AT_TOP, TRACEBACK
-from cluster.systems.last_words import is_about_outage
-from cluster.telling_line import is_routine
+from reprise.cluster.backtraces import CAUGHT_AT_TOP, TRACEBACK
+from reprise.cluster.systems.last_words import is_about_outage
+from reprise.cluster.telling_line import is_routine
 
 _FROM_THE_TOP: Final = re.compile(
     rf"^.*?(?P<group>Exception Group )?{re.escape(TRACEBACK)}\n"

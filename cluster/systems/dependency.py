@@ -12,9 +12,9 @@ from difflib import get_close_matches
 from functools import cache
 from typing import Any, ClassVar, Final
 
-from cluster.systems.catalogue import SHIPPED
-from cluster.systems.shipped import Shipped
-from cluster.systems.system import Service
+from reprise.cluster.systems.catalogue import SHIPPED
+from reprise.cluster.systems.shipped import Shipped
+from reprise.cluster.systems.system import Service
 
 _DATABASES: Final = {one.name: one for one in SHIPPED if one.name not in ("maelstrom", "pysyncobj")}
 _NOT_TAKEN: Final = ("client", "faults", "options", "value_bytes", "slow")

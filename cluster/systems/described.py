@@ -24,18 +24,23 @@ from typing import Annotated, Any
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.node_names import OWN
-from cluster.systems import maelstrom
-from cluster.systems.attributes import HOOKS, check_backups, check_service_name, check_values
-from cluster.systems.dependency import dependency
-from cluster.systems.placeholders import filled, unknown_placeholders
-from cluster.systems.protocols import PROTOCOLS
-from cluster.systems.protocols.protocol import Protocol
-from cluster.systems.protocols.redis import with_commands
-from cluster.systems.protocols.server import Server
-from cluster.systems.system import Node, Service, System
-from cluster.systems.weaknesses import OF_ANY_SERVICE
+from reprise.cluster.decoding import prepared
+from reprise.cluster.node_names import OWN
+from reprise.cluster.systems import maelstrom
+from reprise.cluster.systems.attributes import (
+    HOOKS,
+    check_backups,
+    check_service_name,
+    check_values,
+)
+from reprise.cluster.systems.dependency import dependency
+from reprise.cluster.systems.placeholders import filled, unknown_placeholders
+from reprise.cluster.systems.protocols import PROTOCOLS
+from reprise.cluster.systems.protocols.protocol import Protocol
+from reprise.cluster.systems.protocols.redis import with_commands
+from reprise.cluster.systems.protocols.server import Server
+from reprise.cluster.systems.system import Node, Service, System
+from reprise.cluster.systems.weaknesses import OF_ANY_SERVICE
 
 OF_REPLICAS = (
     *("snapshot_received", "on_old_disk", "old_disk_message", "majority_serves"),

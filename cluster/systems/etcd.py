@@ -14,10 +14,10 @@ from contextlib import aclosing, suppress
 from pathlib import Path
 from typing import Any
 
-from cluster.systems.replies import decoding
-from cluster.systems.shipped import Shipped, named_by_most, release_of
-from cluster.systems.system import Fail, Node
-from cluster.systems.weaknesses import OF_ETCD
+from reprise.cluster.systems.replies import decoding
+from reprise.cluster.systems.shipped import Shipped, named_by_most, release_of
+from reprise.cluster.systems.system import Fail, Node
+from reprise.cluster.systems.weaknesses import OF_ETCD
 
 _DEFINITE = (
     *("too many requests", "not leader", "duplicate key", "lease not found"),

@@ -10,9 +10,9 @@ from functools import cache
 from json import loads
 from typing import TYPE_CHECKING, Any, Final
 
-from cluster.systems.missing_library import with_remedy
-from cluster.systems.replies import decoding
-from cluster.systems.system import Fail, Missing, Node
+from reprise.cluster.systems.missing_library import with_remedy
+from reprise.cluster.systems.replies import decoding
+from reprise.cluster.systems.system import Fail, Missing, Node
 
 if TYPE_CHECKING:
     import ssl

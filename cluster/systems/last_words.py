@@ -6,8 +6,15 @@ import re
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from cluster.backtraces import TRACEBACK, Crash, crash_behind, is_caught, last_uncaught, members_of
-from cluster.telling_line import (
+from reprise.cluster.backtraces import (
+    TRACEBACK,
+    Crash,
+    crash_behind,
+    is_caught,
+    last_uncaught,
+    members_of,
+)
+from reprise.cluster.telling_line import (
     failure_told,
     is_crash,
     telling_line,

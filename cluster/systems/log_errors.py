@@ -11,7 +11,7 @@ from __future__ import annotations
 import re
 from collections.abc import Mapping
 
-from cluster.backtraces import IN_A_REQUEST, UNCAUGHT
+from reprise.cluster.backtraces import IN_A_REQUEST, UNCAUGHT
 
 _WORD = r"(?:(?<![\w./-])|(?<=\\[nrt]))"
 """The start of a word that is no part of a name or path; in JSON it may follow an

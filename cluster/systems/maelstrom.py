@@ -18,9 +18,9 @@ from contextlib import aclosing
 from pathlib import Path
 from typing import Any
 
-from cluster.systems.option_paths import is_one_path
-from cluster.systems.replies import decoding
-from cluster.systems.system import Fail, Node, System
+from reprise.cluster.systems.option_paths import is_one_path
+from reprise.cluster.systems.replies import decoding
+from reprise.cluster.systems.system import Fail, Node, System
 
 PORT = 4300
 

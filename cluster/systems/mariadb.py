@@ -10,9 +10,9 @@ from collections.abc import Mapping, Sequence
 from contextlib import closing
 from typing import Any, ClassVar
 
-from cluster.systems.replies import BadReply, decoding, is_raised_in
-from cluster.systems.shipped import Shipped
-from cluster.systems.system import Fail, Node
+from reprise.cluster.systems.replies import BadReply, decoding, is_raised_in
+from reprise.cluster.systems.shipped import Shipped
+from reprise.cluster.systems.system import Fail, Node
 
 _PREPARE = """
 set -e

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import closing
 
-from cluster.systems.mariadb import Client, MariaDB, arguments
-from cluster.systems.system import Node
+from reprise.cluster.systems.mariadb import Client, MariaDB, arguments
+from reprise.cluster.systems.system import Node
 
 _ID = "{number:08x}-0000-11ef-8000-000000000000"
 

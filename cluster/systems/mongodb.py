@@ -13,9 +13,9 @@ from struct import pack, unpack_from
 from typing import Any
 from uuid import UUID, uuid4
 
-from cluster.systems.replies import decoding
-from cluster.systems.shipped import Shipped, named_by_most
-from cluster.systems.system import Fail, Node
+from reprise.cluster.systems.replies import decoding
+from reprise.cluster.systems.shipped import Shipped, named_by_most
+from reprise.cluster.systems.system import Fail, Node
 
 _OP_MSG = 2013
 _HEADER_BYTES = 21

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from cluster.systems.mariadb import MariaDB, arguments
-from cluster.systems.system import Node
+from reprise.cluster.systems.mariadb import MariaDB, arguments
+from reprise.cluster.systems.system import Node
 
 _USERS = """
 create user root@'%', reprise@'%';

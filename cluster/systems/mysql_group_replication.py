@@ -16,9 +16,9 @@ from typing import Any
 
 import msgspec
 
-from cluster.systems.mariadb import Client
-from cluster.systems.mysql import MySQL
-from cluster.systems.system import Node
+from reprise.cluster.systems.mariadb import Client
+from reprise.cluster.systems.mysql import MySQL
+from reprise.cluster.systems.system import Node
 
 _INTERVAL_S = 1.0
 _INSIDE = ("ONLINE", "RECOVERING")

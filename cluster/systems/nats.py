@@ -13,11 +13,11 @@ from contextlib import aclosing, suppress
 from json import JSONDecodeError
 from typing import Any
 
-from cluster.systems.replies import BadReply, decoding
-from cluster.systems.shipped import Shipped, named_by_most, quoted, release_of
-from cluster.systems.system import Node, System
-from cluster.systems.weaknesses import NATS_UNSYNCED_LOG
-from cluster.weakness import Weakness
+from reprise.cluster.systems.replies import BadReply, decoding
+from reprise.cluster.systems.shipped import Shipped, named_by_most, quoted, release_of
+from reprise.cluster.systems.system import Node, System
+from reprise.cluster.systems.weaknesses import NATS_UNSYNCED_LOG
+from reprise.cluster.weakness import Weakness
 
 _MARK = "read"
 """How the subject ends of the message that each read publishes first."""

@@ -17,8 +17,8 @@ import re
 from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
-from cluster.node_names import OWN, service_of
-from cluster.systems.system import Node
+from reprise.cluster.node_names import OWN, service_of
+from reprise.cluster.systems.system import Node
 
 _LISTS = ("nodes", "peers")
 NAMES = ("name", "number", "address", "port", "data", "folder", *_LISTS, "version", "here")

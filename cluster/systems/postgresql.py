@@ -9,10 +9,10 @@ from collections.abc import Sequence
 from contextlib import aclosing
 from typing import Any
 
-from cluster.systems.replies import BadReply, decoding, is_raised_in
-from cluster.systems.shipped import Shipped
-from cluster.systems.system import Fail, Node
-from cluster.systems.weaknesses import POSTGRESQL_LOCK_FILE
+from reprise.cluster.systems.replies import BadReply, decoding, is_raised_in
+from reprise.cluster.systems.shipped import Shipped
+from reprise.cluster.systems.system import Fail, Node
+from reprise.cluster.systems.weaknesses import POSTGRESQL_LOCK_FILE
 
 _PROMISES = {
     "serializable": "serializable",

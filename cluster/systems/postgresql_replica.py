@@ -11,8 +11,8 @@ import asyncio
 from collections.abc import Sequence
 from typing import Any
 
-from cluster.systems.postgresql import DATABASE, Client, PostgreSQL
-from cluster.systems.system import Node
+from reprise.cluster.systems.postgresql import DATABASE, Client, PostgreSQL
+from reprise.cluster.systems.system import Node
 
 
 class PostgreSQLReplica(PostgreSQL):

@@ -15,9 +15,9 @@ from contextlib import closing
 from pathlib import Path
 from typing import Any
 
-from cluster.systems.replies import decoding
-from cluster.systems.shipped import Shipped, named_by_most
-from cluster.systems.system import Fail, Node
+from reprise.cluster.systems.replies import decoding
+from reprise.cluster.systems.shipped import Shipped, named_by_most
+from reprise.cluster.systems.system import Fail, Node
 
 
 class PySyncObj(Shipped):

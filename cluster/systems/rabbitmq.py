@@ -13,10 +13,10 @@ from contextlib import aclosing, suppress
 from pathlib import Path
 from urllib.parse import quote
 
-from cluster.systems.replies import decoding
-from cluster.systems.shipped import Shipped
-from cluster.systems.system import Fail, Node
-from cluster.systems.weaknesses import RABBITMQ_FEATURE_FLAGS
+from reprise.cluster.systems.replies import decoding
+from reprise.cluster.systems.shipped import Shipped
+from reprise.cluster.systems.system import Fail, Node
+from reprise.cluster.systems.weaknesses import RABBITMQ_FEATURE_FLAGS
 
 _QUEUE = "reprise"
 _GUEST = "guest"

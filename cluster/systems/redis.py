@@ -6,12 +6,16 @@ from collections.abc import Sequence
 from contextlib import aclosing
 from typing import Any
 
-from cluster.systems.redis_client import ErrorReply, KeyValueClient, numbers_in
-from cluster.systems.replies import decoding
-from cluster.systems.shipped import Shipped
-from cluster.systems.system import Fail, Node
-from cluster.systems.weaknesses import REDIS_LOG, REDIS_TORN_TRANSACTION, REDIS_UNSYNCED_READ
-from cluster.weakness import Weakness
+from reprise.cluster.systems.redis_client import ErrorReply, KeyValueClient, numbers_in
+from reprise.cluster.systems.replies import decoding
+from reprise.cluster.systems.shipped import Shipped
+from reprise.cluster.systems.system import Fail, Node
+from reprise.cluster.systems.weaknesses import (
+    REDIS_LOG,
+    REDIS_TORN_TRANSACTION,
+    REDIS_UNSYNCED_READ,
+)
+from reprise.cluster.weakness import Weakness
 
 _CAS = """
 if redis.call('GET', KEYS[1]) ~= ARGV[1] then return 0 end

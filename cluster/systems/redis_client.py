@@ -12,8 +12,8 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from cluster.systems.replies import BadReply, decoding
-from cluster.systems.system import Fail, Node
+from reprise.cluster.systems.replies import BadReply, decoding
+from reprise.cluster.systems.system import Fail, Node
 
 _REFUSALS = re.compile(
     r"(ASK|BUSY|CLUSTERDOWN|CROSSSLOT|DENIED|EXECABORT|LOADING|MASTERDOWN|MISCONF|MOVED|NOAUTH|NOCLUSTER"

@@ -7,11 +7,11 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from typing import Any, ClassVar, Final
 
-from cluster.systems.redis import Client
-from cluster.systems.redis_client import ErrorReply, KeyValueClient, numbers_in
-from cluster.systems.refused_commands import CommandRefused
-from cluster.systems.replies import BadReply, decoding
-from cluster.systems.system import Fail
+from reprise.cluster.systems.redis import Client
+from reprise.cluster.systems.redis_client import ErrorReply, KeyValueClient, numbers_in
+from reprise.cluster.systems.refused_commands import CommandRefused
+from reprise.cluster.systems.replies import BadReply, decoding
+from reprise.cluster.systems.system import Fail
 
 KEY: Final = "redis_commands"
 _BASIC: Final = ("PING", "GET", "SET")

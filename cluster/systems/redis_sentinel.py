@@ -10,11 +10,11 @@ from collections.abc import Sequence
 from contextlib import aclosing
 from typing import Any
 
-from cluster.systems.redis import Client, Redis
-from cluster.systems.redis_client import ErrorReply, KeyValueClient
-from cluster.systems.replies import decoding
-from cluster.systems.shipped import named_by_most, quoted
-from cluster.systems.system import Fail, Node
+from reprise.cluster.systems.redis import Client, Redis
+from reprise.cluster.systems.redis_client import ErrorReply, KeyValueClient
+from reprise.cluster.systems.replies import decoding
+from reprise.cluster.systems.shipped import named_by_most, quoted
+from reprise.cluster.systems.system import Fail, Node
 
 _SENTINEL_PORT = 26379
 _SERVER = """

@@ -14,7 +14,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from cluster.decoding import prepared
+from reprise.cluster.decoding import prepared
 
 _SHOWN_MAX = 200
 _UNDECODABLE = (

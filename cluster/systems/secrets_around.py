@@ -10,13 +10,17 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.masking.mask import Secrets
-from cluster.masking.recognition import is_generated, passwords_of
-from cluster.masking.variables import secrets_among
-from cluster.masking.written import CONFIGURATIONS, passwords_in_option, passwords_written_in
-from cluster.systems.attributes import HOOKS
-from cluster.systems.compose.deployment import deployment_in, secrets_of
-from cluster.systems.compose.surroundings import text_of, variables_in
+from reprise.cluster.masking.mask import Secrets
+from reprise.cluster.masking.recognition import is_generated, passwords_of
+from reprise.cluster.masking.variables import secrets_among
+from reprise.cluster.masking.written import (
+    CONFIGURATIONS,
+    passwords_in_option,
+    passwords_written_in,
+)
+from reprise.cluster.systems.attributes import HOOKS
+from reprise.cluster.systems.compose.deployment import deployment_in, secrets_of
+from reprise.cluster.systems.compose.surroundings import text_of, variables_in
 
 FILES_OF_VARIABLES = (".env*", "*.env")
 _SAMPLES = (".example", ".sample", ".template", ".dist")

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from contextvars import ContextVar
 
-from cluster.node_names import OWN, names_in, service_of
-from cluster.systems.compose.deployment import containers_of
-from cluster.systems.dependency import dependency, may_name_database
-from cluster.systems.system import Node, Service, System
+from reprise.cluster.node_names import OWN, names_in, service_of
+from reprise.cluster.systems.compose.deployment import containers_of
+from reprise.cluster.systems.dependency import dependency, may_name_database
+from reprise.cluster.systems.system import Node, Service, System
 
 _ASKS_FOR_VARIABLES = ContextVar("asks_for_variables", default=False)
 

@@ -15,7 +15,7 @@ from pathlib import Path
 from statistics import mode
 from typing import Any, ClassVar
 
-from cluster.systems.system import Node, System
+from reprise.cluster.systems.system import Node, System
 
 ANSWER_S = 0.4
 """How long a node may take to tell who leads."""

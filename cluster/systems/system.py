@@ -14,9 +14,9 @@ from inspect import isfunction
 from pathlib import Path
 from typing import Any, ClassVar
 
-from cluster.node_names import service_of
-from cluster.systems.log_errors import LOG_ERRORS
-from cluster.weakness import Weakness
+from reprise.cluster.node_names import service_of
+from reprise.cluster.systems.log_errors import LOG_ERRORS
+from reprise.cluster.weakness import Weakness
 
 
 class Fail(Exception):

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from cluster.systems.shipped import Shipped, quoted
-from cluster.systems.system import Fail, Node
+from reprise.cluster.systems.shipped import Shipped, quoted
+from reprise.cluster.systems.system import Fail, Node
 
 _START = """
 box.cfg{{work_dir = {data}, wal_mode = '{wal_mode}'}}

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from cluster.systems.redis import Redis
-from cluster.systems.system import Node
+from reprise.cluster.systems.redis import Redis
+from reprise.cluster.systems.system import Node
 
 
 class Valkey(Redis):

@@ -6,7 +6,7 @@ words say so.
 
 from typing import Final
 
-from cluster.weakness import Weakness
+from reprise.cluster.weakness import Weakness
 
 REDIS_LOG: Final = Weakness(
     r"(Bad file format|Unexpected end of file) reading the append only file \S+\.incr\.aof",

@@ -12,10 +12,10 @@ from collections.abc import Sequence
 from contextlib import closing, suppress
 from typing import Any
 
-from cluster.systems.replies import decoding
-from cluster.systems.shipped import Shipped, named_by_most
-from cluster.systems.system import Fail, Node
-from cluster.systems.weaknesses import ZOOKEEPER_FIRST_SNAPSHOT
+from reprise.cluster.systems.replies import decoding
+from reprise.cluster.systems.shipped import Shipped, named_by_most
+from reprise.cluster.systems.system import Fail, Node
+from reprise.cluster.systems.weaknesses import ZOOKEEPER_FIRST_SNAPSHOT
 
 _SETTINGS = """
 tickTime=500

@@ -12,7 +12,7 @@ from collections.abc import Iterator
 
 import msgspec
 
-from cluster.decoding import prepared
+from reprise.cluster.decoding import prepared
 
 ACTIVITY = "activity.msgpack"
 DATA_BYTES = 240

@@ -13,10 +13,10 @@ from fnmatch import fnmatchcase
 from itertools import accumulate, pairwise
 from typing import Any, Protocol
 
-from cluster.ledger import legible
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.tape import Stream
-from cluster.worlds.world import FileDamage
+from reprise.cluster.ledger import legible
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.tape import Stream
+from reprise.cluster.worlds.world import FileDamage
 
 
 class DamageImpossible(WorldFailed):

@@ -6,11 +6,11 @@ import sys
 import time
 from contextlib import closing
 
-from cluster.worlds.disks.mounted.mount_table import unmount_stale
-from cluster.worlds.disks.mounted.power_disk import remove_stale
-from cluster.worlds.linux.cleanup import end_leftovers, runtime_directory
-from cluster.worlds.linux.guard import CONTAINERS
-from cluster.worlds.linux.repair_journal import changes_directory, repair
+from reprise.cluster.worlds.disks.mounted.mount_table import unmount_stale
+from reprise.cluster.worlds.disks.mounted.power_disk import remove_stale
+from reprise.cluster.worlds.linux.cleanup import end_leftovers, runtime_directory
+from reprise.cluster.worlds.linux.guard import CONTAINERS
+from reprise.cluster.worlds.linux.repair_journal import changes_directory, repair
 
 _SETTLE_S = 0.2
 """Time for the kernel to end the children of the process."""
@@ -29,8 +29,8 @@ def main() -> None:
 
 
 def _remove_containers() -> None:
-    from cluster.worlds.hosts.docker.cleanup import remove_leftovers  # noqa: PLC0415 - an extra
-    from cluster.worlds.hosts.docker.daemon import connect  # noqa: PLC0415
+    from reprise.cluster.worlds.hosts.docker.cleanup import remove_leftovers  # noqa: PLC0415 - an extra
+    from reprise.cluster.worlds.hosts.docker.daemon import connect  # noqa: PLC0415
 
     with closing(connect()) as client:
         remove_leftovers(client)

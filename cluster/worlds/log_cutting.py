@@ -9,9 +9,9 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.worlds.file_tree import files_below
-from cluster.worlds.log_times import LOG, TIMES, LogTimes
+from reprise.cluster.decoding import prepared
+from reprise.cluster.worlds.file_tree import files_below
+from reprise.cluster.worlds.log_times import LOG, TIMES, LogTimes
 
 FIRST_BYTES, LAST_BYTES = 1 << 18, 3 << 18
 """What stays of a log, besides a line that says how much is gone."""

@@ -3,9 +3,9 @@
 import os
 from pathlib import Path
 
-from cluster.backtraces import Crash
-from cluster.masking.in_force import masked
-from cluster.telling_line import failure_told, telling_line
+from reprise.cluster.backtraces import Crash
+from reprise.cluster.masking.in_force import masked
+from reprise.cluster.telling_line import failure_told, telling_line
 
 _TAIL_BYTES = 4096
 _BACKTRACE_BYTES = 1 << 18

@@ -6,7 +6,7 @@ from typing import Protocol, runtime_checkable
 
 import msgspec
 
-from cluster.masking.mask import Secrets
+from reprise.cluster.masking.mask import Secrets
 
 NativeStack = tuple[tuple[str, int], ...]
 """See `Stack.native`; the paths are those that the process sees."""

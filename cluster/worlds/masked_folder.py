@@ -17,11 +17,11 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 
-from cluster.masking.in_force import lift, mask_error, put_in_force
-from cluster.masking.mask import Mask, Secrets, is_ordinary
-from cluster.python_path import module_path
-from cluster.worlds.linux.sparse_files import copy_file, data_blocks
-from cluster.worlds.log_times import TIMES
+from reprise.cluster.masking.in_force import lift, mask_error, put_in_force
+from reprise.cluster.masking.mask import Mask, Secrets, is_ordinary
+from reprise.cluster.python_path import module_path
+from reprise.cluster.worlds.linux.sparse_files import copy_file, data_blocks
+from reprise.cluster.worlds.log_times import TIMES
 
 _HEAD_BYTES = 8192
 """A file is binary if it has a zero among so many first bytes."""
@@ -109,7 +109,7 @@ def mask_folder(run: Path, secrets: Secrets, places: Sequence[str] = OF_A_RUN) -
 
 def mask_abandoned(run: Path, secrets: Secrets, places: Sequence[str] = OF_A_RUN) -> None:
     """Mask the folder of a run that was killed, and remove its copies of the host's files."""
-    from cluster.worlds.images.node_files import remove_unchanged  # noqa: PLC0415 - a guard starts fast
+    from reprise.cluster.worlds.images.node_files import remove_unchanged  # noqa: PLC0415 - a guard starts fast
 
     for copies in run.glob("nodes/*/disk/image"):
         shutil.rmtree(copies, ignore_errors=True)

@@ -12,7 +12,7 @@ from zlib import crc32
 
 import msgspec
 
-from cluster.masking.in_force import masked_head
+from reprise.cluster.masking.in_force import masked_head
 
 CLIENTS: Final = "clients"
 ANYBODY: Final = "any"

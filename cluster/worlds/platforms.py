@@ -6,8 +6,8 @@ import platform
 import re
 from pathlib import Path
 
-from cluster.command_name import CALLED
-from cluster.worlds.errors import HostUnfit, WorldUnavailable
+from reprise.cluster.command_name import CALLED
+from reprise.cluster.worlds.errors import HostUnfit, WorldUnavailable
 
 IN_A_CONTAINER = "a container needs --privileged"
 CONTROL_INSTEAD = f"{CALLED} control ... (a privileged container; needs only Docker)"

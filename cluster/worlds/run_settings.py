@@ -2,8 +2,8 @@
 
 import msgspec
 
-from cluster.rules import NEWEST_RULES, Rules
-from cluster.worlds.world import World
+from reprise.cluster.rules import NEWEST_RULES, Rules
+from reprise.cluster.worlds.world import World
 
 
 class RunSettings(msgspec.Struct, frozen=True, kw_only=True):

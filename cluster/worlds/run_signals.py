@@ -5,8 +5,8 @@ from typing import Protocol, TypeVar
 
 import msgspec
 
-from cluster.worlds.time_spent import RECOVERIES, TimeSpent
-from cluster.worlds.world import World
+from reprise.cluster.worlds.time_spent import RECOVERIES, TimeSpent
+from reprise.cluster.worlds.world import World
 
 Result = TypeVar("Result")
 

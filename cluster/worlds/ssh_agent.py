@@ -1,6 +1,6 @@
 """The agent: a process that runs one node on a remote host, for a harness on another machine.
 
-``python -m cluster.worlds.ssh_agent`` is started over SSH and exchanges `agent_messages` on
+``python -m reprise.cluster.worlds.ssh_agent`` is started over SSH and exchanges `agent_messages` on
 standard input and output. It is the parent of the node, so it gets the node's exit code, and the
 node dies with it. At the end of its input, or after `LEASE_S` without a message (the network drops
 everything, or the harness's machine hangs), it ends the node, undoes all changes of the host, and
@@ -15,8 +15,8 @@ import time
 from collections.abc import Awaitable, Callable
 from typing import TYPE_CHECKING, Any
 
-from cluster.worlds.errors import WorldFailed, WorldMissing
-from cluster.worlds.hosts.ssh.agent_messages import (
+from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
+from reprise.cluster.worlds.hosts.ssh.agent_messages import (
     Answer,
     Call,
     FileChunk,
@@ -25,12 +25,12 @@ from cluster.worlds.hosts.ssh.agent_messages import (
     ToHarness,
     message_frame,
 )
-from cluster.worlds.hosts.ssh.host_commands import HostCommands
-from cluster.worlds.hosts.ssh.node_commands import Send
-from cluster.worlds.hosts.ssh.system_commands import SystemCommands
+from reprise.cluster.worlds.hosts.ssh.host_commands import HostCommands
+from reprise.cluster.worlds.hosts.ssh.node_commands import Send
+from reprise.cluster.worlds.hosts.ssh.system_commands import SystemCommands
 
 if TYPE_CHECKING:
-    from cluster.worlds.reference.ssh.agent_commands import AgentCommands
+    from reprise.cluster.worlds.reference.ssh.agent_commands import AgentCommands
 
 LEASE_S = 20.0
 """How long the node runs at most after the last message from the harness."""
@@ -79,7 +79,7 @@ class _Catalogue:
     def of_reference_cluster(self) -> AgentCommands:
         """Return the commands for its node, which the host of a system never imports."""
         if self._reference is None:
-            from cluster.worlds.reference.ssh.agent_commands import AgentCommands  # noqa: PLC0415
+            from reprise.cluster.worlds.reference.ssh.agent_commands import AgentCommands  # noqa: PLC0415
 
             self._reference = AgentCommands(self._send)
             self._tasks.add(asyncio.create_task(self._reference.follow()))

@@ -9,8 +9,8 @@ import time
 from collections.abc import Sequence
 from typing import IO, Any
 
-from cluster.long_waits import named_wait
-from cluster.worlds.errors import WorldFailed
+from reprise.cluster.long_waits import named_wait
+from reprise.cluster.worlds.errors import WorldFailed
 
 TOOL_S = 60.0
 """The limit for a tool that usually ends at once."""

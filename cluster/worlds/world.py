@@ -16,10 +16,10 @@ from typing import Any, Generic, Literal, Protocol, TypeVar, runtime_checkable
 
 import msgspec
 
-from cluster.ledger import LedgerRecord
-from cluster.requests import CrashOrder, Reply, Request
-from cluster.trace import Event
-from cluster.worlds.message_points import Message, MessagePoint
+from reprise.cluster.ledger import LedgerRecord
+from reprise.cluster.requests import CrashOrder, Reply, Request
+from reprise.cluster.trace import Event
+from reprise.cluster.worlds.message_points import Message, MessagePoint
 
 __all__ = [
     "ClientFaults",

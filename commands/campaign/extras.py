@@ -2,11 +2,11 @@
 
 import sys
 
-from harness import fetching
-from harness.errors import UserMistake
-from harness.fetching import require
-from harness.scenario import Scenario
-from workloads.catalogue import WORKLOADS
+from reprise.harness import fetching
+from reprise.harness.errors import UserMistake
+from reprise.harness.fetching import require
+from reprise.harness.scenario import Scenario
+from reprise.workloads.catalogue import WORKLOADS
 
 _CIPHER = "cryptography"
 
@@ -25,7 +25,7 @@ CLIENTS = {
 
 def require_client(kind: type, name: str) -> None:
     """`require` the library of the shipped system or protocol that the system `kind` builds on."""
-    modules = [base.__module__.removeprefix("cluster.systems.") for base in kind.__mro__]
+    modules = [base.__module__.removeprefix("reprise.cluster.systems.") for base in kind.__mro__]
     protocol = getattr(getattr(kind, "description", None), "protocol", "")
     for module in sorted(CLIENTS.keys() & {*modules, protocol}):
         require(CLIENTS[module], extra="systems", purpose=f"the system {name}")

@@ -10,7 +10,7 @@ from __future__ import annotations
 import sys
 from collections.abc import Sequence
 
-from commands.cli.error_handling import run_command
+from reprise.commands.cli.error_handling import run_command
 
 __all__ = ["main"]
 

@@ -1,5 +1,5 @@
 """Start the command line: ``./reprise`` runs this file, child processes run ``python -m
-commands.cli``.
+reprise.commands.cli``.
 """
 
 from __future__ import annotations
@@ -62,12 +62,12 @@ try:
             signal.signal(number, _interrupt)
 
     if not __package__:
-        sys.path.append(str(Path(__file__).resolve().parents[2]))
-    from cluster.long_waits import LAST_RESORTS
-    from cluster.python_path import restore_python_path
-    from commands.cli import main as run_command_line
-    from commands.cli.client_watch import allow_watching
-    from commands.cli.ending import exit_at_once, exit_in_time
+        sys.path.append(str(Path(__file__).resolve().parents[2] / "src"))
+    from reprise.cluster.long_waits import LAST_RESORTS
+    from reprise.cluster.python_path import restore_python_path
+    from reprise.commands.cli import main as run_command_line
+    from reprise.commands.cli.client_watch import allow_watching
+    from reprise.commands.cli.ending import exit_at_once, exit_in_time
 except KeyboardInterrupt:
     # `main`, which would print "interrupted", is not imported yet.
     sys.exit(130)

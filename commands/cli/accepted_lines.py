@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from commands.cli.fitting import Verbatim
-from commands.cli.wrapping import wrapped
-from harness.checkers.run.rejoin import REPAIRS
-from harness.checkers.run.unexpected_exits import EXCUSED_MESSAGES, EXITS_EXCUSED
-from harness.records.cause_groups import groups_of_run, signature_of
-from harness.run_result import Summary
-from reports.incidents import accepted_phrase
-from reports.services import service_label
-from reports.wording import counted
+from reprise.commands.cli.fitting import Verbatim
+from reprise.commands.cli.wrapping import wrapped
+from reprise.harness.checkers.run.rejoin import REPAIRS
+from reprise.harness.checkers.run.unexpected_exits import EXCUSED_MESSAGES, EXITS_EXCUSED
+from reprise.harness.records.cause_groups import groups_of_run, signature_of
+from reprise.harness.run_result import Summary
+from reprise.reports.incidents import accepted_phrase
+from reprise.reports.services import service_label
+from reprise.reports.wording import counted
 
 CAUSES_SHOWN = 10
 """Further causes are shown only if they have a kept run."""

@@ -7,11 +7,11 @@ from pathlib import Path
 
 import msgspec
 
-from harness.checkers.entries import EVERY_CAUSE
-from harness.errors import UserMistake
-from harness.records.accept_file import add_accepted, read_accepted
-from harness.run_result import Summary
-from harness.scenario import Scenario
+from reprise.harness.checkers.entries import EVERY_CAUSE
+from reprise.harness.errors import UserMistake
+from reprise.harness.records.accept_file import add_accepted, read_accepted
+from reprise.harness.run_result import Summary
+from reprise.harness.scenario import Scenario
 
 
 def with_accepted(scenario: Scenario, file: Path | None, *, accept_all: bool) -> Scenario:

@@ -10,15 +10,21 @@ from typing import TYPE_CHECKING, Any, Final
 
 import click
 
-from commands.cli.exit_codes import Exit
-from commands.cli.find_run import StoredPath, cause_option
-from commands.cli.help_page import Command
-from commands.cli.options import host_options, jobs_option, output_options, reach_from, store_option
-from commands.cli.parameter_types import DURATION
-from harness.errors import UserMistake
+from reprise.commands.cli.exit_codes import Exit
+from reprise.commands.cli.find_run import StoredPath, cause_option
+from reprise.commands.cli.help_page import Command
+from reprise.commands.cli.options import (
+    host_options,
+    jobs_option,
+    output_options,
+    reach_from,
+    store_option,
+)
+from reprise.commands.cli.parameter_types import DURATION
+from reprise.harness.errors import UserMistake
 
 if TYPE_CHECKING:
-    from harness.records.bisection import Bisection
+    from reprise.harness.records.bisection import Bisection
 
 _CANDIDATES_SHOWN: Final = 10
 _HEADLINES: Final = {
@@ -77,12 +83,12 @@ def command(run: Path, budget_s: float | None, json: bool, quiet: bool, **values
     """  # noqa: D301 - click needs the backspace itself
     import msgspec
 
-    from commands.campaign.bisect.job import Order, bisect_run
-    from commands.campaign.run.places import ignore
-    from commands.campaign.run.replay import failure_of
-    from commands.campaign.subjects.catalogue import subject_of_run
-    from commands.cli.output import print_json
-    from harness.store import open_run
+    from reprise.commands.campaign.bisect.job import Order, bisect_run
+    from reprise.commands.campaign.run.places import ignore
+    from reprise.commands.campaign.run.replay import failure_of
+    from reprise.commands.campaign.subjects.catalogue import subject_of_run
+    from reprise.commands.cli.output import print_json
+    from reprise.harness.store import open_run
 
     folder = open_run(run)
     cause = failure_of(folder, "bisect", UserMistake, values["cause"] or "")
@@ -111,7 +117,7 @@ def command(run: Path, budget_s: float | None, json: bool, quiet: bool, **values
 
 
 def _lines(result: Bisection, headlines: dict[str, str]) -> list[str]:
-    from reports.guilt import cure_lines, runs_phrase
+    from reprise.reports.guilt import cure_lines, runs_phrase
 
     lines = [f"  {step.mark:4} {step.commit[:12]}  {runs_phrase(step)}" for step in result.tested]
     lines.append(headlines[result.end])

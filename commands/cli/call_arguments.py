@@ -11,11 +11,11 @@ from importlib import import_module
 from pathlib import Path
 from typing import Any
 
-from commands.campaign.subjects.known_names import WORLDS, known
-from harness.errors import UserMistake
-from harness.scenario import Scenario, ScenarioError, dump_scenario, load_scenario
-from harness.toml_places import located
-from reprise_child import USUAL_SEED
+from reprise.child_process import USUAL_SEED
+from reprise.commands.campaign.subjects.known_names import WORLDS, known
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import Scenario, ScenarioError, dump_scenario, load_scenario
+from reprise.harness.toml_places import located
 
 _PARAMETERS = {"budget": "budget_s", "options": "option"}
 _KEYS = {*Scenario.__struct_encode_fields__} - {"accept"}
@@ -23,15 +23,15 @@ _KEYS = {*Scenario.__struct_encode_fields__} - {"accept"}
 
 
 def command_values(command: str, request: Path) -> dict[str, Any]:
-    """Return the values of the parameters of `command` for the `request` of `reprise_child.call`.
+    """Return the values of the parameters of `command` for the `request` of `child_process.call`.
 
     What its options cannot say goes into a scenario file beside the request. Raises UserMistake.
     """
-    from commands.campaign.project.extensions import add_project
+    from reprise.commands.campaign.project.extensions import add_project
 
     given, folders = json.loads(request.read_text())
     add_project(folders)
-    names = {one.name for one in import_module(f"commands.cli.{command}").command.params}
+    names = {one.name for one in import_module(f"reprise.commands.cli.{command}").command.params}
     given = {name: value for name, value in given.items() if value not in (None, "")}
     if not isinstance(given.get("accept", ""), str):
         raise UserMistake(f"accept: give the path of a file, not {type(given['accept']).__name__}")
@@ -61,7 +61,7 @@ def runs_many_seeds(given: Mapping[str, Any]) -> bool:
     """Return whether the command ``run`` would try many seeds for these arguments of `run`: those
     of the simulated reference cluster, unless a seed or a key of a scenario is among them.
     """
-    from commands.cli.run import command
+    from reprise.commands.cli.run import command
 
     names = {parameter.name for parameter in command.params} - {"seed", "scenario", "system"}
     named = {name: value for name, value in given.items() if value not in (None, "")}
@@ -78,10 +78,10 @@ def checked_scenario(
     **settings: Any,
 ) -> Scenario:
     """Return the scenario that the arguments of `run` describe. Raises UserMistake."""
-    from commands.campaign.project.extensions import register
-    from commands.campaign.project.systems import full_name
-    from commands.campaign.subjects.catalogue import subject_of
-    from harness.toml_writer import dumps
+    from reprise.commands.campaign.project.extensions import register
+    from reprise.commands.campaign.project.systems import full_name
+    from reprise.commands.campaign.subjects.catalogue import subject_of
+    from reprise.harness.toml_writer import dumps
 
     _check_types(workload=workload, system=system, options=settings.get("options", {}))
     if bool(workload) == bool(scenario):
@@ -127,11 +127,11 @@ def _scenario_keys(
     among them. Files that it names are looked for beside it; those of a text in `folder`. Raises
     UserMistake.
     """
-    from commands.campaign.project.copies import stored_in_place
-    from commands.campaign.project.extensions import files_in, register
-    from commands.campaign.project.systems import absolute_paths
-    from commands.campaign.systems.execution import found_system
-    from harness.toml_reader import NotToml, parse_toml, read_toml_text
+    from reprise.commands.campaign.project.copies import stored_in_place
+    from reprise.commands.campaign.project.extensions import files_in, register
+    from reprise.commands.campaign.project.systems import absolute_paths
+    from reprise.commands.campaign.systems.execution import found_system
+    from reprise.harness.toml_reader import NotToml, parse_toml, read_toml_text
 
     if not isinstance(scenario, str | Path):
         raise UserMistake(f"scenario: give a path or TOML text, not {type(scenario).__name__}")

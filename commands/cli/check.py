@@ -18,13 +18,13 @@ from typing import Any, BinaryIO, Final
 import click
 import msgspec
 
-from cluster.command_name import CALLED
-from commands.cli.exit_codes import Exit, exit_for
-from commands.cli.help_page import Command
-from commands.cli.parameter_types import DURATION, LIST_OR_NOTHING
-from harness.checkers.checker import merge_valid
-from harness.errors import RunFailed, UserMistake
-from harness.run_result import CheckResult
+from reprise.cluster.command_name import CALLED
+from reprise.commands.cli.exit_codes import Exit, exit_for
+from reprise.commands.cli.help_page import Command
+from reprise.commands.cli.parameter_types import DURATION, LIST_OR_NOTHING
+from reprise.harness.checkers.checker import merge_valid
+from reprise.harness.errors import RunFailed, UserMistake
+from reprise.harness.run_result import CheckResult
 
 BUDGET_S: Final = 60.0
 
@@ -182,13 +182,13 @@ def command(files: tuple[Path, ...], json: bool, quiet: bool, **values: Any) -> 
     causal-convergence, causal-memory; session-guarantees, read-your-writes, monotonic-reads,
     monotonic-writes, writes-follow-reads, session-versions.
     """
-    from commands.campaign.extras import fetch_compiler
-    from commands.cli.check_file import check, model_for, print_check, result_line
-    from commands.cli.error_handling import save_traceback
-    from commands.cli.fitting import from_here
-    from harness.checkers.linearizable.compiled import on_compilation, providing_compiler
-    from harness.history.shown import short_lines
-    from harness.history.values import plain
+    from reprise.commands.campaign.extras import fetch_compiler
+    from reprise.commands.cli.check_file import check, model_for, print_check, result_line
+    from reprise.commands.cli.error_handling import save_traceback
+    from reprise.commands.cli.fitting import from_here
+    from reprise.harness.checkers.linearizable.compiled import on_compilation, providing_compiler
+    from reprise.harness.history.shown import short_lines
+    from reprise.harness.history.values import plain
 
     options = _check_options(values)
     if files.count(STANDARD_INPUT) > 1:
@@ -259,7 +259,7 @@ def _regular_file(path: Path) -> Iterator[Path]:
 
 def _copy(stream: BinaryIO, copy: BinaryIO, file: Path) -> None:
     """Copy `stream` to `file`. Raise UserMistake if it does not end, or a line of it does not."""
-    from harness.formats.source import BLOCK_BYTES, LINE_BYTES_MAX
+    from reprise.harness.formats.source import BLOCK_BYTES, LINE_BYTES_MAX
 
     line = 0
     while block := stream.read(BLOCK_BYTES):
@@ -289,8 +289,8 @@ def _write_report(
     """Write the report of a file, if one is wanted, and return its path. If that fails, print a
     warning: the verdict stands without it.
     """
-    from commands.cli.check_file import write_check_report
-    from harness.formats.catalogue import find_history
+    from reprise.commands.cli.check_file import write_check_report
+    from reprise.harness.formats.catalogue import find_history
 
     folder = None
     try:
@@ -315,7 +315,7 @@ def _check_options(values: dict[str, Any]) -> Any:
     """Return the options as data. Raise UserMistake for an initial value that is not EDN, and for
     two budgets.
     """
-    from commands.cli.check_file import SETTINGS, CheckOptions
+    from reprise.commands.cli.check_file import SETTINGS, CheckOptions
 
     if values["budget_s"] and values["budget_ms"]:
         raise UserMistake(
@@ -344,8 +344,8 @@ def _check_options(values: dict[str, Any]) -> Any:
 def _parse_initial(text: str | None) -> Any:
     if text is None:
         return None
-    from harness.formats.edn import EdnDamaged, read_form
-    from harness.history.values import Keyword
+    from reprise.harness.formats.edn import EdnDamaged, read_form
+    from reprise.harness.history.values import Keyword
 
     try:
         value, end = read_form(text)

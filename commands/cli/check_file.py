@@ -21,30 +21,30 @@ import click
 import msgspec
 import numpy as np
 
-from commands.cli.fitting import FAILURE_LINES, Block, Need, Verbatim, fitted
-from commands.cli.headline import headline
-from commands.cli.own_files import is_own, note_as_own, require_replaceable
-from commands.cli.parameter_types import unknown_name
-from commands.cli.restored_run import ask_across, restores_beside
-from harness.check.models import CONVENTIONS, JUDGES, Judge
-from harness.check.operations import ANY_INITIAL
-from harness.check.request import Question
-from harness.checkers.transactions.lattice import MODELS, anomalies_by_name, forbidden_by
-from harness.checkers.transactions.models import ALIASES, INSTEAD
-from harness.errors import RunFailed, UserMistake
-from harness.formats.catalogue import FORMATS, detect, find_history
-from harness.formats.source import TOO_DEEP
-from harness.history.columns import NEVER, Columns, without_collector
-from harness.history.joint import OF_CONVENTION
-from harness.history.shown import printable, short_lines, shortened
-from harness.history.text import in_words
-from harness.history.values import Keyword, plain
-from harness.run_result import CheckResult
-from harness.store import write_atomically
+from reprise.commands.cli.fitting import FAILURE_LINES, Block, Need, Verbatim, fitted
+from reprise.commands.cli.headline import headline
+from reprise.commands.cli.own_files import is_own, note_as_own, require_replaceable
+from reprise.commands.cli.parameter_types import unknown_name
+from reprise.commands.cli.restored_run import ask_across, restores_beside
+from reprise.harness.check.models import CONVENTIONS, JUDGES, Judge
+from reprise.harness.check.operations import ANY_INITIAL
+from reprise.harness.check.request import Question
+from reprise.harness.checkers.transactions.lattice import MODELS, anomalies_by_name, forbidden_by
+from reprise.harness.checkers.transactions.models import ALIASES, INSTEAD
+from reprise.harness.errors import RunFailed, UserMistake
+from reprise.harness.formats.catalogue import FORMATS, detect, find_history
+from reprise.harness.formats.source import TOO_DEEP
+from reprise.harness.history.columns import NEVER, Columns, without_collector
+from reprise.harness.history.joint import OF_CONVENTION
+from reprise.harness.history.shown import printable, short_lines, shortened
+from reprise.harness.history.text import in_words
+from reprise.harness.history.values import Keyword, plain
+from reprise.harness.run_result import CheckResult
+from reprise.harness.store import write_atomically
 
 if TYPE_CHECKING:
-    from reports.check_page import FindingOperations
-    from reports.svg import Bar
+    from reprise.reports.check_page import FindingOperations
+    from reprise.reports.svg import Bar
 
 
 _PAGE: Final = "report.html"
@@ -293,8 +293,8 @@ def write_check_report(
 
 def _report_files(checked: CheckedFile, command: str) -> dict[str, bytes]:
     """Return the files of a report by their names. The page comes last, as it needs the others."""
-    from reports.check_page import FINDINGS_MAX, render_check
-    from reports.svg import cycle
+    from reprise.reports.check_page import FINDINGS_MAX, render_check
+    from reprise.reports.svg import cycle
 
     results = checked.results
     evidence = results.evidence[:FINDINGS_MAX]
@@ -321,7 +321,7 @@ def _report_files(checked: CheckedFile, command: str) -> dict[str, bytes]:
 
 def _operations_of(finding: Mapping[str, Any], columns: Columns) -> FindingOperations:
     """Return the operations that a finding names, and those that overlap them."""
-    from reports.check_page import FindingOperations
+    from reprise.reports.check_page import FindingOperations
 
     labels: dict[int, str] = {}
     failed = [{**finding["failed_write"], "name": "failed:"}] if "failed_write" in finding else []
@@ -351,13 +351,13 @@ def _operations_of(finding: Mapping[str, Any], columns: Columns) -> FindingOpera
 
 
 def _value_text(operation: Mapping[str, Any]) -> str:
-    from reports.svg import in_words
+    from reprise.reports.svg import in_words
 
     return str(operation.get("words") or in_words(operation.get("value")))
 
 
 def _bar(columns: Columns, row: int, label: str | None) -> Bar:
-    from reports.svg import Bar
+    from reprise.reports.svg import Bar
 
     returned = int(columns.returned[row])
     return Bar(

@@ -1,6 +1,7 @@
-"""The process that `reprise_child.call` starts, as a script: ``child.py COMMAND REQUEST``.
+"""The process that `reprise.child_process.call` starts, as a script:
+``child.py IMPORT_FOLDER COMMAND REQUEST``.
 
-`reprise_child.explore` forks instead, and calls `explore`.
+`reprise.child_process.explore` forks instead, and calls `explore`.
 """
 
 import os
@@ -20,10 +21,8 @@ def _begin() -> None:
     for number in (signal.SIGINT, signal.SIGTERM):
         signal.signal(number, signal.default_int_handler)
     threading.Thread(target=_interrupt_when_input_ends, daemon=True).start()
-    # Before packages of the same names that the caller may have installed.
-    sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
-    from cluster.python_path import restore_python_path
-    from commands.cli.fitting import keep_whole_paths
+    from reprise.cluster.python_path import restore_python_path
+    from reprise.commands.cli.fitting import keep_whole_paths
 
     restore_python_path()
     keep_whole_paths()
@@ -32,9 +31,9 @@ def _begin() -> None:
 def explore(given: dict[str, Any]) -> int:
     """Run ``explore`` with the arguments of `reprise.explore`, and return its exit code."""
     _begin()
-    from commands.cli.error_handling import run_command
-    from commands.cli.explore import OF_A_PROGRAM
-    from harness.errors import UserMistake
+    from reprise.commands.cli.error_handling import run_command
+    from reprise.commands.cli.explore import OF_A_PROGRAM
+    from reprise.harness.errors import UserMistake
 
     def values() -> dict[str, Any]:
         named = {"budget_s": given.pop("budget", None)}
@@ -53,12 +52,13 @@ def explore(given: dict[str, Any]) -> int:
     return run_command(["explore", "--json"], values)
 
 
-def _main(name: str, request: str) -> int:
+def _main(import_folder: str, name: str, request: str) -> int:
+    sys.path.append(import_folder)  # the caller may have put Reprise on its path itself
     _begin()
-    from commands.cli.call_arguments import command_values
-    from commands.cli.client_watch import allow_watching
-    from commands.cli.ending import exit_in_time
-    from commands.cli.error_handling import run_command
+    from reprise.commands.cli.call_arguments import command_values
+    from reprise.commands.cli.client_watch import allow_watching
+    from reprise.commands.cli.ending import exit_in_time
+    from reprise.commands.cli.error_handling import run_command
 
     allow_watching()
     return exit_in_time(run_command([name], lambda: {name: command_values(name, Path(request))}))

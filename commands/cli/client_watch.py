@@ -38,7 +38,7 @@ def watch_client(system: str) -> None:
     """
     if not _may_fork or sys.platform != "linux":
         return
-    from commands.campaign.run.process_note import writing_note
+    from reprise.commands.campaign.run.process_note import writing_note
 
     _may_fork.clear()
     path = os.environ.pop(_VARIABLE, "") or _fork(system)
@@ -55,10 +55,10 @@ def _note_end(path: str) -> None:
 
 def _fork(system: str) -> str:
     """Return the path of the note in the child; the parent does not return."""
-    from cluster.python_path import hidden_python_path
-    from cluster.worlds.linux import linux_calls  # this file also runs as a script
-    from commands.campaign.run.sign_of_life import watch_silence
-    from commands.campaign.run.worker_process import is_safe_to_fork
+    from reprise.cluster.python_path import IMPORT_FOLDER, hidden_python_path
+    from reprise.cluster.worlds.linux import linux_calls  # this file also runs as a script
+    from reprise.commands.campaign.run.sign_of_life import watch_silence
+    from reprise.commands.campaign.run.worker_process import is_safe_to_fork
 
     note, parent = linux_calls.memfd_create("note", 0), os.getpid()
     path = f"/proc/{parent}/fd/{note}"
@@ -67,7 +67,7 @@ def _fork(system: str) -> str:
         stream.flush()
     before = signal.pthread_sigmask(signal.SIG_BLOCK, {*_PASSED_ON, signal.SIGCHLD})
     if child := os.fork():
-        words = [sys.executable, "-P", __file__, str(child), str(note), system]
+        words = [sys.executable, "-P", __file__, str(child), str(note), system, str(IMPORT_FOLDER)]
         with hidden_python_path():
             os.execv(sys.executable, words)  # noqa: S606 - this file
     os.close(note)
@@ -104,10 +104,9 @@ def _watch(child: int, note: int, system: str) -> NoReturn:
     with open(note, "rb") as file:
         if file.read().endswith(_ENDED) or -code in _PASSED_ON or code == _INTERRUPTED:
             sys.exit(code if code >= 0 else 128 - code)
-        sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
-        from commands.campaign.run.process_note import ProcessNote
-        from commands.cli.exit_codes import Exit
-        from harness.errors import UserMistake
+        from reprise.commands.campaign.run.process_note import ProcessNote
+        from reprise.commands.cli.exit_codes import Exit
+        from reprise.harness.errors import UserMistake
 
         error = ProcessNote(file).crash(system, code)
     sys.stderr.write(f"reprise: {error}\n")
@@ -115,4 +114,5 @@ def _watch(child: int, note: int, system: str) -> NoReturn:
 
 
 if __name__ == "__main__":
+    sys.path.append(sys.argv[4])
     _watch(int(sys.argv[1]), int(sys.argv[2]), sys.argv[3])

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import click
 
-from cluster.command_name import IN_CONTROL_CONTAINER
-from commands.cli.help_page import Command
-from harness.errors import UserMistake
+from reprise.cluster.command_name import IN_CONTROL_CONTAINER
+from reprise.commands.cli.help_page import Command
+from reprise.harness.errors import UserMistake
 
 _ONLY_OUTSIDE = ("control", "fetch", "test")
 
@@ -53,8 +53,8 @@ def command(
     The command is root on the machine of Docker's engine. It sees your git repository, or else the
     current folder, and the files that it writes become yours.
     """
-    from commands.campaign.control.launch import run_in_container
-    from commands.campaign.run.world_errors import world_errors
+    from reprise.commands.campaign.control.launch import run_in_container
+    from reprise.commands.campaign.run.world_errors import world_errors
 
     if IN_CONTROL_CONTAINER:
         raise UserMistake("this is the control container already; leave out the word control")

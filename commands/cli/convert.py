@@ -11,13 +11,13 @@ from typing import Any, BinaryIO, Final, cast
 
 import click
 
-from commands.cli.help_page import Command
-from commands.cli.parameter_types import unknown_name
-from harness.errors import UserMistake
-from harness.history.joint import OF_CONVENTION, part_of, require_workload, workloads_among
-from harness.history.operation import BESIDE_THE_LOAD, Operation
-from harness.history.shown import printable
-from harness.history.stores import require_one_store
+from reprise.commands.cli.help_page import Command
+from reprise.commands.cli.parameter_types import unknown_name
+from reprise.harness.errors import UserMistake
+from reprise.harness.history.joint import OF_CONVENTION, part_of, require_workload, workloads_among
+from reprise.harness.history.operation import BESIDE_THE_LOAD, Operation
+from reprise.harness.history.shown import printable
+from reprise.harness.history.stores import require_one_store
 
 VIEWER: Final = "porcupine"
 """The format that is not a history: the data of Porcupine's viewer."""
@@ -71,7 +71,7 @@ def command(file: Path, **values: Any) -> int:
         where = f"{error.filename}: " if error.filename else ""
         raise UserMistake(f"cannot convert {file}: {where}{error.strerror}") from None
     except RecursionError:
-        from harness.formats.source import TOO_DEEP
+        from reprise.harness.formats.source import TOO_DEEP
 
         raise UserMistake(f"{file}: {TOO_DEEP}") from None
     return 0
@@ -91,9 +91,9 @@ def _replacing(out: Path, file: Path) -> Iterator[BinaryIO]:
 
     Devices are opened directly. Raise UserMistake if `out` is a file of the user.
     """
-    from commands.cli.own_files import note_as_own, require_replaceable
-    from harness.formats.catalogue import find_history
-    from harness.store import replacing
+    from reprise.commands.cli.own_files import note_as_own, require_replaceable
+    from reprise.harness.formats.catalogue import find_history
+    from reprise.harness.store import replacing
 
     if out.exists() and not out.is_file():
         with out.open("wb") as opened:
@@ -109,9 +109,15 @@ def _convert(file: Path, values: dict[str, Any], out: BinaryIO) -> None:
     """Write `file` to `out`. Raise UserMistake for wrong options and HistoryDamaged for an
     unreadable history.
     """
-    from commands.cli.restored_run import restores_beside
-    from harness.formats.catalogue import FORMATS, detect, find_history, load_operations, origin_of
-    from harness.formats.writers import WRITERS
+    from reprise.commands.cli.restored_run import restores_beside
+    from reprise.harness.formats.catalogue import (
+        FORMATS,
+        detect,
+        find_history,
+        load_operations,
+        origin_of,
+    )
+    from reprise.harness.formats.writers import WRITERS
 
     path = find_history(file)
     name = detect(path) if values["format_name"] == "auto" else values["format_name"]
@@ -145,9 +151,9 @@ def _convert(file: Path, values: dict[str, Any], out: BinaryIO) -> None:
 
 def _write(operations: list[Operation], to: str, origin: str, out: BinaryIO) -> None:
     """Write `operations`, which have the conventions of `origin`, in the format `to`."""
-    from harness.formats.catalogue import FORMATS
-    from harness.formats.origin import CAN_NOTE, with_origin
-    from harness.formats.writers import WRITERS
+    from reprise.harness.formats.catalogue import FORMATS
+    from reprise.harness.formats.origin import CAN_NOTE, with_origin
+    from reprise.harness.formats.writers import WRITERS
 
     if to in CAN_NOTE and FORMATS[origin].conventions != FORMATS[to].conventions:
         lines = io.BytesIO()
@@ -168,10 +174,10 @@ def _of_the_workload(operations: list[Operation]) -> list[Operation]:
 
 
 def _to_viewer(path: Path, name: str, values: dict[str, Any], out: BinaryIO) -> None:
-    from harness.check.models import CONVENTIONS, JUDGES
-    from harness.formats.catalogue import FORMATS, load_columns, origin_of
-    from harness.formats.porcupine_viewer import write
-    from harness.history.conventions import independent
+    from reprise.harness.check.models import CONVENTIONS, JUDGES
+    from reprise.harness.formats.catalogue import FORMATS, load_columns, origin_of
+    from reprise.harness.formats.porcupine_viewer import write
+    from reprise.harness.history.conventions import independent
 
     if values["model"] is None:
         raise UserMistake(f"--to {VIEWER} needs --model, which defines how operations are read")

@@ -5,12 +5,12 @@ from __future__ import annotations
 import shlex
 from typing import Final
 
-from cluster.command_name import CALLED
-from commands.cli.fitting import Block, Need, Verbatim, fitted, from_here
-from commands.cli.headline import headline
-from harness.log_gist import gist
-from harness.records.crash_causes import NO_RECOVERY, CrashCause, Exploration
-from reports.crash_page import cause_remarks, exploration_headline, tried_phrase
+from reprise.cluster.command_name import CALLED
+from reprise.commands.cli.fitting import Block, Need, Verbatim, fitted, from_here
+from reprise.commands.cli.headline import headline
+from reprise.harness.log_gist import gist
+from reprise.harness.records.crash_causes import NO_RECOVERY, CrashCause, Exploration
+from reprise.reports.crash_page import cause_remarks, exploration_headline, tried_phrase
 
 _CAUSES_SHOWN: Final = 5
 _CALLERS_SHOWN: Final = 2

@@ -7,15 +7,15 @@ from collections.abc import Mapping
 
 import click
 
-from commands.campaign.doctor.examination import (
+from reprise.commands.campaign.doctor.examination import (
     FOR_OWN_TESTS,
     MAIN_JOB,
     PARTS,
     WAYS_IN,
     examine_machine,
 )
-from commands.cli.exit_codes import Exit
-from commands.cli.help_page import Command
+from reprise.commands.cli.exit_codes import Exit
+from reprise.commands.cli.help_page import Command
 
 Rows = dict[str, dict[str, str]]
 

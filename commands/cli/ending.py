@@ -7,7 +7,7 @@ import sys
 import threading
 from contextlib import suppress
 
-from commands.cli.exit_codes import Exit
+from reprise.commands.cli.exit_codes import Exit
 
 _EXIT_S = 1.5
 

@@ -307,12 +307,10 @@ def _connect(place: Path) -> Path:
     """
     packages = Path(_run(str(place / "bin" / "python"), "-I", "-c", _FOLDER).strip())
     # Relative, so that a checkout that is moved or copied takes its environment along.
-    _write(packages / "reprise.pth", f"{os.path.relpath(place.parent, packages)}\n")
-    # The import hook of an environment that an earlier release has made.
-    (packages / "reprise_libraries.py").unlink(missing_ok=True)
+    _write(packages / "reprise.pth", f"{os.path.relpath(place.parent / 'src', packages)}\n")
     about = packages / "reprise_checkout-0.dist-info"
     _write(about / "METADATA", "Metadata-Version: 2.1\nName: reprise-checkout\nVersion: 0\n")
-    _write(about / "entry_points.txt", "[pytest11]\nreprise_pytest = reprise_pytest\n")
+    _write(about / "entry_points.txt", "[pytest11]\nreprise = reprise.pytest_plugin\n")
     return packages
 
 

@@ -18,14 +18,15 @@ from typing import Any, Final
 
 import click
 
-from cluster.command_name import IN_CONTROL_CONTAINER
-from commands.cli.exit_codes import MEANINGS, Exit
-from commands.cli.help_page import Group
-from commands.cli.parameter_types import unknown_name
-from commands.cli.terminal import guarded_streams
-from harness.errors import RunFailed, UserMistake
-from harness.history.shown import short_lines
-from harness.manual import IN_CHECKOUT, with_installed_pages
+from reprise.cluster.command_name import IN_CONTROL_CONTAINER
+from reprise.cluster.python_path import IN_CHECKOUT
+from reprise.commands.cli.exit_codes import MEANINGS, Exit
+from reprise.commands.cli.help_page import Group
+from reprise.commands.cli.parameter_types import unknown_name
+from reprise.commands.cli.terminal import guarded_streams
+from reprise.harness.errors import RunFailed, UserMistake
+from reprise.harness.history.shown import short_lines
+from reprise.harness.manual import with_installed_pages
 
 COMMANDS: Final[dict[str, str]] = {
     "run": "Run a workload while faults are injected, and check the history.",
@@ -76,7 +77,11 @@ class _Commands(Group):
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command:
         if cmd_name not in COMMANDS:
             raise unknown_name("command", cmd_name, self.list_commands(ctx))
-        package = "commands.cli.reference" if cmd_name in _OF_REFERENCE_CLUSTER else "commands.cli"
+        package = (
+            "reprise.commands.cli.reference"
+            if cmd_name in _OF_REFERENCE_CLUSTER
+            else "reprise.commands.cli"
+        )
         command: click.Command = importlib.import_module(f"{package}.{cmd_name}").command
         return command
 
@@ -99,7 +104,7 @@ class _Commands(Group):
 
 def _print_version(context: click.Context, _option: click.Parameter, is_given: bool) -> None:
     if is_given:
-        from harness.own_release import release_words
+        from reprise.harness.own_release import release_words
 
         click.echo(f"reprise {release_words()}")
         context.exit()
@@ -145,7 +150,7 @@ def _run_command(arguments: list[str], values: Callable[[], dict[str, Any]]) -> 
         if sys.stdout is not None:
             sys.stdout.flush()
     except UserMistake as mistake:
-        from commands.cli.system_lines import with_system_line
+        from reprise.commands.cli.system_lines import with_system_line
 
         return _fail(with_system_line(str(mistake)), Exit.MISTAKE)
     except click.exceptions.NoArgsIsHelpError as bare:
@@ -173,7 +178,7 @@ def _run_command(arguments: list[str], values: Callable[[], dict[str, Any]]) -> 
     except MemoryError:
         return _fail("not enough memory", Exit.INTERNAL)
     except Exception as error:  # noqa: BLE001 - every other exception is a defect, of a user's file or of Reprise
-        from harness.user_files import mistake_in_file
+        from reprise.harness.user_files import mistake_in_file
 
         if isinstance(error.__cause__, KeyboardInterrupt):  # it fell into the making of a class
             return _fail("interrupted", Exit.INTERRUPTED)
@@ -190,7 +195,7 @@ def _run_command(arguments: list[str], values: Callable[[], dict[str, Any]]) -> 
 
 def _word_that_is_not_utf8(error: Exception) -> str:
     """Return the argument or the working directory whose bytes have caused `error`, or ``""``."""
-    from cluster.ledger import legible
+    from reprise.cluster.ledger import legible
 
     if isinstance(error, UnicodeEncodeError) and error.encoding == "utf-8":
         for word in (*sys.argv[1:], os.path.realpath(".")):

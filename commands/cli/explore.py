@@ -11,17 +11,17 @@ from typing import Any, Final
 
 import click
 
-from commands.cli.exit_codes import Exit
-from commands.cli.help_page import Group
-from commands.cli.options import (
+from reprise.commands.cli.exit_codes import Exit
+from reprise.commands.cli.help_page import Group
+from reprise.commands.cli.options import (
     key_value_option,
     no_zeros_option,
     output_options,
     store_option,
 )
-from commands.cli.parameter_types import DURATION
-from commands.cli.reference.explore import crashes, images
-from harness.errors import UserMistake
+from reprise.commands.cli.parameter_types import DURATION
+from reprise.commands.cli.reference.explore import crashes, images
+from reprise.harness.errors import UserMistake
 
 PHASES: Final = ("start", "load", "cluster", "rejoin", "life")
 OF_A_PROGRAM: Final = (
@@ -165,7 +165,7 @@ def command(
             raise UserMistake(f"explore: {given or '--system'} and a command exclude each other")
         return Exit.VALID
     if given:
-        from commands.cli.explore_program import explore_program
+        from reprise.commands.cli.explore_program import explore_program
 
         of_system = {"system": "--system", "phase": "--phase", "power": "--power", "at": "--at"}
         for name, flag in {**of_system, "crashes_max": "--crashes"}.items():
@@ -178,11 +178,11 @@ def command(
             "explore: name a command (images, crashes), a program with --run and --check, "
             "or a server with --system"
         )
-    from commands.cli.explore_system import explore_one_system, explore_running_cluster
+    from reprise.commands.cli.explore_system import explore_one_system, explore_running_cluster
 
     phase = how.pop("phase")
     if phase == "life":
-        from commands.cli.explore_life import explore_life
+        from reprise.commands.cli.explore_life import explore_life
 
         return explore_life(system, dict(option), world=world or "local", **how)
     if phase in ("start", "load"):

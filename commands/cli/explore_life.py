@@ -10,26 +10,26 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from cluster.systems.compose.deployment import containers_of
-from commands.campaign.run.interrupts import deferring_interrupts
-from commands.campaign.run.isolation import ensure_isolation
-from commands.campaign.run.store_check import check_store
-from commands.campaign.run.timestamps import start_time_now
-from commands.campaign.search.choices import FRESH_SEEDS
-from commands.campaign.search.job import run_seeds
-from commands.campaign.search.planner import SearchMode
-from commands.campaign.search.state_turns import OnlyStates
-from commands.campaign.subjects.catalogue import subject_of
-from commands.campaign.systems.execution import found_system
-from commands.campaign.systems.supported_workloads import Probe
-from commands.cli.exit_codes import exit_for
-from commands.cli.explore_system import explorable_cluster
-from commands.cli.isolation import prepare_worlds
-from commands.cli.output import finish, print_json
-from commands.cli.progress import progress, ticking
-from harness.errors import UserMistake
-from harness.scenario import Scenario
-from harness.store import Store
+from reprise.cluster.systems.compose.deployment import containers_of
+from reprise.commands.campaign.run.interrupts import deferring_interrupts
+from reprise.commands.campaign.run.isolation import ensure_isolation
+from reprise.commands.campaign.run.store_check import check_store
+from reprise.commands.campaign.run.timestamps import start_time_now
+from reprise.commands.campaign.search.choices import FRESH_SEEDS
+from reprise.commands.campaign.search.job import run_seeds
+from reprise.commands.campaign.search.planner import SearchMode
+from reprise.commands.campaign.search.state_turns import OnlyStates
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.commands.campaign.systems.execution import found_system
+from reprise.commands.campaign.systems.supported_workloads import Probe
+from reprise.commands.cli.exit_codes import exit_for
+from reprise.commands.cli.explore_system import explorable_cluster
+from reprise.commands.cli.isolation import prepare_worlds
+from reprise.commands.cli.output import finish, print_json
+from reprise.commands.cli.progress import progress, ticking
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import Store
 
 
 def explore_life(

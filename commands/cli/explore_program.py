@@ -8,19 +8,19 @@ from typing import Any
 
 import msgspec
 
-from cluster.command_name import as_called
-from commands.campaign.explore.program.request import request_for, require_machine
-from commands.campaign.explore.program.storing import explore_and_store
-from commands.cli.exit_codes import Exit, exit_for
-from commands.cli.progress import progress
-from harness.records.crash_causes import read_cause
+from reprise.cluster.command_name import as_called
+from reprise.commands.campaign.explore.program.request import request_for, require_machine
+from reprise.commands.campaign.explore.program.storing import explore_and_store
+from reprise.commands.cli.exit_codes import Exit, exit_for
+from reprise.commands.cli.progress import progress
+from reprise.harness.records.crash_causes import read_cause
 
 
 def explore_program(*, store: Path, json: bool, quiet: bool, **given: Any) -> int:
     """Explore, store and print what was found; return the exit code."""
     exploration = explore_and_store(request_for(**given), store, partial(progress, quiet=quiet))
-    from commands.cli.crash_causes import exploration_lines
-    from commands.cli.output import print_result
+    from reprise.commands.cli.crash_causes import exploration_lines
+    from reprise.commands.cli.output import print_result
 
     text = "\n".join(exploration_lines(exploration))
     print_result(text, msgspec.to_builtins(exploration), json=json, quiet=quiet)
@@ -29,9 +29,9 @@ def explore_program(*, store: Path, json: bool, quiet: bool, **given: Any) -> in
 
 def replay_cause(folder: Path, *, json: bool, quiet: bool) -> int:
     """Check the image in `folder` again, and print the outcome; return the exit code."""
-    from commands.campaign.explore.program.stored_causes import check_again, fails_alike
-    from commands.cli.crash_causes import cause_lines
-    from commands.cli.output import print_result
+    from reprise.commands.campaign.explore.program.stored_causes import check_again, fails_alike
+    from reprise.commands.cli.crash_causes import cause_lines
+    from reprise.commands.cli.output import print_result
 
     folder = folder.resolve()
     stored = read_cause(folder)

@@ -12,42 +12,46 @@ from typing import Any, get_args
 
 import msgspec
 
-from cluster.command_name import CALLED
-from cluster.decoding import prepared
-from cluster.systems.client_methods import methods_of
-from cluster.systems.compose.deployment import containers_of
-from cluster.systems.services import services_of
-from cluster.systems.system import System
-from cluster.worlds.disks.mounted.power_disk import NameRule
-from cluster.worlds.world import DiskCrash, DiskOperation
-from commands.campaign.explore.operation_crashes import Bounds, OperationCrashes, explore_system
-from commands.campaign.explore.single_node import WRITES
-from commands.campaign.project.systems import load_system, name_of, with_options
-from commands.campaign.run.evidence import keeping_evidence
-from commands.campaign.run.isolation import ensure_isolation
-from commands.campaign.run.progress import Progress
-from commands.campaign.run.store_check import check_store
-from commands.campaign.run.timestamps import start_time_now
-from commands.campaign.run.world_errors import world_errors
-from commands.campaign.search.file_crashes import FileCrashes
-from commands.campaign.search.many_seeds import search
-from commands.campaign.search.runner import Runner
-from commands.campaign.subjects.catalogue import subject_of
-from commands.campaign.systems.known_client import client_class
-from commands.campaign.systems.options import NAME_RULE
-from commands.cli.crash_causes import cause_lines
-from commands.cli.exit_codes import exit_for
-from commands.cli.fitting import Block, Need, Verbatim, fitted
-from commands.cli.headline import headline
-from commands.cli.output import print_result
-from commands.cli.progress import progress, ticking
-from harness.errors import RunFailed, UserMistake
-from harness.records.crash_causes import Exploration
-from harness.scenario import Scenario
-from harness.store import RunFolder, Store, folder_name, open_run
-from reports.crash_page import render_crash_page, tried_phrase
-from reports.loading import write_report
-from reports.wording import counted
+from reprise.cluster.command_name import CALLED
+from reprise.cluster.decoding import prepared
+from reprise.cluster.systems.client_methods import methods_of
+from reprise.cluster.systems.compose.deployment import containers_of
+from reprise.cluster.systems.services import services_of
+from reprise.cluster.systems.system import System
+from reprise.cluster.worlds.disks.mounted.power_disk import NameRule
+from reprise.cluster.worlds.world import DiskCrash, DiskOperation
+from reprise.commands.campaign.explore.operation_crashes import (
+    Bounds,
+    OperationCrashes,
+    explore_system,
+)
+from reprise.commands.campaign.explore.single_node import WRITES
+from reprise.commands.campaign.project.systems import load_system, name_of, with_options
+from reprise.commands.campaign.run.evidence import keeping_evidence
+from reprise.commands.campaign.run.isolation import ensure_isolation
+from reprise.commands.campaign.run.progress import Progress
+from reprise.commands.campaign.run.store_check import check_store
+from reprise.commands.campaign.run.timestamps import start_time_now
+from reprise.commands.campaign.run.world_errors import world_errors
+from reprise.commands.campaign.search.file_crashes import FileCrashes
+from reprise.commands.campaign.search.many_seeds import search
+from reprise.commands.campaign.search.runner import Runner
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.commands.campaign.systems.known_client import client_class
+from reprise.commands.campaign.systems.options import NAME_RULE
+from reprise.commands.cli.crash_causes import cause_lines
+from reprise.commands.cli.exit_codes import exit_for
+from reprise.commands.cli.fitting import Block, Need, Verbatim, fitted
+from reprise.commands.cli.headline import headline
+from reprise.commands.cli.output import print_result
+from reprise.commands.cli.progress import progress, ticking
+from reprise.harness.errors import RunFailed, UserMistake
+from reprise.harness.records.crash_causes import Exploration
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import RunFolder, Store, folder_name, open_run
+from reprise.reports.crash_page import render_crash_page, tried_phrase
+from reprise.reports.loading import write_report
+from reprise.reports.wording import counted
 
 CLUSTER_BUDGET_S = 300.0
 _SHOWN, _CAUSES_SHOWN = 12, 5

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import click
 
-from commands.cli.find_run import find_run_path
-from commands.cli.help_page import Command
-from harness.errors import UserMistake
-from harness.fetching import require
+from reprise.commands.cli.find_run import find_run_path
+from reprise.commands.cli.help_page import Command
+from reprise.harness.errors import UserMistake
+from reprise.harness.fetching import require
 
 
 @click.command(name="export", cls=Command, example="export store/latest --to csv")
@@ -32,10 +32,10 @@ def command(run: Path, kind: str | None, out: Path | None) -> int:
     operations has one row per client operation, faults one per injected fault, events one per trace
     event.
     """
-    from commands.cli.own_files import note_as_own, require_replaceable
-    from harness.store import RunFolder, withheld_rights
-    from reports.results.export import export, files_of
-    from reports.results.run_data import load, needs_analysis
+    from reprise.commands.cli.own_files import note_as_own, require_replaceable
+    from reprise.harness.store import RunFolder, withheld_rights
+    from reprise.reports.results.export import export, files_of
+    from reprise.reports.results.run_data import load, needs_analysis
 
     needs_analysis()
     loaded = load(find_run_path(run))

@@ -2,8 +2,8 @@
 
 import click
 
-from commands.cli.help_page import Command
-from harness.fetching import require
+from reprise.commands.cli.help_page import Command
+from reprise.harness.fetching import require
 
 
 @click.command(name="fetch", cls=Command, example="fetch")

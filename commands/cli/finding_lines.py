@@ -5,23 +5,23 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any
 
-from commands.cli.accepted_lines import CAUSES_SHOWN
-from commands.cli.fitting import Block, Need
-from commands.cli.wrapping import wrapped
-from harness.checkers.finding import Finding
-from harness.checkers.finding_order import FindingKind, alike, is_cause
-from harness.checkers.finding_order import summary as summary_of
-from harness.checkers.run.circumstances import where_it_showed
-from harness.checkers.run.recovery import is_about_recovery
-from harness.checkers.signature import error_and_place
-from harness.run_result import RunResult
-from harness.verdict import STIMULI
-from reports.incidents import incidents
-from reports.totals import CAPPED, is_capped, shown_kinds
-from reports.wording import counted
+from reprise.commands.cli.accepted_lines import CAUSES_SHOWN
+from reprise.commands.cli.fitting import Block, Need
+from reprise.commands.cli.wrapping import wrapped
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.finding_order import FindingKind, alike, is_cause
+from reprise.harness.checkers.finding_order import summary as summary_of
+from reprise.harness.checkers.run.circumstances import where_it_showed
+from reprise.harness.checkers.run.recovery import is_about_recovery
+from reprise.harness.checkers.signature import error_and_place
+from reprise.harness.run_result import RunResult
+from reprise.harness.verdict import STIMULI
+from reprise.reports.incidents import incidents
+from reprise.reports.totals import CAPPED, is_capped, shown_kinds
+from reprise.reports.wording import counted
 
 if TYPE_CHECKING:
-    from reports.findings import Card
+    from reprise.reports.findings import Card
 
 FINDINGS_SHOWN = 3
 _LINES_OF_FIRST, _LINES_OF_OTHERS = 6, 3

@@ -10,7 +10,7 @@ from enum import IntEnum
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from commands.cli.wrapping import WIDTH, wrapped
+from reprise.commands.cli.wrapping import WIDTH, wrapped
 
 FAILURE_LINES: Final = 25
 _LABEL: Final = re.compile(r" +\S.*?\S {3,}| {6,}|\s*(?:[a-z]+: +|[!✓✗?–] )?")

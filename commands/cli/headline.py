@@ -1,6 +1,6 @@
 """The first line of every verdict."""
 
-from harness.checkers.checker import Valid, verdict_word
+from reprise.harness.checkers.checker import Valid, verdict_word
 
 
 def headline(valid: Valid, subject: str, *parts: str, is_thin: bool = False) -> str:

@@ -7,9 +7,9 @@ from typing import Any
 
 import click
 
-from commands.campaign.run.sign_of_life import showing_life
-from harness.errors import UserMistake
-from harness.manual import with_installed_pages
+from reprise.commands.campaign.run.sign_of_life import showing_life
+from reprise.harness.errors import UserMistake
+from reprise.harness.manual import with_installed_pages
 
 
 class Command(click.Command):

@@ -6,16 +6,16 @@ import os
 from collections.abc import Sequence
 from typing import TYPE_CHECKING
 
-from cluster.worlds.hosts.ssh.addresses import SshAccess
-from cluster.worlds.platforms import CONTROL_INSTEAD
-from commands.campaign.run.isolation import ensure_isolation
-from commands.cli.client_watch import watch_client
-from commands.cli.output import print_notice
-from harness.errors import UserMistake
-from harness.scenario import Scenario
+from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
+from reprise.cluster.worlds.platforms import CONTROL_INSTEAD
+from reprise.commands.campaign.run.isolation import ensure_isolation
+from reprise.commands.cli.client_watch import watch_client
+from reprise.commands.cli.output import print_notice
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import Scenario
 
 if TYPE_CHECKING:
-    from commands.campaign.subjects.interface import Subject
+    from reprise.commands.campaign.subjects.interface import Subject
 
 
 def prepare_worlds(
@@ -24,8 +24,8 @@ def prepare_worlds(
     """Make the worlds of `scenarios` ready; see `ensure_isolation` and
     `commands.campaign.subjects.single_run.prepare`.
     """
-    from commands.campaign.project.systems import is_python_file
-    from commands.campaign.subjects.single_run import isolate, prepare
+    from reprise.commands.campaign.project.systems import is_python_file
+    from reprise.commands.campaign.subjects.single_run import isolate, prepare
 
     for scenario in scenarios:
         isolate(scenario)
@@ -38,8 +38,8 @@ def prepare_worlds(
 
 def seek_mounted_disks(scenarios: Sequence[Scenario]) -> None:
     """Start this command again in a user namespace, if only there the main job can mount disks."""
-    from cluster.worlds.hosts.namespaces.unprivileged import mounts_only_in_namespace
-    from commands.campaign.subjects.catalogue import subject_of
+    from reprise.cluster.worlds.hosts.namespaces.unprivileged import mounts_only_in_namespace
+    from reprise.commands.campaign.subjects.catalogue import subject_of
 
     # From a user namespace, neither containers nor other hosts can be reached.
     stays_here = {scenario.world for scenario in scenarios} <= {"sim", "local"}
@@ -50,8 +50,8 @@ def seek_mounted_disks(scenarios: Sequence[Scenario]) -> None:
 
 def prepare_first_start(scheduler: str, scenario: Scenario) -> None:
     """`prepare_worlds` for the start that tells a search which workloads a client supports."""
-    from commands.campaign.search.dask_pool import LOCAL
-    from commands.campaign.subjects.catalogue import subject_of
+    from reprise.commands.campaign.search.dask_pool import LOCAL
+    from reprise.commands.campaign.subjects.catalogue import subject_of
 
     isolates = subject_of(scenario.system).needs_namespaces(scenario.world)
     if scheduler not in ("", LOCAL) and isolates and os.geteuid() != 0:

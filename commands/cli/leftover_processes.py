@@ -12,8 +12,13 @@ from types import FrameType
 
 import click
 
-from cluster.worlds.linux.orphans import adopt_orphans, kill_children, reap_orphans, wait_for
-from commands.cli.exit_codes import Exit
+from reprise.cluster.worlds.linux.orphans import (
+    adopt_orphans,
+    kill_children,
+    reap_orphans,
+    wait_for,
+)
+from reprise.commands.cli.exit_codes import Exit
 
 
 def run_to_end(command: Sequence[str], folder: Path) -> int:

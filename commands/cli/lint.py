@@ -8,17 +8,17 @@ from typing import TYPE_CHECKING, Any
 
 import click
 
-from commands.campaign.run.world_errors import world_errors
-from commands.cli.client_watch import watch_client
-from commands.cli.exit_codes import exit_for
-from commands.cli.headline import headline
-from commands.cli.help_page import Command
-from commands.cli.options import key_value_option, output_options
-from commands.cli.progress import progress
+from reprise.commands.campaign.run.world_errors import world_errors
+from reprise.commands.cli.client_watch import watch_client
+from reprise.commands.cli.exit_codes import exit_for
+from reprise.commands.cli.headline import headline
+from reprise.commands.cli.help_page import Command
+from reprise.commands.cli.options import key_value_option, output_options
+from reprise.commands.cli.progress import progress
 
 if TYPE_CHECKING:
-    from commands.campaign.systems.lint_verdicts import MethodLint
-    from workloads.promise.definition import Definition
+    from reprise.commands.campaign.systems.lint_verdicts import MethodLint
+    from reprise.workloads.promise.definition import Definition
 
 
 @click.command(name="lint", cls=Command, example="lint --system ./mydb.py")
@@ -36,11 +36,16 @@ def command(system: str, option: tuple[tuple[str, Any], ...], json: bool, quiet:
     This drops replies of the database on purpose. The client must then neither report a failure
     nor send the request again: both make the history wrong.
     """
-    from commands.campaign.project.systems import is_python_file, load_system, name_of, with_options
-    from commands.campaign.run.evidence import temporary_run
-    from commands.campaign.run.isolation import ensure_isolation
-    from commands.campaign.systems.promise_lint import named_promises
-    from commands.cli.output import print_result
+    from reprise.commands.campaign.project.systems import (
+        is_python_file,
+        load_system,
+        name_of,
+        with_options,
+    )
+    from reprise.commands.campaign.run.evidence import temporary_run
+    from reprise.commands.campaign.run.isolation import ensure_isolation
+    from reprise.commands.campaign.systems.promise_lint import named_promises
+    from reprise.commands.cli.output import print_result
 
     kind = load_system(
         system, "the client of the reference cluster has tests of its own; name another system"
@@ -109,7 +114,7 @@ def _lint(
 
     Return the verdicts, the names of other methods, and why there is no client, if so.
     """
-    from commands.campaign.systems.client_lint import ClientFails, lint_system
+    from reprise.commands.campaign.systems.client_lint import ClientFails, lint_system
 
     try:
         with world_errors():

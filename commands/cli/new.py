@@ -11,13 +11,14 @@ from pathlib import Path
 
 import click
 
-from cluster.command_name import CALLED
-from commands.cli.help_page import Group
-from harness.errors import UserMistake
-from harness.manual import HOME, with_installed_pages
+from reprise.cluster.command_name import CALLED
+from reprise.cluster.python_path import ROOT
+from reprise.commands.cli.help_page import Group
+from reprise.harness.errors import UserMistake
+from reprise.harness.manual import with_installed_pages
 
 TEMPLATES = Path(__file__).parents[1] / "templates"
-EXAMPLES = HOME / "examples"
+EXAMPLES = ROOT / "examples"
 _SYSTEM = re.compile(r"^(class \w+\((reprise\.)?System\)|\[system\]|x-reprise:)", re.MULTILINE)
 
 

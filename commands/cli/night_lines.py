@@ -3,11 +3,11 @@
 from pathlib import Path
 from typing import Final
 
-from commands.cli.fitting import Block, Need, Verbatim, fitted, from_here, narrowed
-from commands.cli.wrapping import wrapped
-from reports.night_cause_rows import CauseRow, causes_phrase, commit_lines
-from reports.night_page import entry_lines, heading_of, render_summary, tested_code_lines
-from reports.night_summary import NightRow, NightView
+from reprise.commands.cli.fitting import Block, Need, Verbatim, fitted, from_here, narrowed
+from reprise.commands.cli.wrapping import wrapped
+from reprise.reports.night_cause_rows import CauseRow, causes_phrase, commit_lines
+from reprise.reports.night_page import entry_lines, heading_of, render_summary, tested_code_lines
+from reprise.reports.night_summary import NightRow, NightView
 
 _INDENT: Final = " " * 4
 _LINES_OF_FINDING: Final = 4

@@ -9,16 +9,16 @@ from typing import Any, Final
 import click
 import msgspec
 
-from commands.campaign.run.store_check import check_store
-from commands.cli.exit_codes import Exit
-from commands.cli.help_page import Command
-from commands.cli.options import output_options, read_text, scheduler_option, store_option
-from commands.cli.output import print_notice, print_result
-from commands.cli.progress import progress
-from harness.errors import UserMistake
-from harness.records.night_folder import NightFolder
-from harness.records.night_plan import NightPlan
-from harness.toml_places import located
+from reprise.commands.campaign.run.store_check import check_store
+from reprise.commands.cli.exit_codes import Exit
+from reprise.commands.cli.help_page import Command
+from reprise.commands.cli.options import output_options, read_text, scheduler_option, store_option
+from reprise.commands.cli.output import print_notice, print_result
+from reprise.commands.cli.progress import progress
+from reprise.harness.errors import UserMistake
+from reprise.harness.records.night_folder import NightFolder
+from reprise.harness.records.night_plan import NightPlan
+from reprise.harness.toml_places import located
 
 _EXITS: Final[dict[str, Exit]] = {
     "error": Exit.INTERNAL,
@@ -50,10 +50,10 @@ def command(
     Write an index page, JUnit XML and a text summary to STORE/nights. They list every cause as
     new, open, accepted, fixed or back. The exit code is that of the worst entry.
     """
-    from commands.campaign.nightly.loading import build_and_load
-    from commands.campaign.nightly.night import NightOutput, run_night
-    from commands.campaign.run.places import ignore
-    from commands.cli.nightly_entry import ENTRY_OUTPUT
+    from reprise.commands.campaign.nightly.loading import build_and_load
+    from reprise.commands.campaign.nightly.night import NightOutput, run_night
+    from reprise.commands.campaign.run.places import ignore
+    from reprise.commands.cli.nightly_entry import ENTRY_OUTPUT
 
     check_store(store)
     text = read_text(plan)
@@ -70,8 +70,8 @@ def command(
 
 def _print_result(plan: NightPlan, night: NightFolder, *, json: bool, quiet: bool) -> int:
     """Print the summary and return the exit code."""
-    from commands.cli.night_lines import night_lines
-    from reports.night_page import view_of
+    from reprise.commands.cli.night_lines import night_lines
+    from reprise.reports.night_page import view_of
 
     view = view_of(plan, night, is_portable=False)
     worst, text = next(iter(view.counts)), "\n".join(night_lines(view, night.index))

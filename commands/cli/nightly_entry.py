@@ -7,11 +7,11 @@ from typing import Final
 
 import click
 
-from commands.campaign.nightly import entry
-from commands.cli.crash_causes import exploration_lines
-from commands.cli.output import account_lines, cause_lines
-from harness.records.crash_causes import Exploration
-from harness.run_result import Summary
+from reprise.commands.campaign.nightly import entry
+from reprise.commands.cli.crash_causes import exploration_lines
+from reprise.commands.cli.output import account_lines, cause_lines
+from reprise.harness.records.crash_causes import Exploration
+from reprise.harness.run_result import Summary
 
 
 def _print_search(summary: Summary) -> None:

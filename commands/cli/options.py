@@ -17,17 +17,17 @@ from typing import TYPE_CHECKING, Any, Final, TypeVar
 import click
 import msgspec
 
-from commands.campaign.run.store_check import check_store
-from commands.campaign.subjects.known_names import COMPATS, WORLDS, known
-from commands.cli.find_run import StoredPath
-from commands.cli.parameter_types import DURATION, KEY_VALUE, LIST, unknown_name
-from harness.errors import UserMistake
-from harness.fault_names import (
+from reprise.commands.campaign.run.store_check import check_store
+from reprise.commands.campaign.subjects.known_names import COMPATS, WORLDS, known
+from reprise.commands.cli.find_run import StoredPath
+from reprise.commands.cli.parameter_types import DURATION, KEY_VALUE, LIST, unknown_name
+from reprise.harness.errors import UserMistake
+from reprise.harness.fault_names import (
     stored_nemeses,
 )
 
 if TYPE_CHECKING:
-    from harness.scenario import Known, Scenario
+    from reprise.harness.scenario import Known, Scenario
 
 
 Command = TypeVar("Command", bound=Callable[..., Any])
@@ -65,7 +65,7 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
     """The `Subject` that is tested. Copies of the request keep it, and so its loaded system."""
 
     def __post_init__(self) -> None:
-        from commands.campaign.subjects.catalogue import subject_of
+        from reprise.commands.campaign.subjects.catalogue import subject_of
 
         subject = self.subject or subject_of(self.scenario("", "", 0).system)
         msgspec.structs.force_setattr(self, "subject", subject)
@@ -74,7 +74,7 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
         """Return the scenario of one run. Options override the file, the file overrides the
         defaults.
         """
-        from harness.scenario import Scenario
+        from reprise.harness.scenario import Scenario
 
         base = self.file or Scenario(workload=workload)
         return msgspec.structs.replace(
@@ -84,7 +84,7 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
 
 def _named(values: Mapping[str, Any], what: str) -> tuple[str, ...]:
     """Return the workload or nemeses that options or the scenario file name, unchecked."""
-    from harness.toml_reader import NotToml, parse_toml
+    from reprise.harness.toml_reader import NotToml, parse_toml
 
     given = values[what]
     if given is None and values["scenario"]:
@@ -96,9 +96,9 @@ def _named(values: Mapping[str, Any], what: str) -> tuple[str, ...]:
 
 def _scenario_in(path: Path, names: Known, system: str | None) -> Scenario:
     """Read the scenario file `path` for ``--system``, if given. Raise UserMistake with its name."""
-    from commands.campaign.subjects.catalogue import scenario_from_file
-    from harness.scenario import ScenarioError, load_scenario
-    from harness.toml_places import located
+    from reprise.commands.campaign.subjects.catalogue import scenario_from_file
+    from reprise.harness.scenario import ScenarioError, load_scenario
+    from reprise.harness.toml_places import located
 
     text = read_text(path)
     try:
@@ -109,8 +109,8 @@ def _scenario_in(path: Path, names: Known, system: str | None) -> Scenario:
 
 def request_from(values: Mapping[str, Any]) -> Request:
     """Return the parsed options as a checked request. Raise UserMistake for an unknown name."""
-    from commands.campaign.project.extensions import register
-    from harness.scenario import Scenario, check_names, parse_concurrency
+    from reprise.commands.campaign.project.extensions import register
+    from reprise.harness.scenario import Scenario, check_names, parse_concurrency
 
     folder = values["scenario"].parent if values["scenario"] else None
     register(_named(values, "workload"), _named(values, "nemesis"), folder)
@@ -162,7 +162,7 @@ def reach_from(values: Mapping[str, Any]) -> Any:
     """Return how to reach the hosts of the world ssh; the defaults where the command has no such
     options.
     """
-    from cluster.worlds.hosts.ssh.addresses import SshAccess
+    from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
 
     return SshAccess(
         hosts=values.get("hosts") or (),
@@ -183,12 +183,12 @@ def _changes(values: Mapping[str, Any], base: Scenario) -> dict[str, Any]:
     if values.get("no_zeros"):
         changes["zeros"] = False
     if values.get("system") is not None:
-        from commands.campaign.project.systems import full_name
+        from reprise.commands.campaign.project.systems import full_name
 
         changes["system"] = full_name(values["system"])
 
     if values["nemesis"] is not None:
-        from harness.scenario import PROFILE
+        from reprise.harness.scenario import PROFILE
 
         changes["nemesis"] = stored_nemeses(values["nemesis"], known().nemeses)
         # The faults are no longer those that a search drew.
@@ -199,7 +199,7 @@ def _changes(values: Mapping[str, Any], base: Scenario) -> dict[str, Any]:
             changes["options"] = options
             base = msgspec.structs.replace(base, options=options)
     if values["option"]:
-        from commands.campaign.subjects.catalogue import subject_of
+        from reprise.commands.campaign.subjects.catalogue import subject_of
 
         subject = subject_of(changes.get("system", base.system))
         given = subject.with_whole_paths(dict(values["option"]), Path.cwd())
@@ -211,7 +211,7 @@ def read_text(path: Path) -> str:
     """Return the text of a TOML file that the user named. Raise UserMistake if it cannot
     be read.
     """
-    from harness.toml_reader import read_toml_text
+    from reprise.harness.toml_reader import read_toml_text
 
     return read_toml_text(path)
 
@@ -219,7 +219,7 @@ def read_text(path: Path) -> str:
 def _with_dask(_context: click.Context, _option: click.Parameter, scheduler: str) -> str:
     """Get dask now. Later a budget is running, and a run without root has no network."""
     if scheduler:
-        from harness.fetching import require
+        from reprise.harness.fetching import require
 
         require("distributed", extra="distributed", purpose="--scheduler")
     return scheduler

@@ -15,9 +15,9 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 import msgspec
 
-from cluster.command_name import CALLED, as_called
-from cluster.worlds.hosts.simulator.departures import blame, listed
-from commands.cli.accepted_lines import (
+from reprise.cluster.command_name import CALLED, as_called
+from reprise.cluster.worlds.hosts.simulator.departures import blame, listed
+from reprise.commands.cli.accepted_lines import (
     CAUSES_SHOWN,
     EXCUSED,
     accepted_in_short,
@@ -25,50 +25,69 @@ from commands.cli.accepted_lines import (
     allowed_lines,
     how_to_accept,
 )
-from commands.cli.finding_lines import FINDINGS_SHOWN, finding_blocks, finding_lines, matters
-from commands.cli.fitting import FAILURE_LINES, Block, Need, Verbatim, fitted, from_here, narrowed
-from commands.cli.headline import headline
-from commands.cli.terminal import unguarded
-from commands.cli.tested_lines import MAIN_LINES, PASS_LINES, gap_lines, with_fewer_ticks
-from commands.cli.wrapping import wrapped
-from harness.checkers.checker import UNKNOWN, verdict_word
-from harness.checkers.finding import Finding
-from harness.checkers.finding_order import alike
-from harness.checkers.finding_order import summary as summary_of
-from harness.checkers.run.circumstances import UNSYNCED, ZEROS
-from harness.checkers.run.shared_data import DISTURBED
-from harness.checkers.run.unused_disks import NOT_FSYNCED
-from harness.history.shown import printable
-from harness.manual import with_installed_pages
-from harness.records.cause_groups import signature_of
-from harness.records.failure_cause import Cause
-from harness.records.job import JobPart, job_of
-from harness.run_result import Summary
-from harness.store import NotARunFolder, open_run
-from reports.accounts import (
+from reprise.commands.cli.finding_lines import (
+    FINDINGS_SHOWN,
+    finding_blocks,
+    finding_lines,
+    matters,
+)
+from reprise.commands.cli.fitting import (
+    FAILURE_LINES,
+    Block,
+    Need,
+    Verbatim,
+    fitted,
+    from_here,
+    narrowed,
+)
+from reprise.commands.cli.headline import headline
+from reprise.commands.cli.terminal import unguarded
+from reprise.commands.cli.tested_lines import MAIN_LINES, PASS_LINES, gap_lines, with_fewer_ticks
+from reprise.commands.cli.wrapping import wrapped
+from reprise.harness.checkers.checker import UNKNOWN, verdict_word
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.finding_order import alike
+from reprise.harness.checkers.finding_order import summary as summary_of
+from reprise.harness.checkers.run.circumstances import UNSYNCED, ZEROS
+from reprise.harness.checkers.run.shared_data import DISTURBED
+from reprise.harness.checkers.run.unused_disks import NOT_FSYNCED
+from reprise.harness.history.shown import printable
+from reprise.harness.manual import with_installed_pages
+from reprise.harness.records.cause_groups import signature_of
+from reprise.harness.records.failure_cause import Cause
+from reprise.harness.records.job import JobPart, job_of
+from reprise.harness.run_result import Summary
+from reprise.harness.store import NotARunFolder, open_run
+from reprise.reports.accounts import (
     group_phrase,
     happened_phrase,
     runs_phrase,
 )
-from reports.catalogue import keys_and_gaps
-from reports.cluster_crash import state_lines
-from reports.crash_lines import crash_of_story, first_card
-from reports.fault_counts import faults_phrase
-from reports.guarantees import guarantee_table, guarantees
-from reports.incidents import accepted_phrase
-from reports.job_lines import job_guarantees, rollbacks_phrase
-from reports.own_words import explained
-from reports.services import (
+from reprise.reports.catalogue import keys_and_gaps
+from reprise.reports.cluster_crash import state_lines
+from reprise.reports.crash_lines import crash_of_story, first_card
+from reprise.reports.fault_counts import faults_phrase
+from reprise.reports.guarantees import guarantee_table, guarantees
+from reprise.reports.incidents import accepted_phrase
+from reprise.reports.job_lines import job_guarantees, rollbacks_phrase
+from reprise.reports.own_words import explained
+from reprise.reports.services import (
     cluster_phrase,
     limit_phrases,
     services_phrase,
 )
-from reports.tested import progress_phrase, states_phrase
-from reports.totals import totals
-from reports.wording import counted, options_phrase, version_phrase, versions_phrase, zeros_phrase
+from reprise.reports.tested import progress_phrase, states_phrase
+from reprise.reports.totals import totals
+from reprise.reports.wording import (
+    counted,
+    options_phrase,
+    version_phrase,
+    versions_phrase,
+    zeros_phrase,
+)
 
 if TYPE_CHECKING:
-    from reports.findings import Card
+    from reprise.reports.findings import Card
 
 VERDICT_WORDS: Final = {valid: verdict_word(valid).upper() for valid in (True, False, UNKNOWN)}
 """Only for programs that import it."""
@@ -83,7 +102,7 @@ def finish(
     summary: Mapping[str, Any], *, quiet: bool, verbose: bool = False, all_runs: bool = False
 ) -> None:
     """Write the HTML reports of a run or search, and print its summary unless `quiet`."""
-    from reports.loading import write_report
+    from reprise.reports.loading import write_report
 
     summary = Summary.of(summary)
     # A page for a run that was cut off is not worth more time after the budget.
@@ -404,7 +423,7 @@ def _first_card(summary: Summary) -> Card | None:
 
 
 def _story_lines(card: Card) -> list[str]:
-    from reports.element.short_form import short_story
+    from reprise.reports.element.short_form import short_story
 
     lines = short_story(card)
     return [("  " if place else "  story:     ") + line for place, line in enumerate(lines)]

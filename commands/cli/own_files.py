@@ -14,8 +14,8 @@ from contextlib import suppress
 from hashlib import file_digest, sha256
 from pathlib import Path
 
-from cluster.user_cache import cache_folder
-from harness.errors import UserMistake
+from reprise.cluster.user_cache import cache_folder
+from reprise.harness.errors import UserMistake
 
 
 def is_own(file: Path) -> bool:

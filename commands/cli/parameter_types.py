@@ -10,8 +10,8 @@ from typing import Any, Final
 
 import click
 
-from cluster.long_waits import WAIT_S_MAX
-from harness.errors import UserMistake, allowed_names
+from reprise.cluster.long_waits import WAIT_S_MAX
+from reprise.harness.errors import UserMistake, allowed_names
 
 _SECONDS: Final = {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0, "": 1.0}
 

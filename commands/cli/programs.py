@@ -9,21 +9,21 @@ from functools import partial
 from pathlib import Path
 from typing import Any
 
-from commands.campaign.extras import fetch_compiler
-from commands.campaign.run.timestamps import start_time_now
-from commands.cli.accepting import with_accepted, write_accepted
-from commands.cli.call_arguments import checked_scenario, runs_many_seeds
-from commands.cli.exit_codes import Exit
-from harness.checkers.checker import UNKNOWN, Verdict
-from harness.checkers.evidence import finding
-from harness.checkers.finding import STIMULUS
-from harness.errors import RunFailed, UserMistake, allowed_names
-from harness.records.fix_evidence import Lack
-from harness.scenario import WORKLOAD_RULES, Scenario, dump_scenario
-from harness.store import Store, open_run
-from reports.results.run_data import Result, load
-from reprise_child import Answer, call
-from reprise_child import explore as explore_in_fork
+from reprise.child_process import Answer, call
+from reprise.child_process import explore as explore_in_fork
+from reprise.commands.campaign.extras import fetch_compiler
+from reprise.commands.campaign.run.timestamps import start_time_now
+from reprise.commands.cli.accepting import with_accepted, write_accepted
+from reprise.commands.cli.call_arguments import checked_scenario, runs_many_seeds
+from reprise.commands.cli.exit_codes import Exit
+from reprise.harness.checkers.checker import UNKNOWN, Verdict
+from reprise.harness.checkers.evidence import finding
+from reprise.harness.checkers.finding import STIMULUS
+from reprise.harness.errors import RunFailed, UserMistake, allowed_names
+from reprise.harness.records.fix_evidence import Lack
+from reprise.harness.scenario import WORKLOAD_RULES, Scenario, dump_scenario
+from reprise.harness.store import Store, open_run
+from reprise.reports.results.run_data import Result, load
 
 __all__ = ["Result", "check", "explore", "load", "replay", "run", "search", "shrink"]
 
@@ -52,10 +52,10 @@ def run(
     A regression test gives the faults of its failure as `must_reach`: a run that passes without
     them is unknown.
     """
-    from cluster.systems.compose.loading import forget_deployments
-    from commands.campaign.subjects.catalogue import subject_of
-    from commands.campaign.subjects.single_run import prepare, run_seed
-    from reports.loading import write_report
+    from reprise.cluster.systems.compose.loading import forget_deployments
+    from reprise.commands.campaign.subjects.catalogue import subject_of
+    from reprise.commands.campaign.subjects.single_run import prepare, run_seed
+    from reprise.reports.loading import write_report
 
     given = {
         "workload": workload,
@@ -92,8 +92,8 @@ def _reaching(
     faults: Mapping[str, Any], checked: Scenario, run_once: Callable[..., Result]
 ) -> Result:
     """Run `checked`; if it passes without a crash among `faults`, also its neighbouring crashes."""
-    from commands.campaign.repeating.neighbours import deciding_run
-    from commands.campaign.shrink.reached_crashes import NOT_REACHED, lack_of_faults
+    from reprise.commands.campaign.repeating.neighbours import deciding_run
+    from reprise.commands.campaign.shrink.reached_crashes import NOT_REACHED, lack_of_faults
 
     def attempt(scenario: Scenario, **_: bool) -> tuple[Result, Lack | None, Mapping[str, Any]]:
         result = run_once(scenario=dump_scenario(scenario))
@@ -165,9 +165,9 @@ def check(history: str | Path, model: str, **options: Any) -> Verdict:
     `initial`, `silent_nil`, and those of single models under the names of the command:
     `total_amount`, `allow_negative_balances`, `max_holds`, `group_size`, `linearizable`.
     """
-    from commands.cli.check_file import SETTINGS, CheckOptions
-    from commands.cli.check_file import check as check_file
-    from harness.checkers.linearizable.compiled import providing_compiler
+    from reprise.commands.cli.check_file import SETTINGS, CheckOptions
+    from reprise.commands.cli.check_file import check as check_file
+    from reprise.harness.checkers.linearizable.compiled import providing_compiler
 
     if not isinstance(history, str | os.PathLike):
         raise UserMistake(f"history: give the path of a file, not {type(history).__name__}")

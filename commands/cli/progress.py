@@ -13,10 +13,10 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Final, TextIO
 
-from commands.campaign.run.progress import Progress, Silent
-from commands.campaign.run.sign_of_life import PROGRESS_THREAD, shown_otherwise
-from commands.cli.terminal import guarded_streams, unguarded
-from harness.history.shown import printable
+from reprise.commands.campaign.run.progress import Progress, Silent
+from reprise.commands.campaign.run.sign_of_life import PROGRESS_THREAD, shown_otherwise
+from reprise.commands.cli.terminal import guarded_streams, unguarded
+from reprise.harness.history.shown import printable
 
 PLAIN_LINE_INTERVAL_NS: Final = 5_000_000_000
 _COLUMNS_FOR_A_BAR: Final = 70

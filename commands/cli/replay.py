@@ -9,15 +9,15 @@ from typing import Any
 
 import click
 
-from commands.campaign.run.store_check import check_store
-from commands.campaign.run.timestamps import start_time_now
-from commands.campaign.subjects.known_names import WORLDS
-from commands.cli.find_run import StoredPath, cause_option
-from commands.cli.help_page import Command
-from commands.cli.options import copy_option, host_options, output_options, store_option
-from commands.cli.parameter_types import DURATION
-from commands.cli.progress import progress
-from harness.errors import UserMistake
+from reprise.commands.campaign.run.store_check import check_store
+from reprise.commands.campaign.run.timestamps import start_time_now
+from reprise.commands.campaign.subjects.known_names import WORLDS
+from reprise.commands.cli.find_run import StoredPath, cause_option
+from reprise.commands.cli.help_page import Command
+from reprise.commands.cli.options import copy_option, host_options, output_options, store_option
+from reprise.commands.cli.parameter_types import DURATION
+from reprise.commands.cli.progress import progress
+from reprise.harness.errors import UserMistake
 
 
 @click.command(
@@ -85,21 +85,21 @@ def command(
       2    it did not fail again, failed in another way, or has another verdict
       255  a simulated run differs although nothing has changed
     """  # noqa: D301 - click needs the backspace itself
-    from harness.records.crash_causes import cause_folder
+    from reprise.harness.records.crash_causes import cause_folder
 
     if folder := cause_folder(run):
-        from commands.cli.explore_program import replay_cause
+        from reprise.commands.cli.explore_program import replay_cause
 
         others = ("until_s", "calls_of", "debugged", "cause")
         if world or times or any(values[name] is not None for name in others):
             raise UserMistake(f"{run} is a crash state, which is only checked: give no options")
         return replay_cause(folder, json=json, quiet=quiet)
-    from commands.campaign.cross_world.replay import failure_for_world, reproduce_failure
-    from commands.campaign.repeating.interface import Look
-    from commands.campaign.subjects.catalogue import subject_of_run
-    from commands.cli.output import print_notice
-    from commands.cli.stored_run import carry_out, conclude_reproduction, job_for
-    from harness.store import Store, open_run
+    from reprise.commands.campaign.cross_world.replay import failure_for_world, reproduce_failure
+    from reprise.commands.campaign.repeating.interface import Look
+    from reprise.commands.campaign.subjects.catalogue import subject_of_run
+    from reprise.commands.cli.output import print_notice
+    from reprise.commands.cli.stored_run import carry_out, conclude_reproduction, job_for
+    from reprise.harness.store import Store, open_run
 
     job = job_for(open_run(run), values, quiet=quiet)
     subject = subject_of_run(job.run)

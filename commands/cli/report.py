@@ -6,8 +6,8 @@ from pathlib import Path
 
 import click
 
-from commands.cli.find_run import find_run_path
-from commands.cli.help_page import Command
+from reprise.commands.cli.find_run import find_run_path
+from reprise.commands.cli.help_page import Command
 
 
 @click.command(name="report", cls=Command, example="report store/latest")
@@ -18,11 +18,11 @@ def command(path: Path) -> int:
     Draw latency-raw.png, latency-quantiles.png and rate.png beside it. If PATH is a store, write an
     index of its runs.
     """
-    from harness.errors import UserMistake
-    from harness.store import Store, open_run
-    from reports.index_page import write_index
-    from reports.loading import write_report
-    from reports.results.run_data import load, needs_analysis
+    from reprise.harness.errors import UserMistake
+    from reprise.harness.store import Store, open_run
+    from reprise.reports.index_page import write_index
+    from reprise.reports.loading import write_report
+    from reprise.reports.results.run_data import load, needs_analysis
 
     path = find_run_path(path)
     store = Store(path)
@@ -36,7 +36,7 @@ def command(path: Path) -> int:
     except UserMistake as lacking:
         click.echo(f"reprise: drawing no PNG files: {lacking}", err=True)
     else:
-        from reports.results.plots import write_plots
+        from reprise.reports.results.plots import write_plots
 
         write_plots(load(run.path))
     click.echo(str(run.report))

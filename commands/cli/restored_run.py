@@ -3,15 +3,15 @@
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from cluster.trace import Restored
-from harness.check.models import Judge
-from harness.check.request import Question
-from harness.checkers.checker import Checker, Run, Verdict
-from harness.checkers.objects.further_rules import WithRule
-from harness.checkers.objects.late_writes import LATE_WRITES
-from harness.checkers.run.restores import across_restores, restores_in
-from harness.formats import jsonl
-from harness.store import RunFolder
+from reprise.cluster.trace import Restored
+from reprise.harness.check.models import Judge
+from reprise.harness.check.request import Question
+from reprise.harness.checkers.checker import Checker, Run, Verdict
+from reprise.harness.checkers.objects.further_rules import WithRule
+from reprise.harness.checkers.objects.late_writes import LATE_WRITES
+from reprise.harness.checkers.run.restores import across_restores, restores_in
+from reprise.harness.formats import jsonl
+from reprise.harness.store import RunFolder
 
 
 def restores_beside(history: Path) -> list[Restored]:

@@ -13,15 +13,15 @@ import click
 import msgspec
 from click.core import ParameterSource
 
-from cluster.systems.missing_library import install_command
-from commands.campaign.extras import has_cipher
-from commands.campaign.run.progress import Progress
-from commands.campaign.run.stages import Stage, listening
-from commands.campaign.run.timestamps import start_time_now
-from commands.cli.accepting import write_accepted
-from commands.cli.exit_codes import Exit, exit_for
-from commands.cli.isolation import prepare_worlds, seek_mounted_disks
-from commands.cli.options import (
+from reprise.cluster.systems.missing_library import install_command
+from reprise.commands.campaign.extras import has_cipher
+from reprise.commands.campaign.run.progress import Progress
+from reprise.commands.campaign.run.stages import Stage, listening
+from reprise.commands.campaign.run.timestamps import start_time_now
+from reprise.commands.cli.accepting import write_accepted
+from reprise.commands.cli.exit_codes import Exit, exit_for
+from reprise.commands.cli.isolation import prepare_worlds, seek_mounted_disks
+from reprise.commands.cli.options import (
     Request,
     accept_options,
     host_options,
@@ -31,16 +31,22 @@ from commands.cli.options import (
     system_option,
     verbose_option,
 )
-from commands.cli.output import finish, print_job_verdict, print_json, print_notice, print_worlds
-from commands.cli.parameter_types import LIST
-from commands.cli.progress import progress
-from commands.cli.workload_list import WorkloadCommand
-from harness.errors import RunFailed, UserMistake
-from harness.records.job import job_of, main_part, store_job
-from harness.run_result import Summary
-from harness.scenario import Scenario
-from harness.store import Store, open_run
-from reports.wording import counted
+from reprise.commands.cli.output import (
+    finish,
+    print_job_verdict,
+    print_json,
+    print_notice,
+    print_worlds,
+)
+from reprise.commands.cli.parameter_types import LIST
+from reprise.commands.cli.progress import progress
+from reprise.commands.cli.workload_list import WorkloadCommand
+from reprise.harness.errors import RunFailed, UserMistake
+from reprise.harness.records.job import job_of, main_part, store_job
+from reprise.harness.run_result import Summary
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import Store, open_run
+from reprise.reports.wording import counted
 
 QUICK_S = 1.0
 """A simulated run of the reference cluster shows progress only when it takes longer."""
@@ -101,8 +107,8 @@ def _first_workload(request: Request) -> str:
 
     Workloads may share data, which only a search tries out before it runs them together.
     """
-    from commands.campaign.systems.supported_workloads import Probe
-    from commands.cli.scenarios import supported_scenarios
+    from reprise.commands.campaign.systems.supported_workloads import Probe
+    from reprise.commands.cli.scenarios import supported_scenarios
 
     def prepare(scenario: Scenario) -> None:
         if scenario.world == "ssh":
@@ -125,7 +131,7 @@ def _first_workload(request: Request) -> str:
 
 
 def _run(request: Request) -> int:
-    from commands.cli.world_comparison import compare
+    from reprise.commands.cli.world_comparison import compare
 
     scenarios = _scenarios(request)
     if request.workload is None and not has_cipher():
@@ -151,9 +157,9 @@ def _run(request: Request) -> int:
 
 def _scenarios(request: Request) -> list[Scenario]:
     """Return the scenario of each world. The main job begins in simulation, whatever its world."""
-    from cluster.worlds.platforms import CONTROL_INSTEAD, linux_obstacle
-    from commands.campaign.run.world_errors import UnsupportedByWorld
-    from commands.cli.scenarios import scenarios_from
+    from reprise.cluster.worlds.platforms import CONTROL_INSTEAD, linux_obstacle
+    from reprise.commands.campaign.run.world_errors import UnsupportedByWorld
+    from reprise.commands.cli.scenarios import scenarios_from
 
     workload = request.workload or request.subject.default_workload()
     worlds: tuple[str, ...] = (request.subject.default_world,)
@@ -222,7 +228,7 @@ def _seeds_phrase(summary: Summary) -> str:
 
 def _store_job(store: Store, summaries: list[Summary], places: list[str]) -> str:
     """Store the job as it stands, and return the path of its page."""
-    from reports.worlds_page import write_worlds_page
+    from reprise.reports.worlds_page import write_worlds_page
 
     store_job(store, summaries, places)
     return write_worlds_page(summaries, places)
@@ -230,7 +236,7 @@ def _store_job(store: Store, summaries: list[Summary], places: list[str]) -> str
 
 def _report(summaries: list[Summary], places: list[str], page: str, request: Request) -> None:
     """Write the report of each run, and print the verdict. Only a job has a `page`."""
-    from commands.cli.world_comparison import compare, print_comparison
+    from reprise.commands.cli.world_comparison import compare, print_comparison
 
     silent = request.json and request.quiet
     together = bool(page) and not request.verbose
@@ -256,9 +262,9 @@ def _in_one_world(
     """Run `scenario` and return its summary: one run, or many seeds in simulation if no seed was
     given. `on_begin` is called when one run has become ``latest``.
     """
-    from commands.campaign.search.choices import MAIN_JOB_SEEDS, RUN_SEEDS, is_quick
-    from commands.campaign.search.job import run_seeds
-    from commands.campaign.subjects.single_run import run_seed
+    from reprise.commands.campaign.search.choices import MAIN_JOB_SEEDS, RUN_SEEDS, is_quick
+    from reprise.commands.campaign.search.job import run_seeds
+    from reprise.commands.campaign.subjects.single_run import run_seed
 
     what = f"{scenario.workload} on {request.subject.describe_nodes(scenario)}"
     quick = is_quick(request.subject, scenario)

@@ -10,17 +10,17 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from commands.campaign.project.extensions import is_file
-from commands.campaign.run.options import UnknownOption
-from commands.campaign.run.refusals import offering_another_world
-from commands.cli.accepting import with_accepted
-from commands.cli.options import Request, read_text
-from harness.errors import UserMistake
-from harness.scenario import Scenario, check_values, parse_concurrency, workloads_in
-from harness.toml_places import located, place_of
+from reprise.commands.campaign.project.extensions import is_file
+from reprise.commands.campaign.run.options import UnknownOption
+from reprise.commands.campaign.run.refusals import offering_another_world
+from reprise.commands.cli.accepting import with_accepted
+from reprise.commands.cli.options import Request, read_text
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import Scenario, check_values, parse_concurrency, workloads_in
+from reprise.harness.toml_places import located, place_of
 
 if TYPE_CHECKING:
-    from commands.campaign.systems.supported_workloads import Probe
+    from reprise.commands.campaign.systems.supported_workloads import Probe
 
 
 def scenarios_from(

@@ -13,12 +13,12 @@ import click
 import msgspec
 from click.core import ParameterSource
 
-from commands.campaign.run.timestamps import start_time_now
-from commands.campaign.subjects.known_names import known_in
-from commands.cli.accepting import write_accepted
-from commands.cli.exit_codes import exit_for
-from commands.cli.isolation import prepare_first_start, prepare_worlds
-from commands.cli.options import (
+from reprise.commands.campaign.run.timestamps import start_time_now
+from reprise.commands.campaign.subjects.known_names import known_in
+from reprise.commands.cli.accepting import write_accepted
+from reprise.commands.cli.exit_codes import exit_for
+from reprise.commands.cli.isolation import prepare_first_start, prepare_worlds
+from reprise.commands.cli.options import (
     Request,
     accept_options,
     jobs_option,
@@ -29,18 +29,18 @@ from commands.cli.options import (
     system_option,
     verbose_option,
 )
-from commands.cli.output import account_lines, finish, print_json, print_notice
-from commands.cli.parameter_types import DURATION
-from commands.cli.progress import progress, ticking
-from commands.cli.workload_list import WorkloadCommand
-from harness.errors import UserMistake
-from harness.run_result import Summary
-from harness.scenario import Scenario
-from harness.store import Store, open_run
+from reprise.commands.cli.output import account_lines, finish, print_json, print_notice
+from reprise.commands.cli.parameter_types import DURATION
+from reprise.commands.cli.progress import progress, ticking
+from reprise.commands.cli.workload_list import WorkloadCommand
+from reprise.harness.errors import UserMistake
+from reprise.harness.run_result import Summary
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import Store, open_run
 
 if TYPE_CHECKING:
-    from commands.campaign.search.choices import SearchWishes
-    from commands.campaign.systems.supported_workloads import Probe
+    from reprise.commands.campaign.search.choices import SearchWishes
+    from reprise.commands.campaign.systems.supported_workloads import Probe
 
 
 class _World(click.Choice[str]):
@@ -131,8 +131,8 @@ def command(
 
     Failures are grouped by cause, and the first run of each cause is kept.
     """
-    from commands.campaign.search.choices import SearchWishes
-    from commands.campaign.systems.supported_workloads import ProbeTooSlow
+    from reprise.commands.campaign.search.choices import SearchWishes
+    from reprise.commands.campaign.systems.supported_workloads import ProbeTooSlow
 
     began_s = time.monotonic()
     request = request_from({"worlds": (values["world"],) if values["world"] else (), **values})
@@ -176,10 +176,10 @@ def _search(
     **how: Any,
 ) -> Summary:
     """Search and show the progress. `how` are further arguments of `run_seeds`."""
-    from commands.campaign.run.places import ignore
-    from commands.campaign.search.choices import choose_search, is_quick
-    from commands.campaign.search.job import run_seeds
-    from commands.campaign.search.many_seeds import SearchState
+    from reprise.commands.campaign.run.places import ignore
+    from reprise.commands.campaign.search.choices import choose_search, is_quick
+    from reprise.commands.campaign.search.job import run_seeds
+    from reprise.commands.campaign.search.many_seeds import SearchState
 
     scenario, seeds, mode = choose_search(request.subject, scenarios, wishes)
     what = f"searching {', '.join(mode.workloads) or scenario.workload}"
@@ -207,8 +207,8 @@ def _search(
 
 
 def _probe(request: Request, budget_s: float | None, scheduler: str) -> Probe:
-    from commands.campaign.search.budget import budget_from
-    from commands.campaign.systems.supported_workloads import Probe
+    from reprise.commands.campaign.search.budget import budget_from
+    from reprise.commands.campaign.systems.supported_workloads import Probe
 
     return Probe(
         prepare=partial(prepare_first_start, scheduler),
@@ -223,7 +223,7 @@ def _is_given(option: str) -> bool:
 
 
 def _conclude(summary: Summary, request: Request) -> int:
-    from commands.campaign.run.interrupts import deferring_interrupts
+    from reprise.commands.campaign.run.interrupts import deferring_interrupts
 
     if summary.run:
         quiet = request.json and request.quiet
@@ -242,7 +242,7 @@ def _conclude(summary: Summary, request: Request) -> int:
 @contextmanager
 def _accounting_for_a_failed_start(request: Request) -> Iterator[None]:
     """Print what a search has come to before the error that its nodes did not start."""
-    from commands.campaign.search.job import DidNotStart
+    from reprise.commands.campaign.search.job import DidNotStart
 
     try:
         yield
@@ -255,7 +255,7 @@ def _scenarios(request: Request, probe: Probe, *, wide: bool, mixed: bool) -> li
     """Return the scenario to search, or one for each workload if the request names none. Raise
     UserMistake if the options exclude each other.
     """
-    from commands.cli.scenarios import scenarios_from, supported_scenarios
+    from reprise.commands.cli.scenarios import scenarios_from, supported_scenarios
 
     if wide and mixed:
         raise UserMistake("give --wide or --mixed, not both")
@@ -280,9 +280,9 @@ def _search_like(
 
     `altered` says whether an option was given that would change the run.
     """
-    from commands.campaign.cross_world.replay import failure_for_world, search_reproduction
-    from commands.campaign.search.choices import USUAL_SEEDS
-    from commands.cli.stored_run import conclude_reproduction
+    from reprise.commands.campaign.cross_world.replay import failure_for_world, search_reproduction
+    from reprise.commands.campaign.search.choices import USUAL_SEEDS
+    from reprise.commands.cli.stored_run import conclude_reproduction
 
     if altered:
         raise UserMistake(

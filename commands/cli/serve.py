@@ -6,9 +6,9 @@ from pathlib import Path
 
 import click
 
-from commands.cli.help_page import Command
-from commands.cli.options import store_option
-from harness.errors import UserMistake
+from reprise.commands.cli.help_page import Command
+from reprise.commands.cli.options import store_option
+from reprise.harness.errors import UserMistake
 
 HOST = "127.0.0.1"
 
@@ -27,12 +27,12 @@ def command(store: Path, port: int) -> int:
 
     Nothing is changed, and other machines and users are refused.
     """
-    from harness.fetching import require
+    from reprise.harness.fetching import require
 
     require("flask", extra="analysis", purpose="serve")
     if not store.is_dir():
         raise UserMistake(f"{store}: there is no such store")
-    from reports.site.server import make_server
+    from reprise.reports.site.server import make_server
 
     with make_server(store.absolute(), HOST, port) as server:
         click.echo(f"serving {store} at http://{HOST}:{server.port} (Ctrl-C to stop)")

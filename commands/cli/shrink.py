@@ -10,16 +10,16 @@ from typing import Any
 import click
 from click.core import ParameterSource
 
-from commands.cli.find_run import StoredPath, cause_option
-from commands.cli.help_page import Command
-from commands.cli.options import (
+from reprise.commands.cli.find_run import StoredPath, cause_option
+from reprise.commands.cli.help_page import Command
+from reprise.commands.cli.options import (
     copy_option,
     host_options,
     jobs_option,
     output_options,
     store_option,
 )
-from commands.cli.parameter_types import DURATION
+from reprise.commands.cli.parameter_types import DURATION
 
 
 @click.command(name="shrink", cls=Command, example="shrink store/latest", common="--budget --cause")
@@ -51,9 +51,9 @@ def command(
       254  there is nothing to shrink, or nothing smaller was found
       255  its replays differ (in simulation)
     """  # noqa: D301 - click needs the backspace itself
-    from commands.campaign.subjects.catalogue import subject_of_run
-    from commands.cli.stored_run import carry_out, job_for
-    from harness.store import open_run
+    from reprise.commands.campaign.subjects.catalogue import subject_of_run
+    from reprise.commands.cli.stored_run import carry_out, job_for
+    from reprise.harness.store import open_run
 
     job = job_for(open_run(run), values, quiet=quiet)
     subject = subject_of_run(job.run)

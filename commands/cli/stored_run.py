@@ -11,25 +11,31 @@ from typing import Any, Final
 
 import click
 
-from commands.campaign.extras import require_encryption
-from commands.campaign.project.copies import ProgramCopy, choose_copy, listed
-from commands.campaign.repeating.changed_files import Replacer, saving_changed_files
-from commands.campaign.repeating.interface import Conclusion, Job
-from commands.campaign.run.places import ignore
-from commands.campaign.run.replay import other_release
-from commands.campaign.shrink.descent import CannotShrink
-from commands.campaign.subjects.known_names import known_in
-from commands.cli.debugger_wait import wait_for_user
-from commands.cli.exit_codes import Exit
-from commands.cli.fitting import from_here
-from commands.cli.isolation import prepare_worlds
-from commands.cli.options import reach_from
-from commands.cli.output import finish, print_finding, print_json, print_notice, print_reproduction
-from commands.cli.progress import progress
-from harness.errors import HarnessError, RunFailed, UserMistake
-from harness.run_result import Summary
-from harness.scenario import load_scenario
-from harness.store import RunFolder, open_run
+from reprise.commands.campaign.extras import require_encryption
+from reprise.commands.campaign.project.copies import ProgramCopy, choose_copy, listed
+from reprise.commands.campaign.repeating.changed_files import Replacer, saving_changed_files
+from reprise.commands.campaign.repeating.interface import Conclusion, Job
+from reprise.commands.campaign.run.places import ignore
+from reprise.commands.campaign.run.replay import other_release
+from reprise.commands.campaign.shrink.descent import CannotShrink
+from reprise.commands.campaign.subjects.known_names import known_in
+from reprise.commands.cli.debugger_wait import wait_for_user
+from reprise.commands.cli.exit_codes import Exit
+from reprise.commands.cli.fitting import from_here
+from reprise.commands.cli.isolation import prepare_worlds
+from reprise.commands.cli.options import reach_from
+from reprise.commands.cli.output import (
+    finish,
+    print_finding,
+    print_json,
+    print_notice,
+    print_reproduction,
+)
+from reprise.commands.cli.progress import progress
+from reprise.harness.errors import HarnessError, RunFailed, UserMistake
+from reprise.harness.run_result import Summary
+from reprise.harness.scenario import load_scenario
+from reprise.harness.store import RunFolder, open_run
 
 _EXITS: Final = {
     "confirmed": Exit.VALID,

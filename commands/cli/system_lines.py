@@ -14,9 +14,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Any, Final
 
-from harness.errors import UserMistake
-from harness.text_files import read_bytes
-from harness.toml_reader import BYTES_MAX
+from reprise.harness.errors import UserMistake
+from reprise.harness.text_files import read_bytes
+from reprise.harness.toml_reader import BYTES_MAX
 
 _Place = tuple[Path, int]
 
@@ -44,7 +44,7 @@ def with_system_line(message: str) -> str:
 
 def _in_python(file: Path, named: re.Match[str]) -> Iterator[_Place]:
     """Yield where the attribute is set; for a service that lacks it, where that is listed."""
-    from cluster.systems.system import System
+    from reprise.cluster.systems.system import System
 
     systems = [
         value
@@ -61,7 +61,7 @@ def _in_python(file: Path, named: re.Match[str]) -> Iterator[_Place]:
 
 def _file_of(module: str) -> Path | None:
     """Return the file of a loaded module, if it is the user's."""
-    from cluster.systems.user_code import UserLoader
+    from reprise.cluster.systems.user_code import UserLoader
 
     loader = inspect.getattr_static(sys.modules.get(module), "__loader__", None)
     return Path(loader.path) if isinstance(loader, UserLoader) else None
@@ -86,8 +86,8 @@ def _in_compose(file: Path, named: re.Match[str]) -> Iterator[_Place]:
     """Yield where the key is set; if it is nowhere, the ``x-reprise`` that the message names."""
     import yaml
 
-    from cluster.systems.compose.keys import SETTINGS
-    from cluster.systems.compose.surroundings import Surroundings, text_of
+    from reprise.cluster.systems.compose.keys import SETTINGS
+    from reprise.cluster.systems.compose.surroundings import Surroundings, text_of
 
     try:
         trees = {one: yaml.compose(text_of(one)) for one in reversed(Surroundings(file).merged)}

@@ -12,8 +12,8 @@ from collections.abc import Iterable, Iterator
 from contextlib import contextmanager
 from typing import Any, TextIO
 
-from commands.campaign.run.sign_of_life import SILENCE
-from harness.history.shown import printable
+from reprise.commands.campaign.run.sign_of_life import SILENCE
+from reprise.harness.history.shown import printable
 
 
 class _Guarded:

@@ -9,10 +9,10 @@ from pathlib import Path
 
 import click
 
-from cluster.python_path import hidden_python_path
-from commands.cli.help_page import Command
-from commands.cli.leftover_processes import run_to_end
-from harness.errors import UserMistake
+from reprise.cluster.python_path import hidden_python_path
+from reprise.commands.cli.help_page import Command
+from reprise.commands.cli.leftover_processes import run_to_end
+from reprise.harness.errors import UserMistake
 
 _ROOT = Path(__file__).resolve().parents[2]
 

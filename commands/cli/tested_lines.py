@@ -3,10 +3,10 @@
 from collections.abc import Sequence
 from typing import Final
 
-from commands.cli.wrapping import wrapped
-from harness.run_result import Summary
-from reports.tested import gap_phrases
-from reports.wording import counted
+from reprise.commands.cli.wrapping import wrapped
+from reprise.harness.run_result import Summary
+from reprise.reports.tested import gap_phrases
+from reprise.reports.wording import counted
 
 PASS_LINES: Final = 15
 MAIN_LINES: Final = 5

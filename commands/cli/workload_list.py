@@ -6,14 +6,14 @@ from __future__ import annotations
 
 import click
 
-from commands.cli.help_page import Command
+from reprise.commands.cli.help_page import Command
 
 
 class WorkloadCommand(Command):
     """A command whose help ends with all workloads."""
 
     def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
-        from workloads.catalogue import WORKLOADS
+        from reprise.workloads.catalogue import WORKLOADS
 
         with formatter.section("Workloads"):
             formatter.write_dl([(name, row.words) for name, row in sorted(WORKLOADS.rows.items())])

@@ -11,8 +11,8 @@ from typing import Any, Final
 
 import click
 
-from harness.checkers.checker import verdict_word
-from harness.run_result import Summary
+from reprise.harness.checkers.checker import verdict_word
+from reprise.harness.run_result import Summary
 
 _FACTS: Final = (
     "crash_points_hit",

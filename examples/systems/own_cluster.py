@@ -12,12 +12,9 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
-from cluster.reference.client import NodeConnection
-from cluster.reference.node.start_node import CLUSTER, PORT
-from cluster.requests import Request
 from reprise import Fail, Node, System, decoding
-
-CHECKOUT = Path(__file__).resolve().parents[2]
+from reprise.reference_client import NodeConnection, Request
+from reprise.reference_node import CLUSTER, PORT
 
 
 class OwnCluster(System):
@@ -26,17 +23,21 @@ class OwnCluster(System):
     name = "own-cluster"
     nodes = 3
     port = PORT
-    options = {"older": str(CHECKOUT)}
+    options = {"older": ""}
     versions = {"older": "", "newer": ""}
 
     def command(self, node: Node) -> Sequence[str]:
         nodes = ",".join(f"{one.name}={one.address}:{one.port}" for one in node.nodes)
-        # The first release has this module under this name, later ones under both.
-        start = [sys.executable, "-m", "cluster.reference.node.start_node"]
+        start = [sys.executable, "-m", "reprise.reference_node"]
         return [*start, "--name", node.name, "--nodes", nodes, "--directory", str(node.data)]
 
     def environment(self, node: Node) -> Mapping[str, str]:
-        return {"PYTHONPATH": self.options["older"] if node.version == "older" else str(CHECKOUT)}
+        if node.version != "older" or not self.options["older"]:
+            return {}
+        source = Path(self.options["older"], "src").resolve()
+        if not (source / "reprise").is_dir():  # Python would take this checkout instead
+            raise ValueError(f"{source.parent} is no checkout of Reprise 0.3 or later")
+        return {"PYTHONPATH": str(source)}
 
     async def ready(self, node: Node) -> None:
         client = Client(node)

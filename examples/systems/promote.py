@@ -13,8 +13,7 @@ from collections.abc import Mapping
 from itertools import permutations
 from typing import Any
 
-from cluster.systems.postgresql import DATABASE, Client
-from reprise import Operation, Package, World
+from reprise import Operation, Package, PostgreSQLClient, World
 
 CUT_OFF_NS = 1_000_000_000
 
@@ -34,7 +33,7 @@ class Promote:
         await world.sleep(CUT_OFF_NS)
         await world.kill(primary.name)
         await world.heal()
-        client = Client(replica, database=DATABASE)
+        client = PostgreSQLClient(replica, database="template1")  # the only one that it has
         await client.promote()
         await client.aclose()
         return operation.completed("info", {"nodes": [replica.name]})

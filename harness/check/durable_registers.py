@@ -10,12 +10,12 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from harness.check.run_checker import Linearizability
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import capped, finding, untested
-from harness.checkers.run.availability import CATCH_UP
-from harness.checkers.traits import Tick, Traits
-from harness.history.paired import Paired, paired, shown
+from reprise.harness.check.run_checker import Linearizability
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import capped, finding, untested
+from reprise.harness.checkers.run.availability import CATCH_UP
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.history.paired import Paired, paired, shown
 
 
 class DurableRegisters:

@@ -19,7 +19,7 @@ from typing import Any, Final
 import msgspec
 import numpy as np
 
-from harness.check.operations import (
+from reprise.harness.check.operations import (
     ANY_INITIAL,
     IGNORED,
     READ,
@@ -28,11 +28,11 @@ from harness.check.operations import (
     Specs,
     is_compared,
 )
-from harness.checkers.linearizable.calls import NIL, Calls, Column, Kind
-from harness.checkers.linearizable.vectors import independent_keys
-from harness.history.answers import first_unfitting
-from harness.history.columns import ABSENT, FAIL, NUMBER_MAX, Codes, Columns, Misfit
-from harness.history.values import frozen, frozen_all
+from reprise.harness.checkers.linearizable.calls import NIL, Calls, Column, Kind
+from reprise.harness.checkers.linearizable.vectors import independent_keys
+from reprise.harness.history.answers import first_unfitting
+from reprise.harness.history.columns import ABSENT, FAIL, NUMBER_MAX, Codes, Columns, Misfit
+from reprise.harness.history.values import frozen, frozen_all
 
 
 class EncodedCalls(msgspec.Struct, frozen=True):

@@ -12,12 +12,12 @@ from typing import Any, Final
 import numpy as np
 from msgspec.structs import replace
 
-from harness.check.encoding import EncodedCalls, calls_of
-from harness.check.operations import Specs
-from harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Kind
-from harness.checkers.linearizable.vectors import register_accesses
-from harness.history.columns import FAIL, INFO, Columns, Misfit
-from harness.history.text import as_data
+from reprise.harness.check.encoding import EncodedCalls, calls_of
+from reprise.harness.check.operations import Specs
+from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Kind
+from reprise.harness.checkers.linearizable.vectors import register_accesses
+from reprise.harness.history.columns import FAIL, INFO, Columns, Misfit
+from reprise.harness.history.text import as_data
 
 _MANY: Final = (Kind.READ_MANY, Kind.WRITE_MANY, Kind.TXN_MANY)
 _WRITING: Final = (Kind.WRITE, Kind.APPEND, Kind.ADD, Kind.INSERT)

@@ -8,9 +8,9 @@ from typing import Final
 import numpy as np
 from msgspec.structs import replace
 
-from harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Kind
-from harness.checkers.linearizable.certificate import Monitor
-from harness.checkers.linearizable.segments import history_until
+from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Kind
+from reprise.harness.checkers.linearizable.certificate import Monitor
+from reprise.harness.checkers.linearizable.segments import history_until
 
 _JUDGE_PREFIXES: Final = ("zones", "queue")
 """The monitors that can judge a history whose last operations are still open."""

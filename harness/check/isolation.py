@@ -8,11 +8,11 @@ from typing import TYPE_CHECKING, Final
 import numpy as np
 from msgspec.structs import replace
 
-from harness.checkers.checker import Verdict
-from harness.checkers.transactions.history import FAIL, UNKNOWN, WRITE, Transactions
-from harness.checkers.transactions.history import load as load_transactions
-from harness.checkers.transactions.judge import judge as judge_transactions
-from harness.checkers.transactions.lattice import (
+from reprise.harness.checkers.checker import Verdict
+from reprise.harness.checkers.transactions.history import FAIL, UNKNOWN, WRITE, Transactions
+from reprise.harness.checkers.transactions.history import load as load_transactions
+from reprise.harness.checkers.transactions.judge import judge as judge_transactions
+from reprise.harness.checkers.transactions.lattice import (
     DEFAULT_MODEL,
     MODELS,
     anomalies_by_name,
@@ -20,12 +20,12 @@ from harness.checkers.transactions.lattice import (
     forbidden_by,
     instances_of,
 )
-from harness.checkers.transactions.version_search import EDGES_MAX
-from harness.errors import UserMistake
-from harness.history.journal import without_collector
+from reprise.harness.checkers.transactions.version_search import EDGES_MAX
+from reprise.harness.errors import UserMistake
+from reprise.harness.history.journal import without_collector
 
 if TYPE_CHECKING:
-    from harness.check.request import Question
+    from reprise.harness.check.request import Question
 
 
 BUDGET_S: Final = 60.0

@@ -12,24 +12,24 @@ from typing import Any, Final
 import msgspec
 import numpy as np
 
-from harness.check.encoding import EncodedCalls, calls_of
-from harness.check.failed_writes import FailedWrites
-from harness.check.first_wrong import first_counterexample
-from harness.check.operations import ANY_INITIAL, Specs
-from harness.check.stale_read import find_stale_read, replaced_before
-from harness.checkers.checker import Valid, Verdict, merge_valid
-from harness.checkers.evidence import EVIDENCE_MAX, finding, untested
-from harness.checkers.linearizable.calls import INFINITY, Calls, Column
-from harness.checkers.linearizable.certificate import monitor_for
-from harness.checkers.linearizable.judge import judge
-from harness.checkers.linearizable.paired_values import crashed_removals, staying_insertions
-from harness.checkers.linearizable.search import Budget, search
-from harness.checkers.linearizable.sequential import MODELS
-from harness.checkers.linearizable.unknown_start import STARTS_MAX, judge_from_any_start
-from harness.history.columns import NEVER, Columns, columns_of
-from harness.history.conventions import independent
-from harness.history.operation import Operation
-from harness.history.text import as_data
+from reprise.harness.check.encoding import EncodedCalls, calls_of
+from reprise.harness.check.failed_writes import FailedWrites
+from reprise.harness.check.first_wrong import first_counterexample
+from reprise.harness.check.operations import ANY_INITIAL, Specs
+from reprise.harness.check.stale_read import find_stale_read, replaced_before
+from reprise.harness.checkers.checker import Valid, Verdict, merge_valid
+from reprise.harness.checkers.evidence import EVIDENCE_MAX, finding, untested
+from reprise.harness.checkers.linearizable.calls import INFINITY, Calls, Column
+from reprise.harness.checkers.linearizable.certificate import monitor_for
+from reprise.harness.checkers.linearizable.judge import judge
+from reprise.harness.checkers.linearizable.paired_values import crashed_removals, staying_insertions
+from reprise.harness.checkers.linearizable.search import Budget, search
+from reprise.harness.checkers.linearizable.sequential import MODELS
+from reprise.harness.checkers.linearizable.unknown_start import STARTS_MAX, judge_from_any_start
+from reprise.harness.history.columns import NEVER, Columns, columns_of
+from reprise.harness.history.conventions import independent
+from reprise.harness.history.operation import Operation
+from reprise.harness.history.text import as_data
 
 NAME: Final = "linearizable"
 

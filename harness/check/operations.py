@@ -10,10 +10,10 @@ from typing import Any, Final
 
 import msgspec
 
-from harness.checkers.linearizable.calls import Kind
-from harness.history.answers import problem_with_answer
-from harness.history.conventions import Path, Roles
-from harness.history.paired import Paired
+from reprise.harness.checkers.linearizable.calls import Kind
+from reprise.harness.history.answers import problem_with_answer
+from reprise.harness.history.conventions import Path, Roles
+from reprise.harness.history.paired import Paired
 
 
 class Form(msgspec.Struct, frozen=True):

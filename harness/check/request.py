@@ -15,17 +15,17 @@ import numpy as np
 import numpy.typing as npt
 from msgspec.structs import replace
 
-from harness.check.operations import Specs, is_compared, problem_with
-from harness.checkers.checker import Verdict
-from harness.formats.catalogue import (
+from reprise.harness.check.operations import Specs, is_compared, problem_with
+from reprise.harness.checkers.checker import Verdict
+from reprise.harness.formats.catalogue import (
     FORMATS,
     events_located,
     load_columns,
     load_operations,
     origin_of,
 )
-from harness.formats.source import Source
-from harness.history.columns import (
+from reprise.harness.formats.source import Source
+from reprise.harness.history.columns import (
     NIL,
     OK,
     Columns,
@@ -37,11 +37,11 @@ from harness.history.columns import (
     rises,
     rows_against_time,
 )
-from harness.history.conventions import Convention, independent
-from harness.history.joint import CHOOSE_A_MODEL, part_of, require_workload, workloads_among
-from harness.history.operation import NEMESIS, Operation
-from harness.history.paired import paired
-from harness.history.stores import require_one_store
+from reprise.harness.history.conventions import Convention, independent
+from reprise.harness.history.joint import CHOOSE_A_MODEL, part_of, require_workload, workloads_among
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.paired import paired
+from reprise.harness.history.stores import require_one_store
 
 STIMULUS: Final = "stimulus"
 """The invariant in findings of a checker that had nothing to judge."""

@@ -7,8 +7,8 @@ from collections.abc import Callable, Mapping
 
 from msgspec.structs import replace
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.traits import Tick, Traits
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.traits import Tick, Traits
 
 Knowledge = Callable[[Run], Mapping[int, bool]]
 """From a run to positions of invocations with unknown outcome: whether they took effect."""
@@ -43,8 +43,8 @@ class LinearizableObject:
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`. Raises Misfit for a value that the model cannot express."""
-        from harness.check.linearizable import RunHistory  # noqa: PLC0415 - loads numpy
-        from harness.check.models import CONVENTIONS, JUDGES  # noqa: PLC0415 - loads numpy
+        from reprise.harness.check.linearizable import RunHistory  # noqa: PLC0415 - loads numpy
+        from reprise.harness.check.models import CONVENTIONS, JUDGES  # noqa: PLC0415 - loads numpy
 
         model = JUDGES[self._model]
         history = RunHistory(run.history, CONVENTIONS[model.convention], keyed=self._keyed)

@@ -12,22 +12,22 @@ from typing import Final
 import msgspec
 from msgspec.structs import force_setattr
 
-from cluster.trace import Event, Repaired, Stopped
-from cluster.weakness import Weakness, known_as
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.entries import EVERY_CAUSE, Entry, escaped, is_covered, parse_entry
-from harness.checkers.evidence import finding, obstructed, untested
-from harness.checkers.exits import ExitSigner
-from harness.checkers.finding import Finding
-from harness.checkers.finding_order import is_cause, signed_causes
-from harness.checkers.old_causes import cause_from_stored
-from harness.checkers.run.circumstances import REPAIR, FaultsBefore
-from harness.checkers.run.logged_errors import LoggedErrors
-from harness.checkers.run.read_back import end_of_faults
-from harness.checkers.run.shared_data import DISTURBED
-from harness.checkers.run.wrong_answers import WrongAnswers
-from harness.checkers.signature import NOT_STORED, Cause, cause_in, earlier_causes_in
-from harness.checkers.traits import Traits
+from reprise.cluster.trace import Event, Repaired, Stopped
+from reprise.cluster.weakness import Weakness, known_as
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.entries import EVERY_CAUSE, Entry, escaped, is_covered, parse_entry
+from reprise.harness.checkers.evidence import finding, obstructed, untested
+from reprise.harness.checkers.exits import ExitSigner
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.finding_order import is_cause, signed_causes
+from reprise.harness.checkers.old_causes import cause_from_stored
+from reprise.harness.checkers.run.circumstances import REPAIR, FaultsBefore
+from reprise.harness.checkers.run.logged_errors import LoggedErrors
+from reprise.harness.checkers.run.read_back import end_of_faults
+from reprise.harness.checkers.run.shared_data import DISTURBED
+from reprise.harness.checkers.run.wrong_answers import WrongAnswers
+from reprise.harness.checkers.signature import NOT_STORED, Cause, cause_in, earlier_causes_in
+from reprise.harness.checkers.traits import Traits
 
 __all__ = ["EVERY_CAUSE", "MASKED", "Acceptance", "Sighting", "is_covered"]
 

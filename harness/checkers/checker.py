@@ -12,12 +12,12 @@ from typing import Any, Final, Literal, Protocol, cast
 
 import msgspec
 
-from cluster.entry_writes import WritesByIncarnation
-from cluster.ledger import LedgerPart
-from cluster.trace import Event, Fault
-from harness.checkers.finding import Finding
-from harness.history.operation import Operation
-from harness.user_files import mistake_in_file, words_of
+from reprise.cluster.entry_writes import WritesByIncarnation
+from reprise.cluster.ledger import LedgerPart
+from reprise.cluster.trace import Event, Fault
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.history.operation import Operation
+from reprise.harness.user_files import mistake_in_file, words_of
 
 Valid = bool | Literal["unknown"]
 

@@ -11,18 +11,17 @@ from typing import Final
 
 import msgspec
 
-from cluster.decoding import prepared
-from harness.checkers.checker import Checker, Run, Verdict, check_safely
-from harness.checkers.traits import DEFAULT_TRAITS, Traits, traits_of
-from harness.checkers.user_verdicts import validated
-from harness.errors import UserMistake
+from reprise.cluster.decoding import prepared
+from reprise.harness.checkers.checker import Checker, Run, Verdict, check_safely
+from reprise.harness.checkers.traits import DEFAULT_TRAITS, Traits, traits_of
+from reprise.harness.checkers.user_verdicts import validated
+from reprise.harness.errors import UserMistake
 
 HARNESS: Final = "harness"
 STIMULI: Final = "stimuli"
 OWN: Final = (HARNESS, STIMULI)
 """Names of the harness's own verdicts among those of the checkers; they cannot earn a pass."""
 
-_PACKAGES: Final = ("commands", "harness", "nemesis", "workloads")
 """Where the checkers of Reprise are; all others are of users."""
 
 
@@ -79,12 +78,11 @@ def is_user_defined(checker: Checker) -> bool:
     """Return whether `checker` comes from a file or a package of the user."""
     if isinstance(checker, Added):
         checker = checker.checker
-    # A user's project may have a package named like one of ours. All our checkers have traits.
-    return not (_is_ours(type(checker)) and hasattr(checker, "traits"))
+    return not _is_ours(type(checker))
 
 
 def _is_ours(kind: type) -> bool:
-    return kind.__module__.partition(".")[0] in _PACKAGES
+    return kind.__module__.startswith("reprise.")
 
 
 def _declared_traits(checker: Checker) -> Traits:

@@ -6,12 +6,12 @@ findings stay in the results, but are no causes. Wrong or lost data is never a c
 
 from collections.abc import Mapping, Sequence
 
-from cluster.trace import Event
-from harness.checkers.exits import exit_that_keeps_down
-from harness.checkers.finding import Finding
-from harness.checkers.run.rejoin import REPAIR_CURES
-from harness.checkers.signature import error_and_place
-from harness.checkers.traits import Promise
+from reprise.cluster.trace import Event
+from reprise.harness.checkers.exits import exit_that_keeps_down
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.run.rejoin import REPAIR_CURES
+from reprise.harness.checkers.signature import error_and_place
+from reprise.harness.checkers.traits import Promise
 
 
 def mark_consequences(found: Mapping[Promise, Sequence[Finding]], trace: Sequence[Event]) -> None:

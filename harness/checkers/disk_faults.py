@@ -1,7 +1,7 @@
 """Which faults in a trace have broken a disk, so that a correct node may fail."""
 
-from cluster.old_disks import PROMISED_DISKS
-from cluster.trace import Fault
+from reprise.cluster.old_disks import PROMISED_DISKS
+from reprise.cluster.trace import Fault
 
 _FILE_DAMAGE = frozenset(
     {"disk-flip", "disk-misdirect", "disk-stale", "disk-swap", "disk-truncate", "disk-wipe"}

@@ -9,9 +9,9 @@ import re
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
-from harness.checkers.masked_signatures import reads_as
-from harness.checkers.run.circumstances import FAULT_WORDS, REPAIR
-from harness.errors import allowed_names
+from reprise.harness.checkers.masked_signatures import reads_as
+from reprise.harness.checkers.run.circumstances import FAULT_WORDS, REPAIR
+from reprise.harness.errors import allowed_names
 
 EVERY_CAUSE: Final = "*"
 """The entry that ``--accept-all`` gives a scenario. No file can have it."""

@@ -7,14 +7,14 @@ are described in `harness.checkers.finding`.
 from collections.abc import Sequence
 from typing import Any
 
-from cluster.crash_points import point_phrase
-from cluster.old_disks import OLD_DISK, WIPED_DISK
-from cluster.trace import Applied, Event, Fault, HitPoint, Started, Stopped
-from harness.checkers.checker import Verdict
-from harness.checkers.finding import STIMULUS, Finding
-from harness.checkers.invariant_names import CODES, writer_name
-from harness.checkers.signature import cause_in
-from harness.history.shown import short_lines
+from reprise.cluster.crash_points import point_phrase
+from reprise.cluster.old_disks import OLD_DISK, WIPED_DISK
+from reprise.cluster.trace import Applied, Event, Fault, HitPoint, Started, Stopped
+from reprise.harness.checkers.checker import Verdict
+from reprise.harness.checkers.finding import STIMULUS, Finding
+from reprise.harness.checkers.invariant_names import CODES, writer_name
+from reprise.harness.checkers.signature import cause_in
+from reprise.harness.history.shown import short_lines
 
 EVIDENCE_MAX = 100
 """Findings kept by one checker. A broken run can have thousands, and the first ones show

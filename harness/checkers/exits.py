@@ -5,11 +5,11 @@ why they are down.
 from collections.abc import Collection, Sequence
 from typing import Any, Final
 
-from cluster.backtraces import Crash
-from cluster.telling_line import CAUGHT, is_error
-from cluster.trace import Backtrace, Event, ExitExcused, Started, Stopped
-from harness.checkers.signature import signed_fields
-from harness.log_gist import gist
+from reprise.cluster.backtraces import Crash
+from reprise.cluster.telling_line import CAUGHT, is_error
+from reprise.cluster.trace import Backtrace, Event, ExitExcused, Started, Stopped
+from reprise.harness.checkers.signature import signed_fields
+from reprise.harness.log_gist import gist
 
 _BY_ITSELF: Final = ("error", "halt")
 _SIGNALLED: Final = 128

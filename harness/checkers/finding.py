@@ -3,8 +3,8 @@
 # ruff: noqa: RUF012 - `Record` copies a default whenever it returns it
 from typing import Any, Final
 
-from harness.checkers.old_findings import FINDING_UPGRADES
-from harness.typed_record import Record
+from reprise.harness.checkers.old_findings import FINDING_UPGRADES
+from reprise.harness.typed_record import Record
 
 STIMULUS: Final = "stimulus"
 """The `Finding.invariant` of a run that has not tested what it was meant to."""

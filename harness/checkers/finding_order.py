@@ -10,11 +10,11 @@ from typing import Any, Final
 
 import msgspec
 
-from harness.checkers.finding import STIMULUS, Finding
-from harness.checkers.invariant_names import named_finding
-from harness.checkers.signature import Cause, cause_in
-from harness.checkers.stored_traits import stored_traits
-from harness.checkers.traits import PROMISES, Traits
+from reprise.harness.checkers.finding import STIMULUS, Finding
+from reprise.harness.checkers.invariant_names import named_finding
+from reprise.harness.checkers.signature import Cause, cause_in
+from reprise.harness.checkers.stored_traits import stored_traits
+from reprise.harness.checkers.traits import PROMISES, Traits
 
 _LATER: Final = 2**63
 

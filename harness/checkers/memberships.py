@@ -8,8 +8,8 @@ from collections.abc import Collection, Sequence
 
 import msgspec
 
-from cluster.trace import Event, Reconfigured
-from harness.checkers.trace_views import once_per_trace, rare_events
+from reprise.cluster.trace import Event, Reconfigured
+from reprise.harness.checkers.trace_views import once_per_trace, rare_events
 
 
 class Members(msgspec.Struct, frozen=True):

@@ -9,8 +9,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from harness.checkers.invariant_names import CODES
-from harness.checkers.signature import BEFORE_MESSAGE, EXPLORE, Cause
+from reprise.harness.checkers.invariant_names import CODES
+from reprise.harness.checkers.signature import BEFORE_MESSAGE, EXPLORE, Cause
 
 _TEXT: Final = re.compile(r"(.*?): (.*?)(?: \((.+)\))?(?:, after ([^\s()]+))?", re.DOTALL)
 

@@ -15,13 +15,18 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.backtraces import Crash
-from cluster.crash_points import ALL_POINTS, point_phrase
-from cluster.telling_line import rough_line, signed_message, whole_message, without_particulars
-from harness.checkers.finding import Finding
-from harness.checkers.invariant_names import CODES, name_of
-from harness.checkers.masked_signatures import reads_as
-from harness.log_gist import reason_in
+from reprise.cluster.backtraces import Crash
+from reprise.cluster.crash_points import ALL_POINTS, point_phrase
+from reprise.cluster.telling_line import (
+    rough_line,
+    signed_message,
+    whole_message,
+    without_particulars,
+)
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.invariant_names import CODES, name_of
+from reprise.harness.checkers.masked_signatures import reads_as
+from reprise.harness.log_gist import reason_in
 
 UNNAMED: Final = "violation"
 """The anomaly of a finding that names no rule."""

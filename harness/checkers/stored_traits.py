@@ -7,8 +7,8 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.decoding import prepared
-from harness.checkers.traits import DEFAULT_TRAITS, Tick, Traits
+from reprise.cluster.decoding import prepared
+from reprise.harness.checkers.traits import DEFAULT_TRAITS, Tick, Traits
 
 _BY_NAME: Final = {
     "agreement": Traits(promise="nodes", first_explains_rest=True),

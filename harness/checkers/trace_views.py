@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from functools import wraps
 from typing import TypeVar
 
-from cluster.trace import Appended, Applied, Committed, Event
+from reprise.cluster.trace import Appended, Applied, Committed, Event
 
 View = TypeVar("View")
 

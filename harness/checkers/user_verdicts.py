@@ -12,11 +12,11 @@ from typing import Any, Final, TypedDict
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.telling_line import signed_message, without_particulars
-from harness.checkers.checker import Verdict
-from harness.checkers.finding import Finding
-from harness.history.operation import Operation
+from reprise.cluster.decoding import prepared
+from reprise.cluster.telling_line import signed_message, without_particulars
+from reprise.harness.checkers.checker import Verdict
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.history.operation import Operation
 
 _DEPTH_MAX: Final = 12
 _Step = TypedDict("_Step", {"from": str, "to": str, "type": str})

@@ -16,9 +16,9 @@ import re
 from collections.abc import Iterator
 from typing import Any, Final
 
-from harness.formats.sessions import SESSIONS_MAX, micro_operation, transaction
-from harness.formats.source import Source
-from harness.history.operation import Operation
+from reprise.harness.formats.sessions import SESSIONS_MAX, micro_operation, transaction
+from reprise.harness.formats.source import Source
+from reprise.harness.history.operation import Operation
 
 _LINE: Final = re.compile(r"\s*(?:([rwRW])\s+(\S+)\s+(\S+)|(-+)|(=+))\s*\Z")
 

@@ -15,8 +15,8 @@ from typing import Final
 import msgspec
 import numpy as np
 
-from harness.errors import UserMistake
-from harness.formats import (
+from reprise.harness.errors import UserMistake
+from reprise.harness.formats import (
     awdit,
     cobra,
     dbcop,
@@ -30,21 +30,28 @@ from harness.formats import (
     porcupine_json,
     porcupine_kv,
 )
-from harness.formats.origin import CAN_NOTE, noted_origin
-from harness.formats.source import HEAD_BYTES, Source
-from harness.history.columns import Columns, Events, Misfit, columns, events_from, without_collector
-from harness.history.conventions import Convention
-from harness.history.joint import (
+from reprise.harness.formats.origin import CAN_NOTE, noted_origin
+from reprise.harness.formats.source import HEAD_BYTES, Source
+from reprise.harness.history.columns import (
+    Columns,
+    Events,
+    Misfit,
+    columns,
+    events_from,
+    without_collector,
+)
+from reprise.harness.history.conventions import Convention
+from reprise.harness.history.joint import (
     CHOOSE_A_MODEL,
     plain_name,
     require_workload,
     workload_of,
     workloads_among,
 )
-from harness.history.journal import HistoryDamaged
-from harness.history.operation import NEMESIS, Operation
-from harness.history.stores import require_one_store
-from harness.text_files import open_decoded
+from reprise.harness.history.journal import HistoryDamaged
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.stores import require_one_store
+from reprise.harness.text_files import open_decoded
 
 
 class Format(msgspec.Struct, frozen=True, kw_only=True):

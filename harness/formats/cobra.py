@@ -17,10 +17,10 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Any, Final
 
-from harness.errors import UserMistake
-from harness.formats.sessions import transaction
-from harness.formats.source import Source
-from harness.history.operation import Operation
+from reprise.harness.errors import UserMistake
+from reprise.harness.formats.sessions import transaction
+from reprise.harness.formats.source import Source
+from reprise.harness.history.operation import Operation
 
 _INITIAL: Final = frozenset((0xBEBEEBEE, 0xDEADBEEF))
 _COLLECTED: Final = frozenset((0x23332333, 0x66666666))

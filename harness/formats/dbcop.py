@@ -14,10 +14,10 @@ import struct
 from collections.abc import Iterator
 from typing import Any, Final
 
-from harness.formats import dbcop_json
-from harness.formats.sessions import INITIAL, SESSIONS_MAX, failed_transaction, transaction
-from harness.formats.source import Source
-from harness.history.operation import Operation
+from reprise.harness.formats import dbcop_json
+from reprise.harness.formats.sessions import INITIAL, SESSIONS_MAX, failed_transaction, transaction
+from reprise.harness.formats.source import Source
+from reprise.harness.history.operation import Operation
 
 _NUMBERS: Final = 5
 _STRINGS: Final = 3

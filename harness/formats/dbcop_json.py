@@ -16,10 +16,10 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.decoding import prepared
-from harness.formats.sessions import SESSIONS_MAX, failed_transaction, transaction
-from harness.formats.source import LINE_BYTES_MAX, UNREADABLE, Source, reason_of
-from harness.history.operation import Operation
+from reprise.cluster.decoding import prepared
+from reprise.harness.formats.sessions import SESSIONS_MAX, failed_transaction, transaction
+from reprise.harness.formats.source import LINE_BYTES_MAX, UNREADABLE, Source, reason_of
+from reprise.harness.history.operation import Operation
 
 BEGINS: Final = re.compile(
     r'\s*(?:\{\s*"(?:params|info|start|end|data)"\s*:'

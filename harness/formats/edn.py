@@ -20,9 +20,9 @@ from contextlib import suppress
 from fractions import Fraction
 from typing import Any, Final
 
-from harness.errors import UserMistake
-from harness.history.shown import brief, printable
-from harness.history.values import (
+from reprise.harness.errors import UserMistake
+from reprise.harness.history.shown import brief, printable
+from reprise.harness.history.values import (
     Character,
     Keyword,
     Parenthesised,

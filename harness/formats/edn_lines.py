@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import msgspec
 
-from harness.history.operation import Operation
+from reprise.harness.history.operation import Operation
 
 _PATTERNS: Final = {
     "index": r"(-?(?:0|[1-9][0-9]{0,17}))",

@@ -10,9 +10,9 @@ from typing import Any, Final
 import msgspec
 import numpy as np
 
-from harness.formats.edn import EdnDamaged, read_form, skip_blank
-from harness.formats.jepsen_edn import FIELD, operation_of, parse_field, read
-from harness.formats.line_shape import (
+from reprise.harness.formats.edn import EdnDamaged, read_form, skip_blank
+from reprise.harness.formats.jepsen_edn import FIELD, operation_of, parse_field, read
+from reprise.harness.formats.line_shape import (
     INDEX,
     PROCESS,
     SKIPPED,
@@ -23,13 +23,13 @@ from harness.formats.line_shape import (
     NotScannable,
     Shape,
 )
-from harness.formats.missing_processes import UNNAMED
-from harness.formats.origin import ORIGIN_KEY
-from harness.formats.scanning import scan_events, scanning_pays
-from harness.formats.source import Source
-from harness.history.columns import INFO, INVOKE, Events, events_from
-from harness.history.operation import Operation
-from harness.history.values import Keyword
+from reprise.harness.formats.missing_processes import UNNAMED
+from reprise.harness.formats.origin import ORIGIN_KEY
+from reprise.harness.formats.scanning import scan_events, scanning_pays
+from reprise.harness.formats.source import Source
+from reprise.harness.history.columns import INFO, INVOKE, Events, events_from
+from reprise.harness.history.operation import Operation
+from reprise.harness.history.values import Keyword
 
 SCANNED_BYTES_MIN: Final = 16 << 20
 """File size from which scanning gains more time than compiling the scanner takes."""

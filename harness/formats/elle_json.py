@@ -15,12 +15,12 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.decoding import prepared
-from harness.formats.jepsen_edn import with_results
-from harness.formats.missing_processes import UNNAMED, add_processes
-from harness.formats.source import LINE_BYTES_MAX, UNREADABLE, Source, reason_of
-from harness.history.journal import HistoryDamaged
-from harness.history.operation import NEMESIS, Kind, Operation
+from reprise.cluster.decoding import prepared
+from reprise.harness.formats.jepsen_edn import with_results
+from reprise.harness.formats.missing_processes import UNNAMED, add_processes
+from reprise.harness.formats.source import LINE_BYTES_MAX, UNREADABLE, Source, reason_of
+from reprise.harness.history.journal import HistoryDamaged
+from reprise.harness.history.operation import NEMESIS, Kind, Operation
 
 _AT_BYTE: Final = re.compile(r"\(byte (\d+)\)")
 

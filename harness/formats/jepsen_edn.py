@@ -19,12 +19,19 @@ from collections.abc import Callable, Iterator, Mapping
 from functools import lru_cache
 from typing import Any, BinaryIO, Final
 
-from harness.formats.edn import EdnDamaged, EdnUnfinished, atoms, read_form, skip_blank, write_form
-from harness.formats.edn_lines import Run, no_run, run_at
-from harness.formats.missing_processes import UNNAMED, add_processes
-from harness.formats.source import LINE_BYTES_MAX, Source
-from harness.history.operation import NEMESIS, Kind, Operation
-from harness.history.values import Keyword, Tagged
+from reprise.harness.formats.edn import (
+    EdnDamaged,
+    EdnUnfinished,
+    atoms,
+    read_form,
+    skip_blank,
+    write_form,
+)
+from reprise.harness.formats.edn_lines import Run, no_run, run_at
+from reprise.harness.formats.missing_processes import UNNAMED, add_processes
+from reprise.harness.formats.source import LINE_BYTES_MAX, Source
+from reprise.harness.history.operation import NEMESIS, Kind, Operation
+from reprise.harness.history.values import Keyword, Tagged
 
 Make = Callable[[Mapping[str, Any]], Operation]
 

@@ -22,12 +22,12 @@ import re
 from collections.abc import Iterator
 from typing import Any, Final
 
-from harness.formats.edn import EdnDamaged, read_form, skip_blank
-from harness.formats.jepsen_edn import operation_of
-from harness.formats.reused_processes import renumber_processes
-from harness.formats.source import Source
-from harness.history.operation import NEMESIS, Operation
-from harness.history.values import Keyword
+from reprise.harness.formats.edn import EdnDamaged, read_form, skip_blank
+from reprise.harness.formats.jepsen_edn import operation_of
+from reprise.harness.formats.reused_processes import renumber_processes
+from reprise.harness.formats.source import Source
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.values import Keyword
 
 _PREFIX: Final = re.compile(r"(?:.*?\s)??INFO\s(?:[^\t]|\t(?=\[))*?jepsen\.util(?:\s-|:|(?=\s))\s*")
 LOG: Final = re.compile(

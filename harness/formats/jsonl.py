@@ -12,8 +12,8 @@ from typing import Any, BinaryIO, Final
 
 import msgspec
 
-from cluster.decoding import prepared
-from harness.formats.line_shape import (
+from reprise.cluster.decoding import prepared
+from reprise.harness.formats.line_shape import (
     ERROR,
     INDEX,
     NODE,
@@ -26,12 +26,17 @@ from harness.formats.line_shape import (
     NotScannable,
     Shape,
 )
-from harness.formats.scanning import scan_events, scanning_pays
-from harness.formats.source import UNREADABLE, Source, reason_of
-from harness.history.columns import BLOCK_OPERATIONS, Events, EventsBuilder, without_collector
-from harness.history.journal import HistoryInvalid
-from harness.history.operation import Kind, Operation
-from harness.history.values import plain
+from reprise.harness.formats.scanning import scan_events, scanning_pays
+from reprise.harness.formats.source import UNREADABLE, Source, reason_of
+from reprise.harness.history.columns import (
+    BLOCK_OPERATIONS,
+    Events,
+    EventsBuilder,
+    without_collector,
+)
+from reprise.harness.history.journal import HistoryInvalid
+from reprise.harness.history.operation import Kind, Operation
+from reprise.harness.history.values import plain
 
 SCANNED_BYTES_MIN: Final = 48 << 20
 """File size from which scanning outweighs the import of the compiler."""

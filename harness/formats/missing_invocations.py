@@ -13,8 +13,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from harness.formats.source import Source
-from harness.history.operation import NEMESIS, Operation
+from reprise.harness.formats.source import Source
+from reprise.harness.history.operation import NEMESIS, Operation
 
 _NOTE: Final = (
     "the history has no invocations: each transaction is taken as invoked when its process "

@@ -14,10 +14,10 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from harness.formats.missing_invocations import add_invocations
-from harness.formats.reused_processes import renumber_processes
-from harness.formats.source import Source
-from harness.history.operation import NEMESIS, Operation
+from reprise.harness.formats.missing_invocations import add_invocations
+from reprise.harness.formats.reused_processes import renumber_processes
+from reprise.harness.formats.source import Source
+from reprise.harness.history.operation import NEMESIS, Operation
 
 UNNAMED: Final = -2
 """The process of an operation without one."""

@@ -13,15 +13,15 @@ import re
 from collections.abc import Iterator
 from typing import Any, Final
 
-from harness.formats.sessions import (
+from reprise.harness.formats.sessions import (
     INITIAL,
     SESSIONS_MAX,
     failed_transaction,
     micro_operation,
     transaction,
 )
-from harness.formats.source import Source
-from harness.history.operation import Operation
+from reprise.harness.formats.source import Source
+from reprise.harness.history.operation import Operation
 
 ABORTED: Final = -1
 """The number that marks aborted transactions."""

@@ -27,10 +27,10 @@ from typing import Any, Final, Literal
 
 import msgspec
 
-from cluster.decoding import prepared
-from harness.formats.source import UNREADABLE, Source, reason_of
-from harness.history.operation import Kind, Operation
-from harness.text_files import open_decoded
+from reprise.cluster.decoding import prepared
+from reprise.harness.formats.source import UNREADABLE, Source, reason_of
+from reprise.harness.history.operation import Kind, Operation
+from reprise.harness.text_files import open_decoded
 
 OF_CLIENTS: Final = "client-*/operations.json"
 """The files of a report of etcd's robustness tests."""

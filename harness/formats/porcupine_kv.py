@@ -10,10 +10,10 @@ Values are strings, ``append`` joins them, and ``get`` of a key that was never w
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from harness.formats.edn import EdnDamaged
-from harness.formats.jepsen_edn import operation_of, operations
-from harness.formats.source import Source
-from harness.history.operation import Operation
+from reprise.harness.formats.edn import EdnDamaged
+from reprise.harness.formats.jepsen_edn import operation_of, operations
+from reprise.harness.formats.source import Source
+from reprise.harness.history.operation import Operation
 
 
 def read(source: Source) -> Iterator[Operation]:

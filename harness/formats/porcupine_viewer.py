@@ -14,8 +14,8 @@ from typing import Any, BinaryIO
 import msgspec
 import numpy as np
 
-from harness.history.columns import FAIL, NEVER, Columns
-from harness.history.text import in_words
+from reprise.harness.history.columns import FAIL, NEVER, Columns
+from reprise.harness.history.text import in_words
 
 
 def write(columns: Columns, file: BinaryIO) -> None:

@@ -11,8 +11,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from harness.formats.source import Source
-from harness.history.operation import Operation
+from reprise.harness.formats.source import Source
+from reprise.harness.history.operation import Operation
 
 PROCESS_OFFSET: Final = 1_000_000
 """Added to the number of a process each time it continues after ``info``. Such a file must not use

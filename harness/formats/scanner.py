@@ -16,9 +16,18 @@ from typing import Any, Final, NamedTuple
 
 import numpy as np
 
-from harness.checkers.linearizable.compiled import compiled, kernel
-from harness.formats.line_shape import NODE, PROCESS, SKIPPED, TYPE, VALUE, F, NotScannable, Shape
-from harness.history.columns import Codes, Events
+from reprise.harness.checkers.linearizable.compiled import compiled, kernel
+from reprise.harness.formats.line_shape import (
+    NODE,
+    PROCESS,
+    SKIPPED,
+    TYPE,
+    VALUE,
+    F,
+    NotScannable,
+    Shape,
+)
+from reprise.harness.history.columns import Codes, Events
 
 _DIGITS_MAX: Final = 18
 _NEWLINE, _SPACE, _QUOTE, _COMMA, _MINUS, _BACKSLASH = 10, 32, 34, 44, 45, 92

@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from harness.formats.line_shape import (
+from reprise.harness.formats.line_shape import (
     INDEX,
     PROCESS,
     SKIPPED,
@@ -22,9 +22,9 @@ from harness.formats.line_shape import (
     NotScannable,
     Shape,
 )
-from harness.formats.source import Source
-from harness.history.columns import Events, without_collector
-from harness.history.operation import Operation
+from reprise.harness.formats.source import Source
+from reprise.harness.history.columns import Events, without_collector
+from reprise.harness.history.operation import Operation
 
 __all__ = [
     "INDEX",
@@ -49,7 +49,7 @@ _BLOCK_BYTES_MAX = 1 << 23
 
 def scanning_pays(source: Source, bytes_min: int) -> bool:
     """Return whether numba can be had and the file is large enough to justify importing it."""
-    from harness.checkers.linearizable.compiled import is_usable  # noqa: PLC0415 - as below
+    from reprise.harness.checkers.linearizable.compiled import is_usable  # noqa: PLC0415 - as below
 
     return source.size() >= bytes_min and is_usable()
 
@@ -67,8 +67,8 @@ def scan_events(
     `read_line` reads a line that the scanner does not understand, and returns None for an empty
     one. `originals` decodes values, one per line.
     """
-    from harness.checkers.linearizable.compiled import compile_now  # noqa: PLC0415 - most files are small
-    from harness.formats.scanner import Scanner  # noqa: PLC0415 - most files are small
+    from reprise.harness.checkers.linearizable.compiled import compile_now  # noqa: PLC0415 - most files are small
+    from reprise.harness.formats.scanner import Scanner  # noqa: PLC0415 - most files are small
 
     scanner, empty = None, 0
     with without_collector():

@@ -8,7 +8,7 @@ and a completion with the session as its process. The order between sessions mea
 from collections.abc import Iterator
 from typing import Any, Final
 
-from harness.history.operation import Operation
+from reprise.harness.history.operation import Operation
 
 SESSIONS_MAX: Final = 1_000_000
 """Maximum number of sessions in a file."""

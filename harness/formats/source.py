@@ -12,7 +12,7 @@ from typing import BinaryIO
 
 import msgspec
 
-from harness.history.journal import HistoryDamaged
+from reprise.harness.history.journal import HistoryDamaged
 
 UNREADABLE = (msgspec.MsgspecError, RecursionError)
 """Errors of a JSON decoder: invalid JSON, or lists nested without end."""

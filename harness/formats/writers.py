@@ -12,11 +12,11 @@ from typing import Any, BinaryIO, Final
 
 from msgspec.structs import replace
 
-from harness.errors import UserMistake
-from harness.formats import jepsen_edn, jsonl
-from harness.formats.sessions import INITIAL
-from harness.history.operation import NEMESIS, Operation
-from harness.history.values import frozen
+from reprise.harness.errors import UserMistake
+from reprise.harness.formats import jepsen_edn, jsonl
+from reprise.harness.formats.sessions import INITIAL
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.values import frozen
 
 Transaction = tuple[int, list[Any], bool]
 """Session, micro-operations, and whether it was committed."""

@@ -5,7 +5,7 @@ combinators, with Jepsen's names; `context` is the argument of every generator, 
 what a generator returns.
 """
 
-from harness.generator.base import (
+from reprise.harness.generator.base import (
     NOTHING,
     PENDING,
     SECOND_NS,
@@ -18,7 +18,7 @@ from harness.generator.base import (
     generator,
     numbered,
 )
-from harness.generator.combine import (
+from reprise.harness.generator.combine import (
     any_of,
     beside,
     concat,
@@ -34,10 +34,10 @@ from harness.generator.combine import (
     then,
     until_ok,
 )
-from harness.generator.context import Context, RandomSource, new_context
-from harness.generator.guard import validate
-from harness.generator.pace import delay, log, sleep, stagger, time_limit
-from harness.generator.schedule import (
+from reprise.harness.generator.context import Context, RandomSource, new_context
+from reprise.harness.generator.guard import validate
+from reprise.harness.generator.pace import delay, log, sleep, stagger, time_limit
+from reprise.harness.generator.schedule import (
     TRIGGER_PREFIX,
     after,
     at,
@@ -45,7 +45,7 @@ from harness.generator.schedule import (
     on_trigger,
     refused_without_leader,
 )
-from harness.generator.threads import (
+from reprise.harness.generator.threads import (
     clients,
     each_process,
     each_thread,

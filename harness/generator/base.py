@@ -40,9 +40,9 @@ from typing import Any, Final, Protocol, TypeAlias, cast
 
 import msgspec
 
-from harness.errors import GeneratorFailed
-from harness.generator.context import Context
-from harness.history.operation import NEMESIS, Kind, Operation
+from reprise.harness.errors import GeneratorFailed
+from reprise.harness.generator.context import Context
+from reprise.harness.history.operation import NEMESIS, Kind, Operation
 
 SECOND_NS: Final = 1_000_000_000
 

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 
 import msgspec
 
-from harness.generator.base import (
+from reprise.harness.generator.base import (
     NOTHING,
     PENDING,
     Answer,
@@ -20,8 +20,8 @@ from harness.generator.base import (
     Wrapper,
     generator,
 )
-from harness.generator.context import Context, RandomSource
-from harness.history.operation import Operation
+from reprise.harness.generator.context import Context, RandomSource
+from reprise.harness.history.operation import Operation
 
 FOREVER = -1
 

@@ -17,7 +17,7 @@ from typing import Protocol
 
 import msgspec
 
-from harness.history.operation import NEMESIS
+from reprise.harness.history.operation import NEMESIS
 
 NEMESIS_MASK = 1
 CLIENTS_MASK = ~NEMESIS_MASK

@@ -9,10 +9,18 @@ from typing import Any
 
 import msgspec
 
-from harness.errors import GeneratorFailed
-from harness.generator.base import PENDING, Answer, Generator, Generatorish, Log, Sleep, generator
-from harness.generator.context import Context
-from harness.history.operation import NEMESIS, Operation
+from reprise.harness.errors import GeneratorFailed
+from reprise.harness.generator.base import (
+    PENDING,
+    Answer,
+    Generator,
+    Generatorish,
+    Log,
+    Sleep,
+    generator,
+)
+from reprise.harness.generator.context import Context
+from reprise.harness.history.operation import NEMESIS, Operation
 
 _INVOCATION_TYPES = {False: "invoke", True: "info"}
 """The type of an invocation, by whether the nemesis makes it."""

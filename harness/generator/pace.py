@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 import msgspec
 
-from harness.generator.base import (
+from reprise.harness.generator.base import (
     NOTHING,
     PENDING,
     Answer,
@@ -22,7 +22,7 @@ from harness.generator.base import (
     generator,
     retimed,
 )
-from harness.generator.context import Context
+from reprise.harness.generator.context import Context
 
 
 class _Stagger(Wrapper, frozen=True, gc=False):

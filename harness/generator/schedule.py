@@ -9,7 +9,7 @@ from collections.abc import Callable
 
 import msgspec
 
-from harness.generator.base import (
+from reprise.harness.generator.base import (
     PENDING,
     Answer,
     Generator,
@@ -18,8 +18,8 @@ from harness.generator.base import (
     generator,
     retimed,
 )
-from harness.generator.context import Context
-from harness.history.operation import NEMESIS, Kind, Operation
+from reprise.harness.generator.context import Context
+from reprise.harness.history.operation import NEMESIS, Kind, Operation
 
 TRIGGER_PREFIX = "moment/"
 """Prefix of the `f` of events that report a trigger; no operation has such a name."""

@@ -8,10 +8,17 @@ from collections.abc import Callable, Iterable
 
 import msgspec
 
-from harness.generator.base import NOTHING, PENDING, Answer, Generator, Generatorish, generator
-from harness.generator.combine import Candidate, any_of, earliest
-from harness.generator.context import CLIENTS_MASK, NEMESIS_MASK, Context, mask_of
-from harness.history.operation import Operation
+from reprise.harness.generator.base import (
+    NOTHING,
+    PENDING,
+    Answer,
+    Generator,
+    Generatorish,
+    generator,
+)
+from reprise.harness.generator.combine import Candidate, any_of, earliest
+from reprise.harness.generator.context import CLIENTS_MASK, NEMESIS_MASK, Context, mask_of
+from reprise.harness.history.operation import Operation
 
 
 class _OnMask(msgspec.Struct, frozen=True, gc=False):

@@ -17,13 +17,13 @@ import msgspec
 import numpy as np
 import numpy.typing as npt
 
-from harness.history.conventions import Convention, Path, Roles, parts
-from harness.history.journal import without_collector
-from harness.history.operation import BESIDE_THE_LOAD, NEMESIS, Operation
-from harness.history.paired import NEVER, HistoryInvalid
-from harness.history.shown import brief
-from harness.history.values import frozen, frozen_all
-from harness.history.written import counting_completions, written_part
+from reprise.harness.history.conventions import Convention, Path, Roles, parts
+from reprise.harness.history.journal import without_collector
+from reprise.harness.history.operation import BESIDE_THE_LOAD, NEMESIS, Operation
+from reprise.harness.history.paired import NEVER, HistoryInvalid
+from reprise.harness.history.shown import brief
+from reprise.harness.history.values import frozen, frozen_all
+from reprise.harness.history.written import counting_completions, written_part
 
 __all__ = [
     "ABSENT",

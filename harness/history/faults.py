@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import Final
 
-from harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.operation import NEMESIS, Operation
 
 _HEALING: Final = "resume"
 """The first operation of the healing in every plan."""

@@ -9,8 +9,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from harness.errors import UserMistake
-from harness.history.operation import NEMESIS, Operation
+from reprise.harness.errors import UserMistake
+from reprise.harness.history.operation import NEMESIS, Operation
 
 JOINABLE: Final = ("append", "bank", "counter", "jobs", "lock", "queue", "register", "set", "watch")
 """The shipped workloads that can be part of a joint run."""

@@ -18,10 +18,10 @@ from typing import BinaryIO
 
 import msgspec
 
-from cluster.decoding import prepared
-from harness.errors import UserMistake
-from harness.history.operation import Operation
-from harness.history.paired import HistoryInvalid, pair, place_of
+from reprise.cluster.decoding import prepared
+from reprise.harness.errors import UserMistake
+from reprise.harness.history.operation import Operation
+from reprise.harness.history.paired import HistoryInvalid, pair, place_of
 
 __all__ = [
     "History",

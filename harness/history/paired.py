@@ -11,8 +11,8 @@ from typing import Any, Literal
 
 import msgspec
 
-from harness.errors import HarnessError
-from harness.history.operation import NEMESIS, Operation
+from reprise.harness.errors import HarnessError
+from reprise.harness.history.operation import NEMESIS, Operation
 
 NEVER = 1 << 62
 """Return position of an operation with unknown outcome: it may take effect at any time."""

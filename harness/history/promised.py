@@ -7,7 +7,7 @@ tell nothing, so an operation that changes nothing also has ``"read": true``.
 from collections.abc import Sequence
 from typing import Any, Final
 
-from harness.history.shown import brief
+from reprise.harness.history.shown import brief
 
 ARGS: Final = "args"
 RESULT: Final = "result"

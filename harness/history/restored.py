@@ -13,11 +13,11 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from harness.history.joint import plain_name, workload_of
-from harness.history.operation import READ_BACK, SPARE_DELETE, SPARE_WRITE, Operation
-from harness.history.paired import Paired, paired
-from harness.history.values import frozen
-from harness.history.writes import only_reads
+from reprise.harness.history.joint import plain_name, workload_of
+from reprise.harness.history.operation import READ_BACK, SPARE_DELETE, SPARE_WRITE, Operation
+from reprise.harness.history.paired import Paired, paired
+from reprise.harness.history.values import frozen
+from reprise.harness.history.writes import only_reads
 
 _TAKEN_BACK = "restore: a backup may have taken this back"
 _DELETES = ("delete", SPARE_DELETE)

@@ -6,7 +6,7 @@ import re
 from itertools import islice
 from typing import Any, Final
 
-from harness.history.values import Tagged, thawed
+from reprise.harness.history.values import Tagged, thawed
 
 LINE_MAX: Final = 2_000
 """Characters of a line of a message or finding, and of a string in its data."""

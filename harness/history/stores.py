@@ -7,9 +7,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from harness.errors import UserMistake
-from harness.history.joint import BLANK
-from harness.history.operation import NEMESIS, Operation
+from reprise.harness.errors import UserMistake
+from reprise.harness.history.joint import BLANK
+from reprise.harness.history.operation import NEMESIS, Operation
 
 
 class StoreThreads(NamedTuple):

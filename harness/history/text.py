@@ -2,8 +2,8 @@
 
 from typing import Any, Final
 
-from harness.history.columns import ABSENT, NEVER, Columns
-from harness.history.shown import brief
+from reprise.harness.history.columns import ABSENT, NEVER, Columns
+from reprise.harness.history.shown import brief
 
 _TYPES: Final = ("invoke", "ok", "fail", "info")
 

@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from itertools import count
 
-from harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.operation import NEMESIS, Operation
 
 
 def threads_of(history: Sequence[Operation]) -> int:

@@ -2,9 +2,9 @@
 
 from typing import Final
 
-from cluster.requests import EXPECTED_REFUSAL, MISMATCH, MISSING, TOKEN_REFUSED
-from harness.history.joint import plain_name
-from harness.history.operation import (
+from reprise.cluster.requests import EXPECTED_REFUSAL, MISMATCH, MISSING, TOKEN_REFUSED
+from reprise.harness.history.joint import plain_name
+from reprise.harness.history.operation import (
     COMPARE,
     NEMESIS,
     REVISION,
@@ -12,7 +12,7 @@ from harness.history.operation import (
     SPARE_WRITE,
     Operation,
 )
-from harness.history.promised import is_call, is_read
+from reprise.harness.history.promised import is_call, is_read
 
 _ALWAYS_ALLOWED: Final = ("write", "cas", "add", "enqueue", "transfer", "txn")
 _FURTHER_WRITES: Final = ("dequeue", "delete", "acquire", "release", SPARE_WRITE, SPARE_DELETE)

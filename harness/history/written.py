@@ -8,8 +8,8 @@ rows. What the reads of the history saw tells the two apart.
 from collections.abc import Mapping, Sequence
 from typing import Any, TypeVar
 
-from harness.history.conventions import Roles, parts
-from harness.history.values import frozen
+from reprise.harness.history.conventions import Roles, parts
+from reprise.harness.history.values import frozen
 
 Name = TypeVar("Name")
 

@@ -7,9 +7,9 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.trace import Event, Stopped
-from harness.records.explanation import CrashStack
-from harness.run_result import RunResult
+from reprise.cluster.trace import Event, Stopped
+from reprise.harness.records.explanation import CrashStack
+from reprise.harness.run_result import RunResult
 
 _NOT_AT_THE_CALL: Final = (
     "the thread had already left the call, as with asynchronous I/O; replay --calls shows its calls"

@@ -6,10 +6,10 @@ from typing import Literal
 
 import msgspec
 
-from harness.checkers.signature import Cause
-from harness.records.changes import Hunk
-from harness.records.fix_evidence import MAY_BE_HIDDEN, NO_FAULTS, NO_RULE, UNPROVEN, Lack
-from harness.records.shrunk import FailureRate
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.records.changes import Hunk
+from reprise.harness.records.fix_evidence import MAY_BE_HIDDEN, NO_FAULTS, NO_RULE, UNPROVEN, Lack
+from reprise.harness.records.shrunk import FailureRate
 
 Mark = Literal["good", "bad", "skip"]
 """The words of ``git bisect``."""

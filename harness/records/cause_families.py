@@ -15,8 +15,8 @@ from collections import Counter
 from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
-from harness.checkers.signature import Cause
-from harness.records.signs import Sign
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.records.signs import Sign
 
 _CHANCE: Final = 0.1
 """The share of their runs in which unrelated bugs begin at one place: logs and rows are few."""

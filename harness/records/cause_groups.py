@@ -12,13 +12,13 @@ from typing import Any, Protocol
 import msgspec
 from msgspec.structs import force_setattr
 
-from harness.checkers.acceptance import MASKED, Sighting
-from harness.checkers.checker import Valid, verdict_word
-from harness.checkers.entries import without_covered
-from harness.checkers.old_causes import cause_from_stored
-from harness.checkers.signature import NOT_STORED, Cause
-from harness.records.failure_cause import causes_of, main_cause
-from harness.run_result import RunResult
+from reprise.harness.checkers.acceptance import MASKED, Sighting
+from reprise.harness.checkers.checker import Valid, verdict_word
+from reprise.harness.checkers.entries import without_covered
+from reprise.harness.checkers.old_causes import cause_from_stored
+from reprise.harness.checkers.signature import NOT_STORED, Cause
+from reprise.harness.records.failure_cause import causes_of, main_cause
+from reprise.harness.run_result import RunResult
 
 CAUSES_KEPT_MAX = 200
 """How many causes of each verdict get a run folder; for further causes only the seeds

@@ -6,8 +6,8 @@ from typing import Final, Literal
 
 import msgspec
 
-from cluster.decoding import prepared
-from harness.run_result import RunResult, Summary
+from reprise.cluster.decoding import prepared
+from reprise.harness.run_result import RunResult, Summary
 
 Loss = Literal["kill", "power loss", "partial loss"]
 """What a crash takes of all that was not synced: nothing, everything, or a part at one node."""

@@ -15,7 +15,7 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence
 from typing import Any, Final, TypeAlias
 
-from cluster.trace import (
+from reprise.cluster.trace import (
     Appended,
     Applied,
     Committed,

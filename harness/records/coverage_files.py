@@ -4,10 +4,10 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.decoding import prepared
-from harness.records.cause_groups import Group
-from harness.records.coverage import Cell
-from harness.store import NotARunFolder, RunFolder
+from reprise.cluster.decoding import prepared
+from reprise.harness.records.cause_groups import Group
+from reprise.harness.records.coverage import Cell
+from reprise.harness.store import NotARunFolder, RunFolder
 
 
 class Coverage(msgspec.Struct, frozen=True, kw_only=True):

@@ -17,13 +17,13 @@ from typing import Final, Literal
 
 import msgspec
 
-from cluster.decoding import prepared
-from harness.checkers.checker import Valid
-from harness.checkers.old_causes import cause_from_entry
-from harness.checkers.signature import NOT_STORED, Cause
-from harness.records.old_crash_causes import hang_s_in
-from harness.store import NotARunFolder, write_atomically
-from harness.version import FORMAT
+from reprise.cluster.decoding import prepared
+from reprise.harness.checkers.checker import Valid
+from reprise.harness.checkers.old_causes import cause_from_entry
+from reprise.harness.checkers.signature import NOT_STORED, Cause
+from reprise.harness.records.old_crash_causes import hang_s_in
+from reprise.harness.store import NotARunFolder, write_atomically
+from reprise.harness.version import FORMAT
 
 NOT_SYNCED: Final = "not synced before it was acknowledged"
 REORDERED: Final = "reordered"

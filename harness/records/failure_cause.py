@@ -10,13 +10,13 @@ asked for everything. `PRESUMED` has their condition, because shrinking leaves o
 from collections.abc import Callable, Mapping, Sequence
 from typing import Any
 
-from harness.checkers.finding import Finding
-from harness.checkers.finding_order import FindingKind, finding_kinds, is_cause
-from harness.checkers.signature import Cause, cause_in
-from harness.checkers.stored_traits import stored_traits
-from harness.history.joint import part_of
-from harness.history.operation import Operation
-from harness.run_result import RunResult
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.finding_order import FindingKind, finding_kinds, is_cause
+from reprise.harness.checkers.signature import Cause, cause_in
+from reprise.harness.checkers.stored_traits import stored_traits
+from reprise.harness.history.joint import part_of
+from reprise.harness.history.operation import Operation
+from reprise.harness.run_result import RunResult
 
 __all__ = [
     "PRESUMED",

@@ -10,14 +10,14 @@ import re
 from collections.abc import Mapping
 from typing import Any, Final, Literal
 
-from cluster.telling_line import without_particulars
-from harness.checkers.finding import Finding
-from harness.checkers.run.assertions import Assertions
-from harness.checkers.run.crash_facts import has_struck_alike, struck_kinds
-from harness.checkers.signature import Cause
-from harness.checkers.stored_traits import stored_traits
-from harness.records.cluster_states import STAGES_PASSED, crash_of
-from harness.run_result import RunResult
+from reprise.cluster.telling_line import without_particulars
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.run.assertions import Assertions
+from reprise.harness.checkers.run.crash_facts import has_struck_alike, struck_kinds
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.checkers.stored_traits import stored_traits
+from reprise.harness.records.cluster_states import STAGES_PASSED, crash_of
+from reprise.harness.run_result import RunResult
 
 Lack = Literal[
     "it did not pass with its data read back",

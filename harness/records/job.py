@@ -12,12 +12,12 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.decoding import prepared
-from harness.checkers.checker import UNKNOWN, Valid, merge_valid
-from harness.checkers.finding import Finding
-from harness.checkers.finding_order import summary as summary_of
-from harness.run_result import Summary
-from harness.store import RunFolder, Store
+from reprise.cluster.decoding import prepared
+from reprise.harness.checkers.checker import UNKNOWN, Valid, merge_valid
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.finding_order import summary as summary_of
+from reprise.harness.run_result import Summary
+from reprise.harness.store import RunFolder, Store
 
 JOB_PAGE: Final = "summary.html"
 """The page of a job, in the folder of each of its runs."""

@@ -6,12 +6,12 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.decoding import prepared
-from harness.records.bisection import Bisection, Runs
-from harness.records.night_causes import KnownCause
-from harness.records.night_evidence import digest
-from harness.records.night_memory import memory_folder
-from harness.store import write_atomically
+from reprise.cluster.decoding import prepared
+from reprise.harness.records.bisection import Bisection, Runs
+from reprise.harness.records.night_causes import KnownCause
+from reprise.harness.records.night_evidence import digest
+from reprise.harness.records.night_memory import memory_folder
+from reprise.harness.store import write_atomically
 
 
 class KeptBisection(msgspec.Struct, kw_only=True):

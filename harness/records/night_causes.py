@@ -23,12 +23,12 @@ from typing import Final, Literal
 import msgspec
 from msgspec.structs import replace
 
-from harness.checkers.entries import is_covered
-from harness.checkers.signature import Cause
-from harness.records.confidence import clean_runs_needed
-from harness.records.night_contents import some_names
-from harness.records.night_evidence import Commit, Observation, Program, Sample, SeenCause
-from harness.records.old_signatures import (
+from reprise.harness.checkers.entries import is_covered
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.records.confidence import clean_runs_needed
+from reprise.harness.records.night_contents import some_names
+from reprise.harness.records.night_evidence import Commit, Observation, Program, Sample, SeenCause
+from reprise.harness.records.old_signatures import (
     has_lines,
     is_earlier_name,
     is_unmasked_name,

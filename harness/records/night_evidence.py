@@ -13,13 +13,13 @@ from typing import Any
 import msgspec
 from msgspec.structs import force_setattr
 
-from cluster.decoding import prepared
-from harness.checkers.old_causes import cause_from_entry, cause_from_words
-from harness.checkers.signature import NOT_STORED, Cause
-from harness.checkers.traits import Promise
-from harness.records.crash_causes import CAUSE_KINDS
-from harness.records.night_contents import Contents
-from harness.scenario import WORKLOAD_RULES
+from reprise.cluster.decoding import prepared
+from reprise.harness.checkers.old_causes import cause_from_entry, cause_from_words
+from reprise.harness.checkers.signature import NOT_STORED, Cause
+from reprise.harness.checkers.traits import Promise
+from reprise.harness.records.crash_causes import CAUSE_KINDS
+from reprise.harness.records.night_contents import Contents
+from reprise.harness.scenario import WORKLOAD_RULES
 
 
 class Commit(msgspec.Struct, frozen=True):

@@ -27,12 +27,12 @@ from typing import BinaryIO
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.masking.written import with_stand_ins
-from harness.errors import UserMistake
-from harness.records.night_progress import Began, Line, Progress, RunLine, fold
-from harness.records.project import COPIES
-from harness.store import link_or_copy, link_tree, write_atomically
+from reprise.cluster.decoding import prepared
+from reprise.cluster.masking.written import with_stand_ins
+from reprise.harness.errors import UserMistake
+from reprise.harness.records.night_progress import Began, Line, Progress, RunLine, fold
+from reprise.harness.records.project import COPIES
+from reprise.harness.store import link_or_copy, link_tree, write_atomically
 
 START_FORMAT = "%Y%m%dT%H%M%SZ"
 """Of the name of a night's folder."""

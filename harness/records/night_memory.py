@@ -20,14 +20,14 @@ from typing import Any
 
 import msgspec
 
-from cluster.decoding import prepared
-from harness.errors import UserMistake
-from harness.records.night_causes import KnownCause, Memory, after_night
-from harness.records.night_evidence import Observation
-from harness.records.night_folder import NightFolder, copy_run, nights_of
-from harness.records.old_nights import observations_from_journal
-from harness.store import write_atomically
-from harness.toml_reader import NotToml, parse_toml
+from reprise.cluster.decoding import prepared
+from reprise.harness.errors import UserMistake
+from reprise.harness.records.night_causes import KnownCause, Memory, after_night
+from reprise.harness.records.night_evidence import Observation
+from reprise.harness.records.night_folder import NightFolder, copy_run, nights_of
+from reprise.harness.records.old_nights import observations_from_journal
+from reprise.harness.store import write_atomically
+from reprise.harness.toml_reader import NotToml, parse_toml
 
 RECHECK, OWN_RUNS, RATES, FIXES = "1-reproducers", "2-runs", "3-rates", "4-fixes"
 """The parts of an entry's work. They name the files of its observations, which sort by time."""

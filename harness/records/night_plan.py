@@ -4,8 +4,8 @@ from typing import Literal
 
 import msgspec
 
-from harness.records.night_evidence import Commit
-from harness.scenario import Scenario
+from reprise.harness.records.night_evidence import Commit
+from reprise.harness.scenario import Scenario
 
 Expected = Literal["valid", "invalid", "unknown"]
 

@@ -11,12 +11,12 @@ from typing import Any, Literal
 
 import msgspec
 
-from harness.checkers.checker import Valid, verdict_word
-from harness.checkers.finding_order import summary as summary_of
-from harness.records.cause_groups import signature_of
-from harness.records.failure_cause import signatures_of
-from harness.records.night_plan import Step
-from harness.run_result import Summary
+from reprise.harness.checkers.checker import Valid, verdict_word
+from reprise.harness.checkers.finding_order import summary as summary_of
+from reprise.harness.records.cause_groups import signature_of
+from reprise.harness.records.failure_cause import signatures_of
+from reprise.harness.records.night_plan import Step
+from reprise.harness.run_result import Summary
 
 ATTEMPTS_MAX = 3
 """How often an entry is started before it is given up."""

@@ -7,13 +7,13 @@ from pathlib import Path
 from posixpath import commonpath
 from typing import Any, Final
 
-from cluster.masking.written import without_passwords
-from harness.records.crash_causes import Exploration
-from harness.records.night_evidence import SeenCause
-from harness.records.project import read_project
-from harness.records.signs import Sign
-from harness.run_result import RunResult
-from harness.store import RunFolder
+from reprise.cluster.masking.written import without_passwords
+from reprise.harness.records.crash_causes import Exploration
+from reprise.harness.records.night_evidence import SeenCause
+from reprise.harness.records.project import read_project
+from reprise.harness.records.signs import Sign
+from reprise.harness.run_result import RunResult
+from reprise.harness.store import RunFolder
 
 SCENARIO_KEYS: Final = {"bug": "", "compat": "", "zeros": True}
 """The keys of a scenario that count as options of the program, with their defaults."""

@@ -2,7 +2,7 @@
 
 import re
 
-from cluster.telling_line import telling_line, without_particulars
+from reprise.cluster.telling_line import telling_line, without_particulars
 
 
 def hang_s_in(symptom: str) -> float:

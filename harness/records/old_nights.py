@@ -15,15 +15,15 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from cluster.decoding import prepared
-from harness.checkers.old_causes import cause_from_stored
-from harness.errors import HarnessError
-from harness.records.crash_causes import Exploration
-from harness.records.failure_cause import causes_of
-from harness.records.night_evidence import Observation, Program, Sample, SeenCause
-from harness.records.night_folder import NightFolder
-from harness.records.night_progress import RunLine
-from harness.records.night_sightings import (
+from reprise.cluster.decoding import prepared
+from reprise.harness.checkers.old_causes import cause_from_stored
+from reprise.harness.errors import HarnessError
+from reprise.harness.records.crash_causes import Exploration
+from reprise.harness.records.failure_cause import causes_of
+from reprise.harness.records.night_evidence import Observation, Program, Sample, SeenCause
+from reprise.harness.records.night_folder import NightFolder
+from reprise.harness.records.night_progress import RunLine
+from reprise.harness.records.night_sightings import (
     explored_files,
     name_in_store,
     options_in,
@@ -31,9 +31,9 @@ from harness.records.night_sightings import (
     seen_from,
     seen_in_exploration,
 )
-from harness.records.signs import signs_of
-from harness.store import RunFolder
-from harness.toml_reader import parse_toml
+from reprise.harness.records.signs import signs_of
+from reprise.harness.store import RunFolder
+from reprise.harness.toml_reader import parse_toml
 
 
 def observations_from_journal(night: NightFolder, entries: Mapping[str, Any]) -> list[Observation]:

@@ -10,10 +10,10 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from harness.checkers.entries import Entry, escaped, parse_entry
-from harness.checkers.masked_signatures import reads_as
-from harness.checkers.signature import EXPLORE
-from harness.records.night_evidence import SeenCause
+from reprise.harness.checkers.entries import Entry, escaped, parse_entry
+from reprise.harness.checkers.masked_signatures import reads_as
+from reprise.harness.checkers.signature import EXPLORE
+from reprise.harness.records.night_evidence import SeenCause
 
 
 def stands_for(known: SeenCause, seen: SeenCause) -> bool:

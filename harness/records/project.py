@@ -12,9 +12,9 @@ from typing import Final
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.systems.compose.record import DeploymentRecord
-from harness.store import NotARunFolder, write_atomically
+from reprise.cluster.decoding import prepared
+from reprise.cluster.systems.compose.record import DeploymentRecord
+from reprise.harness.store import NotARunFolder, write_atomically
 
 COPIES: Final = "project"
 _RECORD: Final = "project.json"

@@ -15,10 +15,10 @@ from typing import Any
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.trace import Event
-from harness.records.failure_cause import Cause, causes_of, followers_of, signatures_of
-from harness.store import NotARunFolder, RunFolder, write_atomically
+from reprise.cluster.decoding import prepared
+from reprise.cluster.trace import Event
+from reprise.harness.records.failure_cause import Cause, causes_of, followers_of, signatures_of
+from reprise.harness.store import NotARunFolder, RunFolder, write_atomically
 
 SHRUNK, TEST_FILE, _RATE_FILE = "shrunk", "test_shrunk.py", "rate.json"
 

@@ -5,12 +5,12 @@ from typing import Any
 
 import msgspec
 
-from harness.checkers.finding import Finding
-from harness.checkers.finding_order import after_meaning, finding_kinds, is_cause, summary
-from harness.checkers.signature import Cause, cause_in
-from harness.checkers.stored_traits import stored_traits
-from harness.checkers.traits import Promise
-from harness.run_result import RunResult
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.finding_order import after_meaning, finding_kinds, is_cause, summary
+from reprise.harness.checkers.signature import Cause, cause_in
+from reprise.harness.checkers.stored_traits import stored_traits
+from reprise.harness.checkers.traits import Promise
+from reprise.harness.run_result import RunResult
 
 
 class Sign(msgspec.Struct, frozen=True, omit_defaults=True):

@@ -12,16 +12,16 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from cluster.decoding import prepared
-from cluster.trace import Event, Started, Stopped
-from cluster.worlds.look import Connection
-from harness.checkers.checker import Verdict
-from harness.checkers.exits import exit_that_keeps_down
-from harness.checkers.finding import Finding
-from harness.checkers.run.circumstances import UNSYNCED, ZEROS
-from harness.checkers.run.recovery import is_about_recovery, longer_wait
-from harness.checkers.traits import Traits
-from harness.records.explanation import Frame
+from reprise.cluster.decoding import prepared
+from reprise.cluster.trace import Event, Started, Stopped
+from reprise.cluster.worlds.look import Connection
+from reprise.harness.checkers.checker import Verdict
+from reprise.harness.checkers.exits import exit_that_keeps_down
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.run.circumstances import UNSYNCED, ZEROS
+from reprise.harness.checkers.run.recovery import is_about_recovery, longer_wait
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.records.explanation import Frame
 
 WAITS: Final = "waits"
 """The field of a finding that has a list of `Wait`."""

@@ -12,8 +12,8 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Protocol
 
-from cluster.worlds.world import World
-from harness.history.operation import NEMESIS, Operation
+from reprise.cluster.worlds.world import World
+from reprise.harness.history.operation import NEMESIS, Operation
 
 
 class WrongAnswer(Exception):

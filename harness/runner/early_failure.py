@@ -7,15 +7,15 @@ then judged by all checkers.
 from collections.abc import Callable
 from typing import Final
 
-from cluster.worlds.run_signals import RunSignals
-from cluster.worlds.world import World
-from harness.checkers.acceptance import NOTHING_ACCEPTED, Acceptance
-from harness.checkers.checker import Run
-from harness.checkers.linearizable.compiled import only_if_quick
-from harness.generator import SECOND_NS
-from harness.history.journal import Journal
-from harness.runner.test import AFTER_FAULTS_NS, Test
-from harness.verdict import fails_so_far, safety_checkers
+from reprise.cluster.worlds.run_signals import RunSignals
+from reprise.cluster.worlds.world import World
+from reprise.harness.checkers.acceptance import NOTHING_ACCEPTED, Acceptance
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.linearizable.compiled import only_if_quick
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.history.journal import Journal
+from reprise.harness.runner.test import AFTER_FAULTS_NS, Test
+from reprise.harness.verdict import fails_so_far, safety_checkers
 
 INTERVAL_NS: Final = SECOND_NS // 2
 PAUSE_IN_CHECKS: Final = 20

@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Mapping
 from typing import Any, Final
 
-from cluster.requests import Reply
-from cluster.worlds.world import World
-from harness.checkers.run.node_agreement import differences
-from harness.generator import SECOND_NS
+from reprise.cluster.requests import Reply
+from reprise.cluster.worlds.world import World
+from reprise.harness.checkers.run.node_agreement import differences
+from reprise.harness.generator import SECOND_NS
 
 _FIRST_NS: Final = SECOND_NS
 """Most replicas that are behind catch up sooner."""

@@ -16,9 +16,9 @@ RunStuck.
 
 from __future__ import annotations
 
-from cluster.worlds.world import World
-from harness.errors import GeneratorFailed, RunStuck, UserMistake
-from harness.generator import (
+from reprise.cluster.worlds.world import World
+from reprise.harness.errors import GeneratorFailed, RunStuck, UserMistake
+from reprise.harness.generator import (
     PENDING,
     SECOND_NS,
     Answer,
@@ -30,13 +30,13 @@ from harness.generator import (
     new_context,
     validate,
 )
-from harness.history.journal import Journal
-from harness.history.operation import NEMESIS, Operation
-from harness.runner.client import watchers_of
-from harness.runner.test import Test
-from harness.runner.trigger_polling import TriggerPoller
-from harness.runner.workers import Workers
-from harness.user_files import mistake_in_file
+from reprise.harness.history.journal import Journal
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.runner.client import watchers_of
+from reprise.harness.runner.test import Test
+from reprise.harness.runner.trigger_polling import TriggerPoller
+from reprise.harness.runner.workers import Workers
+from reprise.harness.user_files import mistake_in_file
 
 PENDING_WAIT_NS = 10_000_000
 """First wait before a pending generator is asked again, if nothing happens in the meantime."""

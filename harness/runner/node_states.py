@@ -8,11 +8,11 @@ from functools import partial
 from itertools import count
 from typing import TYPE_CHECKING, Any, Final, Protocol, cast, runtime_checkable
 
-from cluster.requests import BAD_REPLY, Reply
-from cluster.worlds.run_settings import settings_of
-from cluster.worlds.run_signals import signals_of
-from cluster.worlds.world import World
-from harness.checkers.run.node_agreement import (
+from reprise.cluster.requests import BAD_REPLY, Reply
+from reprise.cluster.worlds.run_settings import settings_of
+from reprise.cluster.worlds.run_signals import signals_of
+from reprise.cluster.worlds.world import World
+from reprise.harness.checkers.run.node_agreement import (
     DIGEST,
     NEVER_AT_REST,
     UNCHANGED,
@@ -20,14 +20,14 @@ from harness.checkers.run.node_agreement import (
     differences,
     digest_of,
 )
-from harness.checkers.run.rejoin import broken_at
-from harness.checkers.run.replica_outlook import AFTERWARDS, complaints
-from harness.generator import SECOND_NS
-from harness.runner.client import WrongAnswer
-from harness.runner.in_step import InStep
+from reprise.harness.checkers.run.rejoin import broken_at
+from reprise.harness.checkers.run.replica_outlook import AFTERWARDS, complaints
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.runner.client import WrongAnswer
+from reprise.harness.runner.in_step import InStep
 
 if TYPE_CHECKING:
-    from cluster.worlds.system.connection import SystemConnection
+    from reprise.cluster.worlds.system.connection import SystemConnection
 
 AGAIN_NS: Final = SECOND_NS // 5
 

@@ -4,10 +4,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.worlds.run_signals import RunSignals
-from harness.generator import PENDING, SECOND_NS, Answer, Context, Generator
-from harness.generator.base import Wrapper, retimed
-from harness.history.operation import Operation
+from reprise.cluster.worlds.run_signals import RunSignals
+from reprise.harness.generator import PENDING, SECOND_NS, Answer, Context, Generator
+from reprise.harness.generator.base import Wrapper, retimed
+from reprise.harness.history.operation import Operation
 
 DENSE_NS: Final = SECOND_NS // 5
 """How long the load keeps its rate in a wait: a fault or a new leader has just come then."""

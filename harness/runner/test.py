@@ -10,9 +10,9 @@ from typing import Any
 
 import msgspec
 
-from cluster.worlds.run_signals import RunSignals
-from harness.checkers.checker import Checker
-from harness.generator import (
+from reprise.cluster.worlds.run_signals import RunSignals
+from reprise.harness.checkers.checker import Checker
+from reprise.harness.generator import (
     NOTHING,
     SECOND_NS,
     Generator,
@@ -30,10 +30,10 @@ from harness.generator import (
     stagger,
     time_limit,
 )
-from harness.runner.client import NO_CLIENT, Client, Nemesis
-from harness.runner.signalled import ThinInWaits, UntilFailed
-from harness.scenario import THERE, After, At, FaultEntry, InOrder, OnEvent
-from harness.triggers import Trigger, trigger_event
+from reprise.harness.runner.client import NO_CLIENT, Client, Nemesis
+from reprise.harness.runner.signalled import ThinInWaits, UntilFailed
+from reprise.harness.scenario import THERE, After, At, FaultEntry, InOrder, OnEvent
+from reprise.harness.triggers import Trigger, trigger_event
 
 AFTER_FAULTS_NS = SECOND_NS // 2
 """Load after the last fault, if the load lasts as long as the faults."""

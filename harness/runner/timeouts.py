@@ -9,11 +9,11 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from harness.checkers.run.availability import recovery_limit_ns, rejoin_limit_ns
-from harness.generator import SECOND_NS
+from reprise.harness.checkers.run.availability import recovery_limit_ns, rejoin_limit_ns
+from reprise.harness.generator import SECOND_NS
 
 if TYPE_CHECKING:  # it loads asyncio, which `--help` must not
-    from cluster.systems.system import System
+    from reprise.cluster.systems.system import System
 
 FINAL_TIMEOUT_S = 60.0
 """The least time for a final operation, unless the system states one."""

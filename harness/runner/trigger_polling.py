@@ -9,10 +9,10 @@ then. Polling ends when every trigger has fired.
 
 from collections.abc import Sequence
 
-from cluster.trace import Event
-from cluster.worlds.world import World
-from harness.history.operation import NEMESIS, Operation
-from harness.triggers import Trigger, TriggerMatcher, trigger_event
+from reprise.cluster.trace import Event
+from reprise.cluster.worlds.world import World
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.triggers import Trigger, TriggerMatcher, trigger_event
 
 LOOK_NS = {True: 1_000_000, False: 20_000_000}
 """Polling interval, by whether time is simulated. Polling a real world reads files."""

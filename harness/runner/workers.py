@@ -8,12 +8,12 @@ a new one. Exceptions of clients and nemeses do not reach the interpreter: the o
 
 from typing import Any, Protocol
 
-from cluster.worlds.world import Mailbox, World
-from harness.generator import Item, Sleep
-from harness.history.journal import Journal
-from harness.history.operation import NEMESIS, WRONG_ANSWER, Operation
-from harness.runner.client import Client, Nemesis, WrongAnswer, completion_problems
-from harness.runner.test import Test
+from reprise.cluster.worlds.world import Mailbox, World
+from reprise.harness.generator import Item, Sleep
+from reprise.harness.history.journal import Journal
+from reprise.harness.history.operation import NEMESIS, WRONG_ANSWER, Operation
+from reprise.harness.runner.client import Client, Nemesis, WrongAnswer, completion_problems
+from reprise.harness.runner.test import Test
 
 CLOSE_WAIT_NS = 5_000_000_000
 """How long the end of a run waits for workers that are busy."""

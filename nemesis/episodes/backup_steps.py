@@ -5,14 +5,14 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import Any, Final, NamedTuple, Protocol, cast
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.run_signals import outage, signals_of
-from harness.checkers.run.episode_facts import RESTORES
-from nemesis.episodes.course import Course
-from nemesis.episodes.faults import Faults
-from nemesis.episodes.replica_steps import ReplicaSteps
-from nemesis.episodes.waits import Clients, wait_until
-from nemesis.episodes.work_steps import WorkSteps
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.run_signals import outage, signals_of
+from reprise.harness.checkers.run.episode_facts import RESTORES
+from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.faults import Faults
+from reprise.nemesis.episodes.replica_steps import ReplicaSteps
+from reprise.nemesis.episodes.waits import Clients, wait_until
+from reprise.nemesis.episodes.work_steps import WorkSteps
 
 BESIDE_THE_BACKUP: Final = 30
 """So many operations are hurried when it begins: a small store is saved within milliseconds."""

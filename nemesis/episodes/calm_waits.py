@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, cast
 
-from cluster.worlds.run_settings import settings_of
-from cluster.worlds.run_signals import signals_of
-from harness.checkers.run.rejoin import broken_at
-from harness.generator import SECOND_NS
-from nemesis.episodes.course import Course
-from nemesis.episodes.faults import Faults
-from nemesis.episodes.refusals import Refusals, Refused
-from nemesis.episodes.waits import REACTION_NS, Clients, wait_until
-from nemesis.ready import ReadyChecks
+from reprise.cluster.worlds.run_settings import settings_of
+from reprise.cluster.worlds.run_signals import signals_of
+from reprise.harness.checkers.run.rejoin import broken_at
+from reprise.harness.generator import SECOND_NS
+from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.faults import Faults
+from reprise.nemesis.episodes.refusals import Refusals, Refused
+from reprise.nemesis.episodes.waits import REACTION_NS, Clients, wait_until
+from reprise.nemesis.ready import ReadyChecks
 
 
 class CalmWaits:

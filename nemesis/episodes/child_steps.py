@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from typing import cast
 
-from cluster.worlds.world import Child, Programs
-from nemesis.episodes.course import Course
-from nemesis.episodes.faults import Faults
-from nemesis.episodes.waits import REACTION_NS, wait_until
+from reprise.cluster.worlds.world import Child, Programs
+from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.faults import Faults
+from reprise.nemesis.episodes.waits import REACTION_NS, wait_until
 
 
 class ChildSteps:

@@ -5,9 +5,9 @@ from collections import Counter, deque
 from collections.abc import Sequence
 from typing import Any, Final
 
-from cluster.worlds.world import World
-from harness.generator import SECOND_NS
-from nemesis.episodes.failed_steps import RunningStep
+from reprise.cluster.worlds.world import World
+from reprise.harness.generator import SECOND_NS
+from reprise.nemesis.episodes.failed_steps import RunningStep
 
 STUCK: Final = ("not_ready", "refused", "is_overdue")
 """The fields of an episode after which the system was not well."""

@@ -14,10 +14,10 @@ from typing import Final, get_args
 
 import msgspec
 
-from cluster.ledger import LedgerRecord
-from cluster.worlds.disks.file_kinds import file_kind
-from cluster.worlds.tape import Stream
-from cluster.worlds.world import DiskOperation
+from reprise.cluster.ledger import LedgerRecord
+from reprise.cluster.worlds.disks.file_kinds import file_kind
+from reprise.cluster.worlds.tape import Stream
+from reprise.cluster.worlds.world import DiskOperation
 
 LOAD: Final = "load"
 START: Final = "start"

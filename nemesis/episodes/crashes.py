@@ -7,13 +7,13 @@ from collections.abc import Callable, Sequence
 from fnmatch import fnmatchcase
 from typing import Any, Final, cast
 
-from cluster.worlds.disks.file_kinds import is_of_kind
-from cluster.worlds.run_settings import rules_of
-from cluster.worlds.world import DiskCrash, DiskCrashes, Programs
-from harness.generator import SECOND_NS
-from nemesis.episodes.crash_points import LOAD, REJOIN, START, LearnedSteps, disk_steps
-from nemesis.episodes.faults import Faults
-from nemesis.episodes.waits import wait_until
+from reprise.cluster.worlds.disks.file_kinds import is_of_kind
+from reprise.cluster.worlds.run_settings import rules_of
+from reprise.cluster.worlds.world import DiskCrash, DiskCrashes, Programs
+from reprise.harness.generator import SECOND_NS
+from reprise.nemesis.episodes.crash_points import LOAD, REJOIN, START, LearnedSteps, disk_steps
+from reprise.nemesis.episodes.faults import Faults
+from reprise.nemesis.episodes.waits import wait_until
 
 LOG_WAIT_NS: Final = 60 * SECOND_NS
 _POLL_NS: Final = SECOND_NS // 500

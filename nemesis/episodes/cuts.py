@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 from typing import NamedTuple
 
-from nemesis.partition import Links, between
+from reprise.nemesis.partition import Links, between
 
 
 class Cut(NamedTuple):

@@ -6,7 +6,7 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from typing import Any, Final
 
-from harness.list_entries import (
+from reprise.harness.list_entries import (
     BUSY,
     IDLE,
     OVERWRITE,
@@ -20,9 +20,9 @@ from harness.list_entries import (
     Place,
     place_from,
 )
-from nemesis.episodes import listed_faults as listed
-from nemesis.episodes.everyday import Entry, Fault, Seen, Target
-from nemesis.episodes.random_names import with_random_names_joined
+from reprise.nemesis.episodes import listed_faults as listed
+from reprise.nemesis.episodes.everyday import Entry, Fault, Seen, Target
+from reprise.nemesis.episodes.random_names import with_random_names_joined
 
 ROLES: Final = ("follower", "leader")
 LATER: Final = 4

@@ -12,10 +12,10 @@ from functools import partial
 from math import ceil
 from typing import Any, Final
 
-from cluster.worlds.disks.file_kinds import ONLY
-from harness.checkers.run.episode_facts import ENTRY
-from harness.generator import Context, Generatorish, RandomSource, nemesis, once
-from harness.list_entries import (
+from reprise.cluster.worlds.disks.file_kinds import ONLY
+from reprise.harness.checkers.run.episode_facts import ENTRY
+from reprise.harness.generator import Context, Generatorish, RandomSource, nemesis, once
+from reprise.harness.list_entries import (
     BUSY,
     CATCHING_UP,
     RUNNING,
@@ -24,18 +24,18 @@ from harness.list_entries import (
     ChildPlace,
     FilePlace,
 )
-from nemesis.episodes.everyday import Entry
-from nemesis.episodes.message_turns import KINDS_MAX
-from nemesis.episodes.program_schedule import (
+from reprise.nemesis.episodes.everyday import Entry
+from reprise.nemesis.episodes.message_turns import KINDS_MAX
+from reprise.nemesis.episodes.program_schedule import (
     LINK_DELAY_MS,
     MAINTENANCE_MAX,
     SYNC_DELAY_MS,
     ProgramAuthor,
     with_writes_max,
 )
-from nemesis.episodes.schedule import Steps
-from nemesis.episodes.steps import EIO, EIO_ONCE, EPISODE, FIRST_POWER, FULL
-from nemesis.targets import shuffled
+from reprise.nemesis.episodes.schedule import Steps
+from reprise.nemesis.episodes.steps import EIO, EIO_ONCE, EPISODE, FIRST_POWER, FULL
+from reprise.nemesis.targets import shuffled
 
 AT_MESSAGE: Final = "crash-at-next-message"
 MESSAGE_CRASHES: Final = 6

@@ -10,9 +10,9 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Final, Generic, Literal, NamedTuple, TypeVar
 
-from cluster.node_names import OWN, service_of
-from harness.checkers.run.entry_effects import Effect
-from harness.list_entries import (
+from reprise.cluster.node_names import OWN, service_of
+from reprise.harness.checkers.run.entry_effects import Effect
+from reprise.harness.list_entries import (
     CATCHING_UP,
     STARTING,
     STARTING_CLEANLY,
@@ -22,8 +22,8 @@ from harness.list_entries import (
     is_in_install,
     target_name,
 )
-from nemesis.episodes.schedule import Scope, Steps
-from nemesis.episodes.steps import VERBS
+from reprise.nemesis.episodes.schedule import Scope, Steps
+from reprise.nemesis.episodes.steps import VERBS
 
 EVERYDAY: Final = "everyday faults"
 """The kind of run whose episodes are entries."""

@@ -9,9 +9,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from harness.checkers.run.healthy_majority import undisturbed
-from harness.checkers.run.missed_faults import FAILED_STEPS
-from nemesis.episodes.faults import Faults
+from reprise.harness.checkers.run.healthy_majority import undisturbed
+from reprise.harness.checkers.run.missed_faults import FAILED_STEPS
+from reprise.nemesis.episodes.faults import Faults
 
 
 class RunningStep:

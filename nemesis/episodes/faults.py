@@ -6,10 +6,10 @@ from functools import partialmethod
 from itertools import permutations
 from typing import Any, Final, Literal, cast
 
-from cluster.node_names import first_service, service_of
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.run_settings import rules_of
-from cluster.worlds.world import (
+from reprise.cluster.node_names import first_service, service_of
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.run_settings import rules_of
+from reprise.cluster.worlds.world import (
     ClockFaults,
     DiskFault,
     DiskFaults,
@@ -19,12 +19,12 @@ from cluster.worlds.world import (
     RealtimeFaults,
     World,
 )
-from nemesis.episodes.cuts import Cut, Cuts
-from nemesis.episodes.steps import EIO_ONCE, FULL
-from nemesis.members import members_in, members_of
-from nemesis.partition import between, links_of, note_if_empty
-from nemesis.process import at_once, start_all
-from nemesis.targets import leader_of, leaders_of, resolve_all, service_words
+from reprise.nemesis.episodes.cuts import Cut, Cuts
+from reprise.nemesis.episodes.steps import EIO_ONCE, FULL
+from reprise.nemesis.members import members_in, members_of
+from reprise.nemesis.partition import between, links_of, note_if_empty
+from reprise.nemesis.process import at_once, start_all
+from reprise.nemesis.targets import leader_of, leaders_of, resolve_all, service_words
 
 MS_NS: Final = 1_000_000
 DRIFT_PPM: Final = 500_000

@@ -10,12 +10,12 @@ import shlex
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from typing import Any, cast
 
-from cluster.node_names import service_of
-from harness.checkers.run.episode_facts import FIRST_FILES_LOST
-from nemesis.episodes.course import Course
-from nemesis.episodes.faults import Faults
-from nemesis.episodes.steps import FIRST_POWER, ROLES
-from nemesis.targets import service_word
+from reprise.cluster.node_names import service_of
+from reprise.harness.checkers.run.episode_facts import FIRST_FILES_LOST
+from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.faults import Faults
+from reprise.nemesis.episodes.steps import FIRST_POWER, ROLES
+from reprise.nemesis.targets import service_word
 
 
 def services_hit(episode: Mapping[str, Any], nodes: Sequence[str]) -> set[str]:

@@ -9,10 +9,10 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from harness.generator import SECOND_NS
-from harness.history.operation import NEMESIS, Operation
-from harness.scenario import At, FaultEntry
-from nemesis.episodes.steps import EPISODE, VERBS
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.scenario import At, FaultEntry
+from reprise.nemesis.episodes.steps import EPISODE, VERBS
 
 _WAITS_FOR_CLIENTS: Final = {
     "await-writes": ("writes acknowledged", "no write"),

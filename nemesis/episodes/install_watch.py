@@ -9,19 +9,19 @@ from typing import Any, Final, cast
 
 import msgspec
 
-from cluster.ledger import LedgerRecord, creates_match, legible
-from cluster.node_names import OWN, service_of
-from cluster.worlds.disks.file_kinds import is_of_kind
-from cluster.worlds.world import Programs
-from harness.checkers.run.episode_facts import FILES_AWAITED, INSTALLED, INSTALLS
-from harness.generator import SECOND_NS
-from harness.list_entries import INSTALLING
-from nemesis.episodes import installs
-from nemesis.episodes.course import Course
-from nemesis.episodes.faults import Faults
-from nemesis.episodes.place_watch import PlaceWatch, file_places
-from nemesis.episodes.replica_steps import ReplicaSteps
-from nemesis.episodes.waits import REACTION_NS, wait_until
+from reprise.cluster.ledger import LedgerRecord, creates_match, legible
+from reprise.cluster.node_names import OWN, service_of
+from reprise.cluster.worlds.disks.file_kinds import is_of_kind
+from reprise.cluster.worlds.world import Programs
+from reprise.harness.checkers.run.episode_facts import FILES_AWAITED, INSTALLED, INSTALLS
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.list_entries import INSTALLING
+from reprise.nemesis.episodes import installs
+from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.faults import Faults
+from reprise.nemesis.episodes.place_watch import PlaceWatch, file_places
+from reprise.nemesis.episodes.replica_steps import ReplicaSteps
+from reprise.nemesis.episodes.waits import REACTION_NS, wait_until
 
 TRANSFER_NS: Final = 5 * SECOND_NS
 """How long a step waits for a sign of a transfer."""

@@ -11,8 +11,8 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
-from cluster.ledger import LedgerRecord
-from cluster.worlds.disks.file_kinds import kind_of_path
+from reprise.cluster.ledger import LedgerRecord
+from reprise.cluster.worlds.disks.file_kinds import kind_of_path
 
 SYNCS_MIN: Final = 10
 """With fewer syncs during an absence, nothing tells the log from other files."""

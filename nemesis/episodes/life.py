@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from typing import Final
 
-from nemesis.episodes.entry_steps import IDLE_MS, MISSED_OPERATIONS, maintenance_steps
-from nemesis.episodes.program_schedule import upgrade_steps
-from nemesis.episodes.schedule import Scope, Steps
+from reprise.nemesis.episodes.entry_steps import IDLE_MS, MISSED_OPERATIONS, maintenance_steps
+from reprise.nemesis.episodes.program_schedule import upgrade_steps
+from reprise.nemesis.episodes.schedule import Scope, Steps
 
 LIFE: Final = "life"
 """The kind of run."""

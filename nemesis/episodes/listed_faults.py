@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from harness.checkers.run.entry_effects import (
+from reprise.harness.checkers.run.entry_effects import (
     Effect,
     counted,
     crashed_at_its_place,
@@ -17,14 +17,14 @@ from harness.checkers.run.entry_effects import (
     maintenance_worked,
     ran_to_its_end,
 )
-from harness.checkers.run.episode_facts import (
+from reprise.harness.checkers.run.episode_facts import (
     DOWNGRADED,
     FILES_AWAITED,
     FIRST_FILES_LOST,
     RESTORES,
     UPGRADED,
 )
-from harness.list_entries import (
+from reprise.harness.list_entries import (
     AFTER_FIRST_START,
     RUNNING,
     SERVING,
@@ -35,10 +35,10 @@ from harness.list_entries import (
     is_in_install,
     target_and_fault,
 )
-from nemesis.episodes import operator_steps
-from nemesis.episodes.entry_steps import AT_MESSAGE, EntryAuthor, maintenance_steps
-from nemesis.episodes.everyday import TRANSFER_S, Fault, Target
-from nemesis.episodes.steps import FIRST_POWER, RESTORE_BACKUP
+from reprise.nemesis.episodes import operator_steps
+from reprise.nemesis.episodes.entry_steps import AT_MESSAGE, EntryAuthor, maintenance_steps
+from reprise.nemesis.episodes.everyday import TRANSFER_S, Fault, Target
+from reprise.nemesis.episodes.steps import FIRST_POWER, RESTORE_BACKUP
 
 ListedFault = Fault[EntryAuthor]
 

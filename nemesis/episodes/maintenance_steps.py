@@ -6,12 +6,12 @@ from collections.abc import Callable
 from contextlib import closing
 from typing import Any, cast
 
-from cluster.requests import Reply, Request
-from cluster.worlds.world import Programs
-from nemesis.episodes.course import Course
-from nemesis.episodes.crashes import Crashes
-from nemesis.episodes.faults import Faults
-from nemesis.episodes.waits import wait_until
+from reprise.cluster.requests import Reply, Request
+from reprise.cluster.worlds.world import Programs
+from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.crashes import Crashes
+from reprise.nemesis.episodes.faults import Faults
+from reprise.nemesis.episodes.waits import wait_until
 
 
 class MaintenanceSteps:

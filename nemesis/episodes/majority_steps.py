@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Any, cast
 
-from cluster.worlds.run_signals import signals_of
-from harness.runner.timeouts import recovery_limits
-from nemesis.episodes.course import Course
-from nemesis.episodes.faults import Faults
-from nemesis.episodes.waits import Clients, wait_until
+from reprise.cluster.worlds.run_signals import signals_of
+from reprise.harness.runner.timeouts import recovery_limits
+from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.faults import Faults
+from reprise.nemesis.episodes.waits import Clients, wait_until
 
 
 class MajoritySteps:

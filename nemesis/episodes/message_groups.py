@@ -8,7 +8,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from cluster.worlds.message_points import STATEMENT, WITHOUT, Message, MessagePoint
+from reprise.cluster.worlds.message_points import STATEMENT, WITHOUT, Message, MessagePoint
 
 BEGINNING_WORDS: Final = 2
 """Most messages begin with a verb and its object."""

@@ -6,8 +6,8 @@ from collections.abc import Iterable, Sequence
 from enum import IntEnum
 from typing import Final, NamedTuple
 
-from cluster.worlds.message_points import STATEMENT, Message, MessagePoint
-from nemesis.episodes.message_groups import BEGINNING_WORDS, Group, groups_in
+from reprise.cluster.worlds.message_points import STATEMENT, Message, MessagePoint
+from reprise.nemesis.episodes.message_groups import BEGINNING_WORDS, Group, groups_in
 
 SAMPLE_MIN, SAMPLE_ENOUGH = 40, 200
 SIGHTINGS: Final = 4

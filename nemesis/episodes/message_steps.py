@@ -5,21 +5,21 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final, cast
 
-from cluster.node_names import by_service, service_of
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.message_points import Message, MessagePoint
-from cluster.worlds.run_signals import outage
-from cluster.worlds.tape import Stream
-from cluster.worlds.world import (
+from reprise.cluster.node_names import by_service, service_of
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.message_points import Message, MessagePoint
+from reprise.cluster.worlds.run_signals import outage
+from reprise.cluster.worlds.tape import Stream
+from reprise.cluster.worlds.world import (
     MessageCrashes,
     Moment,
     MomentStrike,
 )
-from harness.checkers.run.message_crashes import AT_MESSAGES
-from harness.generator import SECOND_NS
-from nemesis.episodes.course import Course
-from nemesis.episodes.faults import MS_NS, Faults
-from nemesis.episodes.message_kinds import (
+from reprise.harness.checkers.run.message_crashes import AT_MESSAGES
+from reprise.harness.generator import SECOND_NS
+from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.faults import MS_NS, Faults
+from reprise.nemesis.episodes.message_kinds import (
     SAMPLE_MIN,
     Kind,
     Purpose,
@@ -27,7 +27,12 @@ from nemesis.episodes.message_kinds import (
     is_enough,
     kinds_in,
 )
-from nemesis.episodes.message_turns import KINDS_MAX, LearnedMessages, SingleTurns, early_number
+from reprise.nemesis.episodes.message_turns import (
+    KINDS_MAX,
+    LearnedMessages,
+    SingleTurns,
+    early_number,
+)
 
 SAMPLE_NS: Final = 500 * MS_NS
 """Messages are watched for this long, and again while too few were seen."""

@@ -11,9 +11,9 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.worlds.message_points import MessagePoint
-from cluster.worlds.tape import Stream
-from nemesis.episodes.message_kinds import Kind, Purpose
+from reprise.cluster.worlds.message_points import MessagePoint
+from reprise.cluster.worlds.tape import Stream
+from reprise.nemesis.episodes.message_kinds import Kind, Purpose
 
 TURNS_MAX: Final = 3
 """A frequent kind gets up to so many turns for each one of the others. It may stand for several

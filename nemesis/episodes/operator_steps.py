@@ -9,16 +9,16 @@ from __future__ import annotations
 
 from typing import Final
 
-from harness.list_entries import MaintenancePlace
-from nemesis.episodes.entry_steps import (
+from reprise.harness.list_entries import MaintenancePlace
+from reprise.nemesis.episodes.entry_steps import (
     IDLE_MS,
     MISSED_OPERATIONS,
     EntryAuthor,
     maintenance_steps,
 )
-from nemesis.episodes.program_schedule import LINK_DELAY_MS, SYNC_DELAY_MS, upgrade_steps
-from nemesis.episodes.schedule import Steps
-from nemesis.episodes.steps import RESTORE_BACKUP
+from reprise.nemesis.episodes.program_schedule import LINK_DELAY_MS, SYNC_DELAY_MS, upgrade_steps
+from reprise.nemesis.episodes.schedule import Steps
+from reprise.nemesis.episodes.steps import RESTORE_BACKUP
 
 SLOW_SYNC_MS, SLOW_JOIN_MS = 200, 12_000
 """A joiner with such a disk spends seconds on the log, and its timers meet each stage of that. The

@@ -10,13 +10,13 @@ from collections import Counter, defaultdict
 from collections.abc import Sequence
 from typing import Any, Final, NamedTuple, cast, get_args
 
-from cluster.ledger import LedgerRecord
-from cluster.node_names import service_of
-from cluster.systems.dependency import Dependency
-from cluster.systems.services import is_worker, kind_of, tells_leader
-from cluster.worlds.disks.file_kinds import kind_of_path
-from cluster.worlds.world import DiskOperation, Programs
-from harness.list_entries import (
+from reprise.cluster.ledger import LedgerRecord
+from reprise.cluster.node_names import service_of
+from reprise.cluster.systems.dependency import Dependency
+from reprise.cluster.systems.services import is_worker, kind_of, tells_leader
+from reprise.cluster.worlds.disks.file_kinds import kind_of_path
+from reprise.cluster.worlds.world import DiskOperation, Programs
+from reprise.harness.list_entries import (
     BUSY,
     CATCHING_UP,
     CHILDREN_MAX,
@@ -31,8 +31,8 @@ from harness.list_entries import (
     Place,
     target_name,
 )
-from nemesis.episodes.faults import Faults
-from nemesis.episodes.random_names import with_random_names_joined
+from reprise.nemesis.episodes.faults import Faults
+from reprise.nemesis.episodes.random_names import with_random_names_joined
 
 _OPERATIONS: Final = frozenset(get_args(DiskOperation))
 _RANDOM_NAMES_MIN: Final = 10

@@ -10,12 +10,12 @@ from __future__ import annotations
 
 from typing import Final
 
-from harness.generator import Context, Generatorish, RandomSource, once
-from nemesis.episodes.crash_points import LOAD, START
-from nemesis.episodes.schedule import Author, Item, Scope, Steps, episodes, openings
-from nemesis.episodes.steps import DISK_ERRORS, EIO, EIO_ONCE, EPISODE, FULL, VERBS
-from nemesis.package import Package
-from nemesis.targets import shuffled
+from reprise.harness.generator import Context, Generatorish, RandomSource, once
+from reprise.nemesis.episodes.crash_points import LOAD, START
+from reprise.nemesis.episodes.schedule import Author, Item, Scope, Steps, episodes, openings
+from reprise.nemesis.episodes.steps import DISK_ERRORS, EIO, EIO_ONCE, EPISODE, FULL, VERBS
+from reprise.nemesis.package import Package
+from reprise.nemesis.targets import shuffled
 
 MESSAGES: Final = "messages"
 """The kind of run whose episodes crash nodes at their messages."""

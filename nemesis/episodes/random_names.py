@@ -6,8 +6,8 @@ from collections.abc import Mapping
 from itertools import takewhile
 from typing import Final
 
-from cluster.worlds.disks.file_kinds import LETTERS
-from harness.list_entries import FilePlace
+from reprise.cluster.worlds.disks.file_kinds import LETTERS
+from reprise.harness.list_entries import FilePlace
 
 _LONG_WORD: Final = re.compile(r"[\w*]{5,}")
 

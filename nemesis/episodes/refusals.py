@@ -10,16 +10,16 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.worlds.run_settings import settings_of
-from cluster.worlds.run_signals import signals_of
-from cluster.worlds.world import World
-from harness.checkers.run.kinds import is_answer
-from harness.checkers.run.rejoin import broken_at
-from harness.generator import SECOND_NS
-from harness.history.joint import plain_name, workload_of
-from harness.history.operation import NEMESIS, SPARE_DELETE, Operation
-from harness.history.promised import ARGS, RESULT, is_call, is_read
-from nemesis.episodes.waits import wait_until
+from reprise.cluster.worlds.run_settings import settings_of
+from reprise.cluster.worlds.run_signals import signals_of
+from reprise.cluster.worlds.world import World
+from reprise.harness.checkers.run.kinds import is_answer
+from reprise.harness.checkers.run.rejoin import broken_at
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.history.joint import plain_name, workload_of
+from reprise.harness.history.operation import NEMESIS, SPARE_DELETE, Operation
+from reprise.harness.history.promised import ARGS, RESULT, is_call, is_read
+from reprise.nemesis.episodes.waits import wait_until
 
 WRITES: Final = ("write", "add", "enqueue", "transfer")
 READS: Final = ("read", "txn", "dequeue")

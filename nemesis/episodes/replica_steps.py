@@ -5,12 +5,17 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, cast
 
-from cluster.requests import BAD_REPLY, Reply, ok
-from cluster.worlds.run_settings import settings_of
-from cluster.worlds.run_signals import signals_of
-from harness.checkers.run.node_agreement import COMPARED, NEVER_AT_REST, NUDGED, differ_at_rest
-from harness.generator import SECOND_NS
-from harness.runner.node_states import (
+from reprise.cluster.requests import BAD_REPLY, Reply, ok
+from reprise.cluster.worlds.run_settings import settings_of
+from reprise.cluster.worlds.run_signals import signals_of
+from reprise.harness.checkers.run.node_agreement import (
+    COMPARED,
+    NEVER_AT_REST,
+    NUDGED,
+    differ_at_rest,
+)
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.runner.node_states import (
     AGAIN_NS,
     Connections,
     comparison,
@@ -22,11 +27,11 @@ from harness.runner.node_states import (
     with_wrong_data,
     write_last,
 )
-from nemesis.episodes.course import Course
-from nemesis.episodes.faults import Faults
-from nemesis.episodes.waits import POLL_NS, Clients, wait_until
-from nemesis.process import at_once
-from nemesis.ready import AwaitedNodes
+from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.faults import Faults
+from reprise.nemesis.episodes.waits import POLL_NS, Clients, wait_until
+from reprise.nemesis.process import at_once
+from reprise.nemesis.ready import AwaitedNodes
 
 NUDGE_NS: Final = 3 * SECOND_NS
 """Nodes that have differed for so long get one more write, see `write_last`."""

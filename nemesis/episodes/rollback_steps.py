@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final, cast
 
-from cluster.node_names import OWN, service_of
-from cluster.old_disks import MUST_CATCH_UP, MUST_REFUSE
-from cluster.worlds.run_signals import signals_of
-from cluster.worlds.world import FileDamage
-from harness.generator import SECOND_NS
-from harness.runner.timeouts import recovery_limits
-from nemesis.episodes.course import Course
-from nemesis.episodes.faults import Faults
-from nemesis.episodes.waits import wait_until
+from reprise.cluster.node_names import OWN, service_of
+from reprise.cluster.old_disks import MUST_CATCH_UP, MUST_REFUSE
+from reprise.cluster.worlds.run_signals import signals_of
+from reprise.cluster.worlds.world import FileDamage
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.runner.timeouts import recovery_limits
+from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.faults import Faults
+from reprise.nemesis.episodes.waits import wait_until
 
 WRITES: Final = 20
 OWN_WRITES_NS: Final = SECOND_NS

@@ -8,14 +8,14 @@ from typing import Any, ClassVar, Final, cast
 
 import msgspec
 
-from cluster.node_names import service_of
-from cluster.worlds import time_spent
-from cluster.worlds.damage import DamageImpossible
-from cluster.worlds.look import Looks
-from cluster.worlds.run_settings import settings_of
-from cluster.worlds.run_signals import outage, signals_of
-from cluster.worlds.tape import Stream
-from cluster.worlds.world import (
+from reprise.cluster.node_names import service_of
+from reprise.cluster.worlds import time_spent
+from reprise.cluster.worlds.damage import DamageImpossible
+from reprise.cluster.worlds.look import Looks
+from reprise.cluster.worlds.run_settings import settings_of
+from reprise.cluster.worlds.run_signals import outage, signals_of
+from reprise.cluster.worlds.tape import Stream
+from reprise.cluster.worlds.world import (
     DiskCrashes,
     DiskFaults,
     FileDamage,
@@ -23,41 +23,41 @@ from cluster.worlds.world import (
     Programs,
     World,
 )
-from harness.checkers.run.episode_facts import (
+from reprise.harness.checkers.run.episode_facts import (
     ENTRY,
     IN_PLACE_OF_CRASH,
     OVERDUE,
     PLACES,
     UNTIL_CRASH,
 )
-from harness.generator import SECOND_NS
-from harness.history.operation import Operation
-from nemesis.episodes.backup_steps import BackupSteps
-from nemesis.episodes.calm_waits import CalmWaits
-from nemesis.episodes.child_steps import ChildSteps
-from nemesis.episodes.course import Course
-from nemesis.episodes.crash_points import LOG, REJOIN, START
-from nemesis.episodes.crashes import Crashes
-from nemesis.episodes.failed_steps import RunningStep
-from nemesis.episodes.faults import MS_NS, Faults
-from nemesis.episodes.first_power import FirstPower
-from nemesis.episodes.install_watch import InstallWatch
-from nemesis.episodes.maintenance_steps import MaintenanceSteps
-from nemesis.episodes.majority_steps import MajoritySteps
-from nemesis.episodes.member_steps import MemberSteps
-from nemesis.episodes.message_steps import MessageSteps
-from nemesis.episodes.place_watch import PlaceWatch
-from nemesis.episodes.refusals import Refusals
-from nemesis.episodes.replica_steps import ReplicaSteps
-from nemesis.episodes.rollback_steps import RollbackSteps
-from nemesis.episodes.steps import EPISODE, FULL, check_steps
-from nemesis.episodes.version_steps import VersionSteps
-from nemesis.episodes.waits import REACTION_NS, Clients, Patience, wait_until
-from nemesis.episodes.work_steps import WorkSteps
-from nemesis.fault_arguments import Arguments, FaultKind
-from nemesis.package import ListedNemesis
-from nemesis.partition import between, star
-from nemesis.ready import ReadyChecks, until_ready
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.history.operation import Operation
+from reprise.nemesis.episodes.backup_steps import BackupSteps
+from reprise.nemesis.episodes.calm_waits import CalmWaits
+from reprise.nemesis.episodes.child_steps import ChildSteps
+from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.crash_points import LOG, REJOIN, START
+from reprise.nemesis.episodes.crashes import Crashes
+from reprise.nemesis.episodes.failed_steps import RunningStep
+from reprise.nemesis.episodes.faults import MS_NS, Faults
+from reprise.nemesis.episodes.first_power import FirstPower
+from reprise.nemesis.episodes.install_watch import InstallWatch
+from reprise.nemesis.episodes.maintenance_steps import MaintenanceSteps
+from reprise.nemesis.episodes.majority_steps import MajoritySteps
+from reprise.nemesis.episodes.member_steps import MemberSteps
+from reprise.nemesis.episodes.message_steps import MessageSteps
+from reprise.nemesis.episodes.place_watch import PlaceWatch
+from reprise.nemesis.episodes.refusals import Refusals
+from reprise.nemesis.episodes.replica_steps import ReplicaSteps
+from reprise.nemesis.episodes.rollback_steps import RollbackSteps
+from reprise.nemesis.episodes.steps import EPISODE, FULL, check_steps
+from reprise.nemesis.episodes.version_steps import VersionSteps
+from reprise.nemesis.episodes.waits import REACTION_NS, Clients, Patience, wait_until
+from reprise.nemesis.episodes.work_steps import WorkSteps
+from reprise.nemesis.fault_arguments import Arguments, FaultKind
+from reprise.nemesis.package import ListedNemesis
+from reprise.nemesis.partition import between, star
+from reprise.nemesis.ready import ReadyChecks, until_ready
 
 FIRST_PATIENCE_NS: Final = {True: 15 * SECOND_NS, False: 4 * SECOND_NS}
 WORK_NS: Final = {True: 3 * SECOND_NS, False: SECOND_NS}

@@ -14,13 +14,13 @@ from typing import Any, Final, TypeVar
 
 import msgspec
 
-from harness.generator import PENDING, Answer, Context, Generator, RandomSource, nemesis
-from harness.history.operation import NEMESIS, Operation
-from nemesis.episodes.crash_points import LOAD, START
-from nemesis.episodes.runner import EpisodeNemesis
-from nemesis.episodes.steps import EPISODE, needs_of
-from nemesis.package import Package, random_faults
-from nemesis.targets import shuffled
+from reprise.harness.generator import PENDING, Answer, Context, Generator, RandomSource, nemesis
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.nemesis.episodes.crash_points import LOAD, START
+from reprise.nemesis.episodes.runner import EpisodeNemesis
+from reprise.nemesis.episodes.steps import EPISODE, needs_of
+from reprise.nemesis.package import Package, random_faults
+from reprise.nemesis.targets import shuffled
 
 Item = TypeVar("Item")
 Steps = list[str]

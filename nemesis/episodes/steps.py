@@ -12,18 +12,18 @@ from typing import Any, Final, get_args
 
 import msgspec
 
-from cluster.node_names import by_service
-from cluster.worlds.message_points import ANYBODY, CLIENTS, STATEMENT, WITHOUT, WORDS_MAX
-from cluster.worlds.world import DiskOperation
-from harness.errors import UserMistake
-from harness.fault_names import (
+from reprise.cluster.node_names import by_service
+from reprise.cluster.worlds.message_points import ANYBODY, CLIENTS, STATEMENT, WITHOUT, WORDS_MAX
+from reprise.cluster.worlds.world import DiskOperation
+from reprise.harness.errors import UserMistake
+from reprise.harness.fault_names import (
     fault_name,
     shown_step,
 )
-from harness.list_shrinking import shorter_lists
-from nemesis.fault_arguments import check_fault_word, check_word
-from nemesis.partition import GRUDGES
-from nemesis.targets import service_words
+from reprise.harness.list_shrinking import shorter_lists
+from reprise.nemesis.fault_arguments import check_fault_word, check_word
+from reprise.nemesis.partition import GRUDGES
+from reprise.nemesis.targets import service_words
 
 EPISODE: Final = "episode"
 """The operation of the nemesis."""

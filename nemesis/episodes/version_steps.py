@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Sequence
 from typing import Any, Final, cast
 
-from cluster.trace import Stopped
-from cluster.worlds.world import Versions
-from harness.checkers.run.episode_facts import DOWNGRADED, UPGRADED
-from nemesis.episodes.course import Course
-from nemesis.episodes.faults import Faults
-from nemesis.upgrade import next_version
+from reprise.cluster.trace import Stopped
+from reprise.cluster.worlds.world import Versions
+from reprise.harness.checkers.run.episode_facts import DOWNGRADED, UPGRADED
+from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.faults import Faults
+from reprise.nemesis.upgrade import next_version
 
 WRITES: Final = 5
 """So many writes go through each mix of versions."""

@@ -4,10 +4,10 @@ from collections.abc import Callable
 from inspect import isawaitable
 from typing import Final
 
-from cluster.worlds.world import World
-from harness.generator import SECOND_NS
-from harness.history.operation import NEMESIS, Operation
-from harness.history.writes import is_unserved_write, only_reads
+from reprise.cluster.worlds.world import World
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.writes import is_unserved_write, only_reads
 
 POLL_NS: Final = SECOND_NS // 50
 REACTION_NS: Final = 3 * SECOND_NS // 10

@@ -6,13 +6,13 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
-from cluster.worlds.run_settings import settings_of
-from cluster.worlds.run_signals import outage, signals_of
-from cluster.worlds.time_spent import BACKLOG
-from harness.generator import SECOND_NS
-from nemesis.episodes.course import Course
-from nemesis.episodes.faults import MS_NS, Faults
-from nemesis.episodes.waits import Clients, wait_until
+from reprise.cluster.worlds.run_settings import settings_of
+from reprise.cluster.worlds.run_signals import outage, signals_of
+from reprise.cluster.worlds.time_spent import BACKLOG
+from reprise.harness.generator import SECOND_NS
+from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.faults import MS_NS, Faults
+from reprise.nemesis.episodes.waits import Clients, wait_until
 
 BURST_GAP_NS: Final = SECOND_NS // 500
 POLL_GAP_NS: Final = SECOND_NS // 40

@@ -10,13 +10,13 @@ stay behind is checked by `harness.checkers.reference.raft.liveness`.
 
 from typing import ClassVar
 
-from cluster.reference.raft.quorum import agreed_value
-from cluster.worlds.world import World, groups_of
-from harness.checkers.run.availability import CATCH_UP, RECOVERY_LIMIT_NS
-from harness.history.operation import Operation
-from nemesis.fault_arguments import Arguments, FaultKind
-from nemesis.package import ListedNemesis
-from nemesis.reference.configuration import configuration_of
+from reprise.cluster.reference.raft.quorum import agreed_value
+from reprise.cluster.worlds.world import World, groups_of
+from reprise.harness.checkers.run.availability import CATCH_UP, RECOVERY_LIMIT_NS
+from reprise.harness.history.operation import Operation
+from reprise.nemesis.fault_arguments import Arguments, FaultKind
+from reprise.nemesis.package import ListedNemesis
+from reprise.nemesis.reference.configuration import configuration_of
 
 _MS = 1_000_000
 _POLL_NS = 100 * _MS

@@ -1,8 +1,8 @@
 """The current Raft configuration of the reference cluster."""
 
-from cluster.reference.raft.configuration import Configuration
-from cluster.worlds.world import World
-from nemesis.members import members_of
+from reprise.cluster.reference.raft.configuration import Configuration
+from reprise.cluster.worlds.world import World
+from reprise.nemesis.members import members_of
 
 
 async def configuration_of(world: World, group: int = 0) -> Configuration:

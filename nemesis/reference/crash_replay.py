@@ -14,27 +14,27 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar
 
-from cluster.reference.machine.entries import (
+from reprise.cluster.reference.machine.entries import (
     ENCRYPTION_OPCODES,
     OPCODE_REGISTRATION,
     OPCODE_ROTATION,
 )
-from cluster.reference.node.crash_points import (
+from reprise.cluster.reference.node.crash_points import (
     CATALOGUE,
     FAILURE_POINTS,
     KEY_POINTS,
     VERSION_POINTS,
 )
-from cluster.requests import CrashOrder, Request
-from cluster.worlds.world import World
-from harness.generator import SECOND_NS, Context, Generatorish, nemesis, once, stagger
-from harness.history.operation import Operation
-from nemesis.fault_arguments import Drawn, FaultKind, Nanoseconds
-from nemesis.members import members_in, members_of
-from nemesis.package import Package
-from nemesis.process import CrashCleanup
-from nemesis.reference.exact import check_crash_order
-from nemesis.targets import leader_of, shuffled, targets_of
+from reprise.cluster.requests import CrashOrder, Request
+from reprise.cluster.worlds.world import World
+from reprise.harness.generator import SECOND_NS, Context, Generatorish, nemesis, once, stagger
+from reprise.harness.history.operation import Operation
+from reprise.nemesis.fault_arguments import Drawn, FaultKind, Nanoseconds
+from reprise.nemesis.members import members_in, members_of
+from reprise.nemesis.package import Package
+from reprise.nemesis.process import CrashCleanup
+from reprise.nemesis.reference.exact import check_crash_order
+from reprise.nemesis.targets import leader_of, shuffled, targets_of
 
 _MS = 1_000_000
 

@@ -11,14 +11,14 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.reference.machine.entries import OPCODE_REGISTRATION, OPCODE_ROTATION
-from harness.generator import RandomSource
-from nemesis.episodes.crash_points import LOAD, START
-from nemesis.episodes.schedule import Author, Scope, Steps, episodes, openings
-from nemesis.episodes.steps import CHANGES
-from nemesis.package import Package
-from nemesis.reference.episode_steps import EpisodeNemesisOnReference
-from nemesis.reference.point_names import points_matching
+from reprise.cluster.reference.machine.entries import OPCODE_REGISTRATION, OPCODE_ROTATION
+from reprise.harness.generator import RandomSource
+from reprise.nemesis.episodes.crash_points import LOAD, START
+from reprise.nemesis.episodes.schedule import Author, Scope, Steps, episodes, openings
+from reprise.nemesis.episodes.steps import CHANGES
+from reprise.nemesis.package import Package
+from reprise.nemesis.reference.episode_steps import EpisodeNemesisOnReference
+from reprise.nemesis.reference.point_names import points_matching
 
 MADE_OF: Final = {
     **{name: name for name in ("kill", "power", "pause")},

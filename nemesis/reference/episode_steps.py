@@ -10,18 +10,18 @@ from collections.abc import Sequence
 from contextlib import closing
 from typing import Any, Final, cast
 
-from cluster.requests import CrashOrder, Reply, Request
-from cluster.worlds.damage import DamageImpossible
-from cluster.worlds.world import FileDamage, FileFaults, SpareNodes
-from harness.generator import SECOND_NS
-from nemesis.episodes.course import Course
-from nemesis.episodes.crashes import Crashes
-from nemesis.episodes.faults import Faults
-from nemesis.episodes.runner import EpisodeNemesis
-from nemesis.episodes.waits import wait_until
-from nemesis.members import first_members
-from nemesis.reference.point_names import points_matching
-from nemesis.targets import leader_of
+from reprise.cluster.requests import CrashOrder, Reply, Request
+from reprise.cluster.worlds.damage import DamageImpossible
+from reprise.cluster.worlds.world import FileDamage, FileFaults, SpareNodes
+from reprise.harness.generator import SECOND_NS
+from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.crashes import Crashes
+from reprise.nemesis.episodes.faults import Faults
+from reprise.nemesis.episodes.runner import EpisodeNemesis
+from reprise.nemesis.episodes.waits import wait_until
+from reprise.nemesis.members import first_members
+from reprise.nemesis.reference.point_names import points_matching
+from reprise.nemesis.targets import leader_of
 
 _ASK_NS: Final = SECOND_NS // 25
 _RETRY_NS: Final = SECOND_NS // 200

@@ -7,15 +7,15 @@ Nothing is drawn here; random schedules use `crash_replay`.
 from collections.abc import Mapping, Sequence
 from typing import Any, ClassVar, get_args
 
-from cluster.reference.node.crash_points import UnknownCrashPoint, check_order
-from cluster.reference.raft.peer import Role
-from cluster.requests import CrashOrder
-from cluster.worlds.world import World
-from harness.errors import UserMistake
-from harness.typed_values import WrongValue, converted
-from nemesis.exact import ExactSteps
-from nemesis.fault_arguments import Arguments, FaultKind
-from nemesis.targets import targets_of
+from reprise.cluster.reference.node.crash_points import UnknownCrashPoint, check_order
+from reprise.cluster.reference.raft.peer import Role
+from reprise.cluster.requests import CrashOrder
+from reprise.cluster.worlds.world import World
+from reprise.harness.errors import UserMistake
+from reprise.harness.typed_values import WrongValue, converted
+from reprise.nemesis.exact import ExactSteps
+from reprise.nemesis.fault_arguments import Arguments, FaultKind
+from reprise.nemesis.targets import targets_of
 
 _ROLES = ("", *get_args(Role))
 

@@ -2,12 +2,12 @@
 
 from collections.abc import Sequence
 
-from harness.runner.client import Nemesis
-from harness.scenario import FaultEntry
-from nemesis.catalogue import CATALOGUE, classes_of
-from nemesis.reference.last_write import LastWriteNemesis
-from nemesis.reference.membership import MembershipNemesis
-from nemesis.reference.restart_halted import RestartHaltedNemesis
+from reprise.harness.runner.client import Nemesis
+from reprise.harness.scenario import FaultEntry
+from reprise.nemesis.catalogue import CATALOGUE, classes_of
+from reprise.nemesis.reference.last_write import LastWriteNemesis
+from reprise.nemesis.reference.membership import MembershipNemesis
+from reprise.nemesis.reference.restart_halted import RestartHaltedNemesis
 
 NEMESIS_CLASSES = classes_of(CATALOGUE)
 

@@ -8,14 +8,14 @@ them. ``last-write`` comes after them and has a key of its own, so no workload s
 from contextlib import closing
 from itertools import count
 
-from cluster.reference.group_keys import key_in
-from cluster.reference.raft.quorum import agreed_value
-from cluster.requests import Request
-from cluster.worlds.world import World, groups_of
-from harness.checkers.run.availability import LAST_WRITE, RECOVERY_LIMIT_NS
-from harness.history.operation import Operation
-from nemesis.reference.configuration import configuration_of
-from nemesis.targets import leader_of
+from reprise.cluster.reference.group_keys import key_in
+from reprise.cluster.reference.raft.quorum import agreed_value
+from reprise.cluster.requests import Request
+from reprise.cluster.worlds.world import World, groups_of
+from reprise.harness.checkers.run.availability import LAST_WRITE, RECOVERY_LIMIT_NS
+from reprise.harness.history.operation import Operation
+from reprise.nemesis.reference.configuration import configuration_of
+from reprise.nemesis.targets import leader_of
 
 _RETRY_NS = 200_000_000
 _TIMEOUT_NS = 3_000_000_000

@@ -24,17 +24,17 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, ClassVar, cast
 
-from cluster.reference.raft.configuration import Configuration
-from cluster.requests import Reply, Request
-from cluster.worlds.world import SpareNodes, World, groups_of
-from harness.checkers.run.missed_faults import FAILURE
-from harness.generator import SECOND_NS, Context, Generatorish
-from harness.history.operation import Operation
-from nemesis.fault_arguments import Arguments, Drawn, FaultKind, drawn
-from nemesis.members import first_members
-from nemesis.package import ListedNemesis, Package, random_faults
-from nemesis.reference.configuration import configuration_of
-from nemesis.targets import leader_of, shuffled, targets_of
+from reprise.cluster.reference.raft.configuration import Configuration
+from reprise.cluster.requests import Reply, Request
+from reprise.cluster.worlds.world import SpareNodes, World, groups_of
+from reprise.harness.checkers.run.missed_faults import FAILURE
+from reprise.harness.generator import SECOND_NS, Context, Generatorish
+from reprise.harness.history.operation import Operation
+from reprise.nemesis.fault_arguments import Arguments, Drawn, FaultKind, drawn
+from reprise.nemesis.members import first_members
+from reprise.nemesis.package import ListedNemesis, Package, random_faults
+from reprise.nemesis.reference.configuration import configuration_of
+from reprise.nemesis.targets import leader_of, shuffled, targets_of
 
 _MS = 1_000_000
 _CALL_NS = 1500 * _MS

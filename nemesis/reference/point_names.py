@@ -4,11 +4,11 @@ import fnmatch
 import shlex
 from collections.abc import Sequence
 
-from cluster.reference.node.crash_points import ALL_POINTS, FAILURE_POINTS
-from harness.errors import UserMistake
-from harness.triggers import Trigger, chain_of
-from nemesis.episodes.steps import EPISODE, VERBS
-from nemesis.fault_arguments import check_word
+from reprise.cluster.reference.node.crash_points import ALL_POINTS, FAILURE_POINTS
+from reprise.harness.errors import UserMistake
+from reprise.harness.triggers import Trigger, chain_of
+from reprise.nemesis.episodes.steps import EPISODE, VERBS
+from reprise.nemesis.fault_arguments import check_word
 
 _NOT_PASSED = FAILURE_POINTS | {"wal.torn_tail"}
 """Names of what a crash order does. They are no places in the code, so no node passes them."""

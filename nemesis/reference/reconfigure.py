@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from harness.generator import Context, Generatorish
-from nemesis.package import Package, random_faults
-from nemesis.process import ProcessNemesis
-from nemesis.targets import shuffled
+from reprise.harness.generator import Context, Generatorish
+from reprise.nemesis.package import Package, random_faults
+from reprise.nemesis.process import ProcessNemesis
+from reprise.nemesis.targets import shuffled
 
 
 def reconfigure(options: Mapping[str, Any]) -> Package:

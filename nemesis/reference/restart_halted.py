@@ -7,15 +7,15 @@ again. A real start takes about a second, so the world starts no node after that
 
 from typing import Final, Protocol, cast
 
-from cluster.reference.raft.quorum import agreed_value
-from cluster.trace import Stopped
-from cluster.worlds.world import World
-from harness.checkers.run.availability import RECOVERY_LIMIT_NS, RESTART_HALTED
-from harness.generator import SECOND_NS
-from harness.history.operation import Operation
-from nemesis.episodes.waits import wait_until
-from nemesis.process import start_all
-from nemesis.reference.configuration import configuration_of
+from reprise.cluster.reference.raft.quorum import agreed_value
+from reprise.cluster.trace import Stopped
+from reprise.cluster.worlds.world import World
+from reprise.harness.checkers.run.availability import RECOVERY_LIMIT_NS, RESTART_HALTED
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.history.operation import Operation
+from reprise.nemesis.episodes.waits import wait_until
+from reprise.nemesis.process import start_all
+from reprise.nemesis.reference.configuration import configuration_of
 
 _FOLLOWERS_NS: Final = SECOND_NS // 2
 """How long the last replicas get to halt once no quorum is left. A minority may never learn that

@@ -5,8 +5,8 @@ from typing import Final
 
 import msgspec
 
-from cluster.trace import Event, Stopped
-from harness.records.explanation import CrashStack, Excerpt, Frame
+from reprise.cluster.trace import Event, Stopped
+from reprise.harness.records.explanation import CrashStack, Excerpt, Frame
 
 FRAMES_MAX: Final = 6
 _LIBRARY_FRAMES: Final = 2

@@ -3,11 +3,11 @@
 import re
 from typing import Final
 
-from cluster.worlds.activity import Activity, DiskCall, Message
-from reports.byte_text import inflated
-from reports.element.needle import Needle
-from reports.element.steps import BEFORE_THE_END, MESSAGE, WRITE, Mentions, Step
-from reports.wording import duration_phrase, time_phrase
+from reprise.cluster.worlds.activity import Activity, DiskCall, Message
+from reprise.reports.byte_text import inflated
+from reprise.reports.element.needle import Needle
+from reprise.reports.element.steps import BEFORE_THE_END, MESSAGE, WRITE, Mentions, Step
+from reprise.reports.wording import duration_phrase, time_phrase
 
 _CLIENTS: Final = "clients"
 _DEEDS_MAX: Final = 3

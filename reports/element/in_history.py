@@ -3,14 +3,14 @@
 from collections.abc import Iterator, Sequence
 from typing import Any, Final
 
-from cluster.node_names import service_of
-from harness.history.joint import plain_name, workload_of
-from harness.history.operation import NEMESIS, Operation
-from harness.history.promised import ARGS, RESULT, call_words, is_call, is_read
-from reports.element.subject import Subject, accesses
-from reports.finding_operations import Named
-from reports.wording import compact, counted
-from workloads.recognisable import Scalar, is_recognisable, scalars
+from reprise.cluster.node_names import service_of
+from reprise.harness.history.joint import plain_name, workload_of
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.promised import ARGS, RESULT, call_words, is_call, is_read
+from reprise.reports.element.subject import Subject, accesses
+from reprise.reports.finding_operations import Named
+from reprise.reports.wording import compact, counted
+from reprise.workloads.recognisable import Scalar, is_recognisable, scalars
 
 _ITEMS_SHOWN: Final = 3
 

@@ -3,10 +3,10 @@
 from itertools import islice
 from typing import Final
 
-from reports.byte_text import line_text
-from reports.element.needle import Needle
-from reports.element.steps import LOG, Mentions, Step
-from reports.node_log import NodeLog, Room
+from reprise.reports.byte_text import line_text
+from reprise.reports.element.needle import Needle
+from reprise.reports.element.steps import LOG, Mentions, Step
+from reprise.reports.node_log import NodeLog, Room
 
 _LAST_LINES: Final = Room(lines=3, size=2000)
 _UNTIMED_MAX: Final = 3

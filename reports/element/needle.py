@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from workloads.recognisable import Scalar, is_recognisable
+from reprise.workloads.recognisable import Scalar, is_recognisable
 
 _BEFORE_BYTES: Final = 160
 _AFTER_BYTES: Final = 120

@@ -3,10 +3,19 @@
 import textwrap
 from typing import Final
 
-from reports.code_places import CALLED_IN
-from reports.element.steps import BEFORE_THE_END, DEAD_WAIT, LOG, MESSAGE, STALL, STUCK, WAIT, WRITE
-from reports.finding_operations import SOURCE
-from reports.findings import Card, Line
+from reprise.reports.code_places import CALLED_IN
+from reprise.reports.element.steps import (
+    BEFORE_THE_END,
+    DEAD_WAIT,
+    LOG,
+    MESSAGE,
+    STALL,
+    STUCK,
+    WAIT,
+    WRITE,
+)
+from reprise.reports.finding_operations import SOURCE
+from reprise.reports.findings import Card, Line
 
 LINES_MAX: Final = 8
 STEPS_MAX: Final = 3

@@ -10,8 +10,8 @@ from typing import Final
 
 import msgspec
 
-from reports.element.crashes import Stack
-from reports.wording import time_phrase
+from reprise.reports.element.crashes import Stack
+from reprise.reports.wording import time_phrase
 
 LOG: Final = "log"
 MESSAGE: Final = "message"

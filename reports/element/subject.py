@@ -5,12 +5,12 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, NamedTuple
 
-from harness.history.joint import plain_name
-from harness.history.operation import READ_BACK, SPARE_WRITE, Operation
-from harness.history.promised import ARGS, is_call
-from reports.finding_operations import Named, compared_operations
-from reports.wording import compact
-from workloads.recognisable import FOLLOWED, Scalar, scalars
+from reprise.harness.history.joint import plain_name
+from reprise.harness.history.operation import READ_BACK, SPARE_WRITE, Operation
+from reprise.harness.history.promised import ARGS, is_call
+from reprise.reports.finding_operations import Named, compared_operations
+from reprise.reports.wording import compact
+from reprise.workloads.recognisable import FOLLOWED, Scalar, scalars
 
 
 class Subject(NamedTuple):

@@ -6,30 +6,30 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.node_names import OWN
-from cluster.trace import Fault, Started, Stopped
-from cluster.worlds.activity import DATA_BYTES
-from harness.history.paired import NEVER
-from harness.history.promised import is_call
-from harness.records.stuck_nodes import waits_in
-from reports.element.in_activity import last_deeds, search_activity
-from reports.element.in_history import (
+from reprise.cluster.node_names import OWN
+from reprise.cluster.trace import Fault, Started, Stopped
+from reprise.cluster.worlds.activity import DATA_BYTES
+from reprise.harness.history.paired import NEVER
+from reprise.harness.history.promised import is_call
+from reprise.harness.records.stuck_nodes import waits_in
+from reprise.reports.element.in_activity import last_deeds, search_activity
+from reprise.reports.element.in_history import (
     episodes,
     is_request,
     operations_like,
     other_names,
     turning_reads,
 )
-from reports.element.in_logs import last_lines, search_log, untimed_lines
-from reports.element.needle import Needle
-from reports.element.steps import BEFORE_THE_END, LOG, MESSAGE, STALL, WRITE, Mentions, Step
-from reports.element.subject import Subject, subject_of
-from reports.element.waits import wait_steps
-from reports.fault_spans import PairedFault, paired_faults
-from reports.finding_context import Context
-from reports.finding_operations import Named
-from reports.wording import INJECTOR, compact
-from workloads.recognisable import FOLLOWED, is_recognisable
+from reprise.reports.element.in_logs import last_lines, search_log, untimed_lines
+from reprise.reports.element.needle import Needle
+from reprise.reports.element.steps import BEFORE_THE_END, LOG, MESSAGE, STALL, WRITE, Mentions, Step
+from reprise.reports.element.subject import Subject, subject_of
+from reprise.reports.element.waits import wait_steps
+from reprise.reports.fault_spans import PairedFault, paired_faults
+from reprise.reports.finding_context import Context
+from reprise.reports.finding_operations import Named
+from reprise.reports.wording import INJECTOR, compact
+from reprise.workloads.recognisable import FOLLOWED, is_recognisable
 
 _REQUESTS_MAX: Final = 4
 _FAULTS_MAX: Final = 4

@@ -2,10 +2,10 @@
 
 from collections.abc import Sequence
 
-from harness.records.stuck_nodes import Wait, telling
-from reports.element.crashes import FRAMES_MAX, Stack, code_of
-from reports.element.steps import DEAD_WAIT, STUCK, WAIT, Step
-from reports.wording import time_phrase
+from reprise.harness.records.stuck_nodes import Wait, telling
+from reprise.reports.element.crashes import FRAMES_MAX, Stack, code_of
+from reprise.reports.element.steps import DEAD_WAIT, STUCK, WAIT, Step
+from reprise.reports.wording import time_phrase
 
 
 def wait_steps(waits: Sequence[Wait]) -> list[Step]:

@@ -6,11 +6,11 @@ A counterexample need not have it: it may be long ago, have failed, or be one of
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from cluster.node_names import service_of
-from harness.history.joint import plain_name
-from harness.history.operation import READ_BACK, Operation
-from reports.element.subject import Access, accesses, accesses_of
-from reports.finding_operations import Named, Source, compared_operations, completion_of
+from reprise.cluster.node_names import service_of
+from reprise.harness.history.joint import plain_name
+from reprise.harness.history.operation import READ_BACK, Operation
+from reprise.reports.element.subject import Access, accesses, accesses_of
+from reprise.reports.finding_operations import Named, Source, compared_operations, completion_of
 
 _READING: Final = ("read", "cas", READ_BACK)
 

@@ -7,16 +7,16 @@ the run planted one (``plan.poison`` in the results).
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from cluster.trace import Event
-from harness.checkers.reference.registry.halts import completed_halts
-from harness.checkers.reference.registry.reference_model import (
+from reprise.cluster.trace import Event
+from reprise.harness.checkers.reference.registry.halts import completed_halts
+from reprise.harness.checkers.reference.registry.reference_model import (
     HALT_KINDS,
     Expectation,
     reference_registries,
 )
-from harness.run_result import RunResult
-from reports.replica_lanes import PlannedHalt
-from reports.wording import counted
+from reprise.harness.run_result import RunResult
+from reprise.reports.replica_lanes import PlannedHalt
+from reprise.reports.wording import counted
 
 _REASONS: Final = {"kek": "it needs a key that no node has", "malformed": "it is malformed"}
 

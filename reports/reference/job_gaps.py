@@ -5,15 +5,15 @@ left out. Both come from the facts of the runs, so an option of the user changes
 from collections.abc import Sequence
 from typing import Final
 
-from cluster.crash_points import KEY_POINTS
-from harness.checkers.reference.registry.figures import (
+from reprise.cluster.crash_points import KEY_POINTS
+from reprise.harness.checkers.reference.registry.figures import (
     SEVERAL_GROUPS,
     TRIED_UNDER_KEYS,
     under_key,
 )
-from harness.checkers.reference.registry.key_model import KEY_AGES
-from harness.checkers.run.struck_faults import struck_counts
-from harness.run_result import RunResult
+from reprise.harness.checkers.reference.registry.key_model import KEY_AGES
+from reprise.harness.checkers.run.struck_faults import struck_counts
+from reprise.harness.run_result import RunResult
 
 _TRIED: Final = dict(
     zip(

@@ -2,12 +2,12 @@
 
 from collections.abc import Sequence
 
-from cluster.reference.machine.kv_requests import KvRequest
-from cluster.trace import Applied, Event
-from harness.checkers.reference.raft.committed_log import committed_logs, kv_requests
-from harness.checkers.trace_views import once_per_trace
-from harness.history.operation import Operation
-from reports.wording import compact
+from reprise.cluster.reference.machine.kv_requests import KvRequest
+from reprise.cluster.trace import Applied, Event
+from reprise.harness.checkers.reference.raft.committed_log import committed_logs, kv_requests
+from reprise.harness.checkers.trace_views import once_per_trace
+from reprise.harness.history.operation import Operation
+from reprise.reports.wording import compact
 
 
 def describe_entries(operation: Operation, invoked_ns: int, trace: Sequence[Event]) -> str:

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.trace import (
+from reprise.cluster.trace import (
     Appended,
     Applied,
     Committed,
@@ -27,8 +27,8 @@ from cluster.trace import (
     Stopped,
     Truncated,
 )
-from reports.columns import differences, packed
-from reports.wording import event_phrase
+from reprise.reports.columns import differences, packed
+from reprise.reports.wording import event_phrase
 
 STATES_MAX: Final = 20_000
 """Maximum states of all replicas on one page."""

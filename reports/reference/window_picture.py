@@ -8,8 +8,8 @@ from collections.abc import Iterable, Mapping
 from fnmatch import fnmatchcase
 from typing import Any, Final, NamedTuple
 
-from cluster.crash_points import ALL_POINTS
-from harness.checkers.reference.replay_window import (
+from reprise.cluster.crash_points import ALL_POINTS
+from reprise.harness.checkers.reference.replay_window import (
     BY_POINT,
     KILLS_IN_WINDOW,
     NO_POINT,

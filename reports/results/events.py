@@ -9,11 +9,11 @@ from typing import Any
 
 import numpy as np
 
-from harness.formats import jsonl
-from harness.formats.catalogue import events_located
-from harness.formats.source import Source
-from harness.history.columns import Events, EventsBuilder, without_collector
-from harness.history.operation import NEMESIS, Kind, Operation
+from reprise.harness.formats import jsonl
+from reprise.harness.formats.catalogue import events_located
+from reprise.harness.formats.source import Source
+from reprise.harness.history.columns import Events, EventsBuilder, without_collector
+from reprise.harness.history.operation import NEMESIS, Kind, Operation
 
 KINDS: tuple[Kind, ...] = ("invoke", "ok", "fail", "info")
 """The types by their codes."""

@@ -14,10 +14,10 @@ from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
-from harness.history.shown import printable
-from harness.history.values import plain
-from harness.store import replacing
-from reports.results.run_data import Result
+from reprise.harness.history.shown import printable
+from reprise.harness.history.values import plain
+from reprise.harness.store import replacing
+from reprise.reports.results.run_data import Result
 
 if TYPE_CHECKING:
     import pandas as pd

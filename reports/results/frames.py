@@ -12,10 +12,10 @@ from typing import TYPE_CHECKING, Any, Final, cast
 import numpy as np
 import numpy.typing as npt
 
-from cluster.trace import Event
-from harness.history.columns import INFO, INVOKE, OK, Codes, Events, without_collector
-from harness.history.operation import NEMESIS
-from reports.fault_spans import FaultSpan
+from reprise.cluster.trace import Event
+from reprise.harness.history.columns import INFO, INVOKE, OK, Codes, Events, without_collector
+from reprise.harness.history.operation import NEMESIS
+from reprise.reports.fault_spans import FaultSpan
 
 if TYPE_CHECKING:
     import pandas as pd

@@ -7,10 +7,10 @@ from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
-from harness.checkers.checker import verdict_word
-from harness.records.night_folder import START_FORMAT
-from harness.store import replacing
-from reports.results.run_data import needs_analysis
+from reprise.harness.checkers.checker import verdict_word
+from reprise.harness.records.night_folder import START_FORMAT
+from reprise.harness.store import replacing
+from reprise.reports.results.run_data import needs_analysis
 
 if TYPE_CHECKING:
     import pandas as pd

@@ -16,12 +16,12 @@ from typing import TYPE_CHECKING, Any, Final
 import numpy as np
 import numpy.typing as npt
 
-from harness.run_result import RunResult
-from harness.store import replacing
-from reports.fault_counts import FAULT_NAMES
-from reports.findings import Context, cards
-from reports.results.run_data import Result, needs_analysis
-from reports.totals import shown_kinds
+from reprise.harness.run_result import RunResult
+from reprise.harness.store import replacing
+from reprise.reports.fault_counts import FAULT_NAMES
+from reprise.reports.findings import Context, cards
+from reprise.reports.results.run_data import Result, needs_analysis
+from reprise.reports.totals import shown_kinds
 
 if TYPE_CHECKING:
     import pandas as pd

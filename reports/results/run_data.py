@@ -15,16 +15,16 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from cluster.trace import Event
-from harness.checkers.checker import UNKNOWN, Valid
-from harness.errors import UserMistake
-from harness.fetching import require
-from harness.history.columns import Events
-from harness.history.operation import Operation
-from harness.records.failure_cause import signatures_of
-from harness.records.job import stored_job
-from harness.store import NotARunFolder, RunFolder
-from reports.results.events import events_of, nemesis_operations, read_events
+from reprise.cluster.trace import Event
+from reprise.harness.checkers.checker import UNKNOWN, Valid
+from reprise.harness.errors import UserMistake
+from reprise.harness.fetching import require
+from reprise.harness.history.columns import Events
+from reprise.harness.history.operation import Operation
+from reprise.harness.records.failure_cause import signatures_of
+from reprise.harness.records.job import stored_job
+from reprise.harness.store import NotARunFolder, RunFolder
+from reprise.reports.results.events import events_of, nemesis_operations, read_events
 
 if TYPE_CHECKING:
     import pandas as pd
@@ -98,7 +98,7 @@ class Result:
         node, error.
         """
         needs_analysis()
-        from reports.results.frames import operations_frame, with_seconds  # noqa: PLC0415 - pandas
+        from reprise.reports.results.frames import operations_frame, with_seconds  # noqa: PLC0415 - pandas
 
         return with_seconds(operations_frame(self._columns))
 
@@ -106,8 +106,8 @@ class Result:
     def faults(self) -> pd.DataFrame:
         """One row per injected fault: fault, kind, target, started, ended, duration."""
         needs_analysis()
-        from reports.fault_spans import collect_fault_spans  # noqa: PLC0415 - only needed here
-        from reports.results.frames import faults_frame, with_seconds  # noqa: PLC0415 - pandas
+        from reprise.reports.fault_spans import collect_fault_spans  # noqa: PLC0415 - only needed here
+        from reprise.reports.results.frames import faults_frame, with_seconds  # noqa: PLC0415 - pandas
 
         history, record = nemesis_operations(self._columns), self.data.get("faults_struck")
         spans = collect_fault_spans(self._trace, history, self.end_ns, record)
@@ -119,7 +119,7 @@ class Result:
         event's fields.
         """
         needs_analysis()
-        from reports.results.frames import events_frame, with_seconds  # noqa: PLC0415 - pandas
+        from reprise.reports.results.frames import events_frame, with_seconds  # noqa: PLC0415 - pandas
 
         return with_seconds(events_frame(self._trace))
 
@@ -153,7 +153,7 @@ class Result:
 
     def _checked_history(self, path: Path) -> Sequence[Operation]:
         """Read the history that a check was about. Raise UserMistake if it is gone."""
-        from harness.formats.catalogue import detect, find_history, load_operations  # noqa: PLC0415
+        from reprise.harness.formats.catalogue import detect, find_history, load_operations  # noqa: PLC0415
 
         try:
             file = find_history(path)

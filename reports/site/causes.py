@@ -4,10 +4,10 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.decoding import prepared
-from reports.night_cause_rows import CauseRow, causes_phrase
-from reports.site.folder_view import inside
-from reports.wording import start_phrase
+from reprise.cluster.decoding import prepared
+from reprise.reports.night_cause_rows import CauseRow, causes_phrase
+from reprise.reports.site.folder_view import inside
+from reprise.reports.wording import start_phrase
 
 
 class NightCauses(msgspec.Struct, frozen=True):

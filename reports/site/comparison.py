@@ -6,14 +6,20 @@ from typing import Any, Final
 
 import msgspec
 
-from harness.checkers.checker import verdict_word
-from harness.history.operation import NEMESIS, Operation
-from harness.records.night_evidence import Commit
-from harness.run_result import RunResult
-from reports.columns import rows
-from reports.facts import single_facts, tables
-from reports.results.run_data import Result
-from reports.wording import INJECTOR, compact, duration_phrase, injection_phrase, time_phrase
+from reprise.harness.checkers.checker import verdict_word
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.records.night_evidence import Commit
+from reprise.harness.run_result import RunResult
+from reprise.reports.columns import rows
+from reprise.reports.facts import single_facts, tables
+from reprise.reports.results.run_data import Result
+from reprise.reports.wording import (
+    INJECTOR,
+    compact,
+    duration_phrase,
+    injection_phrase,
+    time_phrase,
+)
 
 NEAR: Final = 3
 """Number of operations shown before and after the first difference."""

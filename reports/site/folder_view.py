@@ -11,9 +11,9 @@ from typing import IO, cast
 
 import msgspec
 
-from harness.history.operation import Operation
-from harness.store import NotARunFolder, RunFolder
-from reports.results.run_data import Result, load
+from reprise.harness.history.operation import Operation
+from reprise.harness.store import NotARunFolder, RunFolder
+from reprise.reports.results.run_data import Result, load
 
 FILES_MAX = 2_000
 """Maximum number of files in a list; the archive has all."""

@@ -3,7 +3,7 @@
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from reports.index_page import IndexRow
+from reprise.reports.index_page import IndexRow
 
 CHOICES: Final = ("verdict", "kind", "workload", "world", "version")
 """Fields with a list of values to choose from."""

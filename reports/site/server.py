@@ -22,17 +22,17 @@ from urllib.parse import quote
 from flask import Flask, Response, abort, request, send_file
 from werkzeug import serving
 
-from harness.errors import HarnessError, UserMistake
-from harness.store import Store
-from reports.index_page import IndexRow, StoreIndex
-from reports.page import ASSETS, render_template
-from reports.results.run_data import Result
-from reports.site.causes import NightCauses, newest_causes
-from reports.site.comparison import compare
-from reports.site.folder_view import inside, load_inside, pack, stored_files
-from reports.site.search import choices, matching
-from reports.site.visitors import is_welcome
-from reports.wording import start_phrase
+from reprise.harness.errors import HarnessError, UserMistake
+from reprise.harness.store import Store
+from reprise.reports.index_page import IndexRow, StoreIndex
+from reprise.reports.page import ASSETS, render_template
+from reprise.reports.results.run_data import Result
+from reprise.reports.site.causes import NightCauses, newest_causes
+from reprise.reports.site.comparison import compare
+from reprise.reports.site.folder_view import inside, load_inside, pack, stored_files
+from reprise.reports.site.search import choices, matching
+from reprise.reports.site.visitors import is_welcome
+from reprise.reports.wording import start_phrase
 
 ROWS_MAX: Final = 200
 """Number of runs on a page."""
@@ -167,7 +167,7 @@ def _protect(response: Response) -> Response:
 
 def _drawn(run: Result, name: str, temporary: Path) -> Response:
     """Draw the pictures of a run outside the store and return one."""
-    from reports.results.plots import write_plots  # noqa: PLC0415 - takes seconds to import
+    from reprise.reports.results.plots import write_plots  # noqa: PLC0415 - takes seconds to import
 
     write_plots(run, temporary)
     if not (temporary / name).exists():

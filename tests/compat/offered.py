@@ -17,9 +17,9 @@ from pathlib import Path
 import click
 
 KEYS = {
-    "scenario": ("harness.scenario", "Scenario"),
-    "scenario.faults": ("harness.scenario", "FaultEntry"),
-    "system": ("cluster.systems.described", "Description"),
+    "scenario": ("reprise.harness.scenario", "Scenario"),
+    "scenario.faults": ("reprise.harness.scenario", "FaultEntry"),
+    "system": ("reprise.cluster.systems.described", "Description"),
     "plan": ("harness.campaign.nightly.plan", "_File"),
     "plan.entries": ("harness.campaign.nightly.plan", "Entry"),
 }
@@ -47,13 +47,13 @@ def lines() -> Iterator[str]:
     for file, (module, record) in KEYS.items():
         fields = getattr(import_module(module), record).__struct_encode_fields__
         yield from (f"key {file} {field}" for field in fields)
-    for rule in import_module("reports.site.server").make_app(Path()).url_map.iter_rules():
+    for rule in import_module("reprise.reports.site.server").make_app(Path()).url_map.iter_rules():
         yield f"route {rule}"
     chosen = {
-        "workload": import_module("workloads.catalogue").WORKLOADS,
-        "nemesis": import_module("nemesis.catalogue").NEMESES,
+        "workload": import_module("reprise.workloads.catalogue").WORKLOADS,
+        "nemesis": import_module("reprise.nemesis.catalogue").NEMESES,
         "system": import_module("harness.campaign.systems.catalogue").system_names(),
-        "model": import_module("harness.check.models").JUDGES,
+        "model": import_module("reprise.harness.check.models").JUDGES,
     }
     for kind, names in chosen.items():
         yield from (f"name {kind} {name}" for name in names)

@@ -7,12 +7,12 @@ import tarfile
 from pathlib import Path
 
 import offered
-from cluster.worlds.host.archives import unpack
 
 import reprise
-from commands.cli.error_handling import run_command
-from harness.store import Store
-from reports.loading import write_report
+from reprise.cluster.worlds.linux.archives import unpack
+from reprise.commands.cli.error_handling import run_command
+from reprise.harness.store import Store
+from reprise.reports.loading import write_report
 
 HERE = Path(__file__).parent
 SHORT = ["--time-limit", "1", "--rate", "20", "--nemesis", "none", "--quiet"]

@@ -26,10 +26,10 @@ from releases import (
 )
 
 import reprise
-from harness.records.night_folder import nights_of
-from harness.records.night_memory import read_memory
-from harness.store import RunFolder
-from reports.site.server import make_app
+from reprise.harness.records.night_folder import nights_of
+from reprise.harness.records.night_memory import read_memory
+from reprise.harness.store import RunFolder
+from reprise.reports.site.server import make_app
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::DeprecationWarning")]
 

@@ -22,10 +22,10 @@ from releases import (
 )
 
 import reprise
-from commands.campaign.systems import simulation
-from commands.cli.error_handling import run_command
-from harness.records.night_folder import nights_of
-from reports.site.server import make_app
+from reprise.commands.campaign.systems import simulation
+from reprise.commands.cli.error_handling import run_command
+from reprise.harness.records.night_folder import nights_of
+from reprise.reports.site.server import make_app
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::DeprecationWarning")]
 

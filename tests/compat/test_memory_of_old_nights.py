@@ -5,9 +5,9 @@ import json
 import pytest
 from releases import unpacked_store
 
-from harness.records.night_causes import after_night
-from harness.records.night_evidence import Observation, SeenCause
-from harness.records.night_memory import read_memory
+from reprise.harness.records.night_causes import after_night
+from reprise.harness.records.night_evidence import Observation, SeenCause
+from reprise.harness.records.night_memory import read_memory
 
 pytestmark = pytest.mark.slow
 

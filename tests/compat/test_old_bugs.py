@@ -11,13 +11,13 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
-from cluster.worlds.host.archives import unpack
 from releases import HERE
+from reprise.cluster.worlds.host.archives import unpack
 
-from commands.campaign.nightly import night
-from commands.campaign.nightly.entry_budget import run_within_budget
-from commands.cli.error_handling import run_command
-from harness.records.night_memory import read_memory
+from reprise.commands.campaign.nightly import night
+from reprise.commands.campaign.nightly.entry_budget import run_within_budget
+from reprise.commands.cli.error_handling import run_command
+from reprise.harness.records.night_memory import read_memory
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 

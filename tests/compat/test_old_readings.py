@@ -7,17 +7,17 @@ import pytest
 import yaml
 
 import reprise
-from cluster.rules import NEWEST, Rules
-from cluster.systems.compose import loading
-from cluster.systems.compose.deployment import containers_of
-from commands.campaign.project import systems
-from commands.campaign.subjects.known_names import known
-from commands.campaign.systems.execution import check_system
-from commands.campaign.systems.faults import planned_entries
-from commands.campaign.systems.resolved_run import resolve
-from commands.cli.error_handling import run_command
-from harness.errors import HarnessError, UserMistake
-from harness.scenario import dump_scenario, load_scenario
+from reprise.cluster.rules import NEWEST, Rules
+from reprise.cluster.systems.compose import loading
+from reprise.cluster.systems.compose.deployment import containers_of
+from reprise.commands.campaign.project import systems
+from reprise.commands.campaign.subjects.known_names import known
+from reprise.commands.campaign.systems.execution import check_system
+from reprise.commands.campaign.systems.faults import planned_entries
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.commands.cli.error_handling import run_command
+from reprise.harness.errors import HarnessError, UserMistake
+from reprise.harness.scenario import dump_scenario, load_scenario
 from tests.property.nemesis.test_links_of_episodes import first_wrong_step
 
 ON_ETCD = 'workload = "set"\nsystem = "etcd"\nnodes = 3\n'

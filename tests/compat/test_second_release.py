@@ -13,15 +13,15 @@ from pathlib import Path
 
 import offered
 import pytest
-from cluster.worlds.host.archives import unpack
+from reprise.cluster.worlds.host.archives import unpack
 
 import reprise
-from commands.cli.error_handling import run_command
-from harness.records.night_folder import nights_of
-from harness.records.shrunk import ShrunkFiles
-from harness.store import RunFolder, Store
-from reports.shrink_page import write_shrink_page
-from reports.site.server import make_app
+from reprise.commands.cli.error_handling import run_command
+from reprise.harness.records.night_folder import nights_of
+from reprise.harness.records.shrunk import ShrunkFiles
+from reprise.harness.store import RunFolder, Store
+from reprise.reports.shrink_page import write_shrink_page
+from reprise.reports.site.server import make_app
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::DeprecationWarning")]
 

@@ -9,12 +9,12 @@ import tarfile
 from pathlib import Path
 
 import pytest
-from cluster.worlds.host.archives import unpack
+from reprise.cluster.worlds.host.archives import unpack
 
-from cluster.trace import Fault, Installed
-from commands.cli.error_handling import run_command
-from harness.records.night_folder import nights_of
-from harness.store import NotARunFolder, RunFolder, Store
+from reprise.cluster.trace import Fault, Installed
+from reprise.commands.cli.error_handling import run_command
+from reprise.harness.records.night_folder import nights_of
+from reprise.harness.store import NotARunFolder, RunFolder, Store
 
 STORED = Path(__file__).with_name("store_1.tar.gz")
 PAUSED = b'["fault","pause","n5",838354645,"n5",0,0]\n'

@@ -20,12 +20,12 @@ from releases import (
 )
 
 import reprise
-from commands.cli.error_handling import run_command
-from harness.records.night_folder import nights_of
-from harness.records.shrunk import ShrunkFiles
-from harness.store import RunFolder
-from reports.shrink_page import write_shrink_page
-from reports.site.server import make_app
+from reprise.commands.cli.error_handling import run_command
+from reprise.harness.records.night_folder import nights_of
+from reprise.harness.records.shrunk import ShrunkFiles
+from reprise.harness.store import RunFolder
+from reprise.reports.shrink_page import write_shrink_page
+from reprise.reports.site.server import make_app
 
 pytestmark = [pytest.mark.slow, pytest.mark.filterwarnings("ignore::DeprecationWarning")]
 

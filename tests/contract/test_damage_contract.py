@@ -8,15 +8,15 @@ from typing import Any
 
 import pytest
 
-from cluster.reference.node.clock import NodeClock, WallClock
-from cluster.reference.storage.disk import Disk
-from cluster.reference.storage.real_disk import RealDisk
-from cluster.reference.storage.sim_disk import SimDisk
-from cluster.worlds.damage import DamageImpossible, Damager, DamageTarget
-from cluster.worlds.disks.directory_tree import DirectoryTree, swap_directories
-from cluster.worlds.reference.simulator.files import SimTree
-from cluster.worlds.reference.simulator.node_slot import NodeSlot
-from cluster.worlds.world import FileDamage
+from reprise.cluster.reference.node.clock import NodeClock, WallClock
+from reprise.cluster.reference.storage.disk import Disk
+from reprise.cluster.reference.storage.real_disk import RealDisk
+from reprise.cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.worlds.damage import DamageImpossible, Damager, DamageTarget
+from reprise.cluster.worlds.disks.directory_tree import DirectoryTree, swap_directories
+from reprise.cluster.worlds.reference.simulator.files import SimTree
+from reprise.cluster.worlds.reference.simulator.node_slot import NodeSlot
+from reprise.cluster.worlds.world import FileDamage
 
 FILES = {
     "g0/kv/a.db": b"aaaa",

@@ -15,11 +15,11 @@ from descriptors import closing_files_below
 from disk_work import could_have_left, random_work, read, tree
 from power_lab import MountedHost, mounted_disk
 
-from cluster.power_loss import SECTOR_BYTES
-from cluster.reference.storage.disk import LockHeld
-from cluster.reference.storage.ledger import RecordingDisk
-from cluster.reference.storage.real_disk import RealDisk
-from cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.power_loss import SECTOR_BYTES
+from reprise.cluster.reference.storage.disk import LockHeld
+from reprise.cluster.reference.storage.ledger import RecordingDisk
+from reprise.cluster.reference.storage.real_disk import RealDisk
+from reprise.cluster.reference.storage.sim_disk import SimDisk
 
 
 class SimHost:

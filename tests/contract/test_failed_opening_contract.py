@@ -14,16 +14,16 @@ from typing import Any
 
 import pytest
 
-from cluster.reference.machine.components import Components
-from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.fatal_errors import REFUSALS
-from cluster.reference.node.node import Node
-from cluster.reference.probe import SilentProbe
-from cluster.reference.raft.messages import Message
-from cluster.reference.storage.disk import DiskFault
-from cluster.reference.storage.real_disk import RealDisk
-from cluster.reference.storage.wal import LogDamaged, WriteAheadLog
-from cluster.requests import CrashOrder, Reply
+from reprise.cluster.reference.machine.components import Components
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.reference.node.fatal_errors import REFUSALS
+from reprise.cluster.reference.node.node import Node
+from reprise.cluster.reference.probe import SilentProbe
+from reprise.cluster.reference.raft.messages import Message
+from reprise.cluster.reference.storage.disk import DiskFault
+from reprise.cluster.reference.storage.real_disk import RealDisk
+from reprise.cluster.reference.storage.wal import LogDamaged, WriteAheadLog
+from reprise.cluster.requests import CrashOrder, Reply
 
 LATER_NS = 10_000_000_000
 

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 from simulator_lab import output, python, simulated
 
-from cluster.worlds.disks.mounted.device import DeviceFault
-from cluster.worlds.disks.mounted.power_disk import PowerDisk
-from cluster.worlds.world import DiskCrash, DiskFault
+from reprise.cluster.worlds.disks.mounted.device import DeviceFault
+from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
+from reprise.cluster.worlds.world import DiskCrash, DiskFault
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 

@@ -8,8 +8,8 @@ import pytest
 from world_lab import NODES as MEMBERS
 from world_lab import SECOND, checks, get, kinds, leader, put, until
 
-from cluster.requests import Request
-from workloads.reference.leader_client import LeaderConnection
+from reprise.cluster.requests import Request
+from reprise.workloads.reference.leader_client import LeaderConnection
 
 SPARE = "n4"
 NODES = (*MEMBERS, SPARE)

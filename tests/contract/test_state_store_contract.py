@@ -7,13 +7,13 @@ import random
 
 import pytest
 
-from cluster.reference.probe import Crash, SilentProbe
-from cluster.reference.storage.directories import make_directories
-from cluster.reference.storage.memory_store import MemoryStore
-from cluster.reference.storage.real_disk import RealDisk
-from cluster.reference.storage.sim_disk import SimDisk
-from cluster.reference.storage.sqlite_store import SqliteStore
-from cluster.reference.storage.state_store import APPLIED_INDEX_KEY, StoreFailed
+from reprise.cluster.reference.probe import Crash, SilentProbe
+from reprise.cluster.reference.storage.directories import make_directories
+from reprise.cluster.reference.storage.memory_store import MemoryStore
+from reprise.cluster.reference.storage.real_disk import RealDisk
+from reprise.cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.reference.storage.sqlite_store import SqliteStore
+from reprise.cluster.reference.storage.state_store import APPLIED_INDEX_KEY, StoreFailed
 
 
 class CountingProbe(SilentProbe):

@@ -11,9 +11,9 @@ from typing import Any
 import pytest
 from world_lab import MS, NODES, SECOND, checks, events, get, kinds, leader, put, until
 
-from cluster.reference.node.crash_points import UnknownCrashPoint
-from cluster.requests import CrashOrder, Request
-from cluster.trace import Applied, Armed, HitPoint, Started, Stopped
+from reprise.cluster.reference.node.crash_points import UnknownCrashPoint
+from reprise.cluster.requests import CrashOrder, Request
+from reprise.cluster.trace import Applied, Armed, HitPoint, Started, Stopped
 
 Check = Callable[..., None]
 

@@ -26,11 +26,11 @@ from world_lab import (
     simulated,
 )
 
-from cluster.requests import Reply, Request
-from cluster.trace import Fault, RoleChanged
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.world import FileDamage
-from commands.campaign.reference.world_abilities import CAPABILITIES
+from reprise.cluster.requests import Reply, Request
+from reprise.cluster.trace import Fault, RoleChanged
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.world import FileDamage
+from reprise.commands.campaign.reference.world_abilities import CAPABILITIES
 
 HOUR = 3600 * SECOND
 

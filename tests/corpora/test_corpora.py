@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from commands.cli import main
-from commands.cli.exit_codes import exit_for
-from harness.formats.catalogue import FORMATS, detect
+from reprise.commands.cli import main
+from reprise.commands.cli.exit_codes import exit_for
+from reprise.harness.formats.catalogue import FORMATS, detect
 
 FOLDER = Path(__file__).parent
 INDEX = tomllib.loads((FOLDER / "index.toml").read_text())["history"]

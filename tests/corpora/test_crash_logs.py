@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from cluster.backtraces import crash_behind
-from cluster.telling_line import telling_line
-from harness.checkers.signature import error_and_place, signed_fields
+from reprise.cluster.backtraces import crash_behind
+from reprise.cluster.telling_line import telling_line
+from reprise.harness.checkers.signature import error_and_place, signed_fields
 
 LOGS = json.loads(gzip.decompress(Path(__file__).with_name("crash_logs.json.gz").read_bytes()))
 

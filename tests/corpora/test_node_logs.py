@@ -17,13 +17,13 @@ from pathlib import Path
 
 import pytest
 
-from cluster.systems.redis import Redis
-from cluster.systems.system import System
-from cluster.telling_line import telling_line, without_particulars
-from cluster.trace import Logged
-from cluster.worlds.system.log_search import find_matches
-from harness.checkers.checker import Run
-from harness.checkers.run.logged_errors import LoggedErrors
+from reprise.cluster.systems.redis import Redis
+from reprise.cluster.systems.system import System
+from reprise.cluster.telling_line import telling_line, without_particulars
+from reprise.cluster.trace import Logged
+from reprise.cluster.worlds.system.log_search import find_matches
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.run.logged_errors import LoggedErrors
 
 ERRORS = {
     "etcd-db": "cannot open database at db (invalid database)",

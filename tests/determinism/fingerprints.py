@@ -18,9 +18,9 @@ import msgspec
 
 sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
 
-from commands.campaign.reference.simulation import simulate
-from harness.history.journal import Journal
-from harness.scenario import Scenario
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.harness.history.journal import Journal
+from reprise.harness.scenario import Scenario
 
 WORKLOADS = ("registry", "append", "register", "bank", "registry", "lock", "set", "session")
 """By seed: the registry is a quarter of all runs."""

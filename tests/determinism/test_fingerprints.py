@@ -14,8 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from commands.campaign.reference.simulation import simulate
-from harness.scenario import Scenario
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.harness.scenario import Scenario
 
 PROGRAM = Path(__file__).with_name("fingerprints.py")
 HASH_SEEDS = ("0", "1", "4294967295")

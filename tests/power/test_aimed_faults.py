@@ -6,17 +6,17 @@ The load only writes keys and no nemesis runs, so nothing else can replay a regi
 import msgspec
 import pytest
 
-from cluster.reference.encryption.applier import EncryptionApplier
-from cluster.reference.machine.components import Components
-from cluster.reference.node.journal import Journal
-from cluster.reference.raft.core import Raft
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.guarantees import EARNING
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.simulation import simulate_plan
-from harness.run_result import Summary
-from harness.scenario import Scenario
-from reports.job_lines import job_guarantees
+from reprise.cluster.reference.encryption.applier import EncryptionApplier
+from reprise.cluster.reference.machine.components import Components
+from reprise.cluster.reference.node.journal import Journal
+from reprise.cluster.reference.raft.core import Raft
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.guarantees import EARNING
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.simulation import simulate_plan
+from reprise.harness.run_result import Summary
+from reprise.harness.scenario import Scenario
+from reprise.reports.job_lines import job_guarantees
 
 pytestmark = pytest.mark.slow
 

@@ -20,9 +20,9 @@ from appendix_a import (
     example,
 )
 
-from cluster.reference.encryption.registry_rows import decode_row
-from cluster.trace import Applied, Halted, Stopped
-from commands.campaign.reference.simulation import simulate
+from reprise.cluster.reference.encryption.registry_rows import decode_row
+from reprise.cluster.trace import Applied, Halted, Stopped
+from reprise.commands.campaign.reference.simulation import simulate
 
 
 def run(scenario, seed):

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 from appendix_a import example
 
-from commands.campaign.reference.simulation import simulate
+from reprise.commands.campaign.reference.simulation import simulate
 
 SCENARIOS = [("a9-equal-timestamps", "HZ-25"), ("a10-torn-entry", "HZ-24")]
 

@@ -6,8 +6,8 @@ from __future__ import annotations
 
 import pytest
 
-from commands.campaign.reference.simulation import simulate
-from harness.scenario import Scenario
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.harness.scenario import Scenario
 
 
 def _run(workload: str, nemesis: list[str], seeds: int) -> tuple[int, dict[str, int]]:

@@ -15,14 +15,14 @@ import msgspec
 import pytest
 from crashing_disk import CrashingDisk
 
-from cluster.worlds.reference.simulator import world as sim
-from cluster.worlds.tape import Tape
-from cluster.worlds.world import World
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.simulation import simulate_plan
-from harness.history.operation import Operation
-from harness.runner.client import Nemesis
-from harness.scenario import At, FaultEntry, Scenario
+from reprise.cluster.worlds.reference.simulator import world as sim
+from reprise.cluster.worlds.tape import Tape
+from reprise.cluster.worlds.world import World
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.simulation import simulate_plan
+from reprise.harness.history.operation import Operation
+from reprise.harness.runner.client import Nemesis
+from reprise.harness.scenario import At, FaultEntry, Scenario
 
 LOAD_S = 5.0
 GAPS = (150, 400, 1200)

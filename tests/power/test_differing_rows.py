@@ -2,10 +2,10 @@
 
 import pytest
 
-from cluster.reference.bugs.catalogue import get
-from commands.campaign.search.reference.bug_score import scenario_of
-from commands.campaign.subjects.single_run import run_seed
-from harness.store import Store
+from reprise.cluster.reference.bugs.catalogue import get
+from reprise.commands.campaign.search.reference.bug_score import scenario_of
+from reprise.commands.campaign.subjects.single_run import run_seed
+from reprise.harness.store import Store
 
 pytestmark = pytest.mark.slow
 

@@ -10,11 +10,11 @@ from typing import Any
 import msgspec
 import pytest
 
-from cluster.reference.bugs.catalogue import CATALOGUE
-from commands.campaign.reference.explore import disk_images
-from commands.campaign.reference.explore.disk_images import ImageCoverage, explore_images
-from harness.checkers.reference.durability.disk_images import ImageChecker
-from harness.scenario import Scenario
+from reprise.cluster.reference.bugs.catalogue import CATALOGUE
+from reprise.commands.campaign.reference.explore import disk_images
+from reprise.commands.campaign.reference.explore.disk_images import ImageCoverage, explore_images
+from reprise.harness.checkers.reference.durability.disk_images import ImageChecker
+from reprise.harness.scenario import Scenario
 
 
 def explored(

@@ -9,9 +9,9 @@ import json
 import pytest
 
 import reprise
-from commands.campaign.reference.guarantees import standing_alone
-from commands.cli import main
-from harness.scenario import Scenario
+from reprise.commands.campaign.reference.guarantees import standing_alone
+from reprise.commands.cli import main
+from reprise.harness.scenario import Scenario
 
 pytestmark = pytest.mark.slow
 

@@ -2,8 +2,8 @@
 
 import pytest
 
-from commands.campaign.reference.simulation import simulate
-from harness.scenario import Scenario
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.harness.scenario import Scenario
 
 VERSIONS = {"mvcc": True, "version_retention_ms": 500}
 

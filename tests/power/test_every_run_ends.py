@@ -9,16 +9,16 @@ from typing import Any
 import msgspec
 import pytest
 
-from cluster.reference.machine.components import Components
-from cluster.reference.machine.machine import StateMachine
-from cluster.reference.node.queries import Query
-from cluster.reference.node.replica import Replica
-from cluster.worlds.reference.simulator.kernel import Kernel
-from cluster.worlds.reference.simulator.livelock import Livelock, LivelockGuard
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.simulation import simulate, simulate_plan
-from harness.scenario import Scenario
+from reprise.cluster.reference.machine.components import Components
+from reprise.cluster.reference.machine.machine import StateMachine
+from reprise.cluster.reference.node.queries import Query
+from reprise.cluster.reference.node.replica import Replica
+from reprise.cluster.worlds.reference.simulator.kernel import Kernel
+from reprise.cluster.worlds.reference.simulator.livelock import Livelock, LivelockGuard
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.simulation import simulate, simulate_plan
+from reprise.harness.scenario import Scenario
 
 
 def test_messages_that_multiply_end_the_run() -> None:

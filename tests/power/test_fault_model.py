@@ -13,8 +13,8 @@ import msgspec
 import pytest
 from appendix_a import FAULT_MODEL, fault_model
 
-from cluster.trace import Started, Stopped
-from commands.campaign.reference.simulation import simulate
+from reprise.cluster.trace import Started, Stopped
+from reprise.commands.campaign.reference.simulation import simulate
 
 
 def check(name: str, seed: int) -> None:

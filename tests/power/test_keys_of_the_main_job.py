@@ -7,23 +7,23 @@ runs, so all that finds them was aimed at.
 import msgspec
 import pytest
 
-from cluster.reference.encryption.key_applier import KeyApplier
-from cluster.reference.machine.components import Components
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.guarantees import EARNING, needed_under_keys
-from commands.campaign.reference.main_job import as_main_job
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.simulation import simulate_plan
-from commands.campaign.search.choices import MAIN_JOB_SEEDS
-from commands.cli import main
-from harness.checkers.reference.registry.key_model import KEY_AGES
-from harness.errors import UserMistake
-from harness.run_result import Summary
-from harness.scenario import Scenario
-from reports.job_lines import job_guarantees
-from reports.reference.job_gaps import gaps_phrase, keys_phrase
-from workloads.reference.poisons import POISONS
-from workloads.reference.registry import turn
+from reprise.cluster.reference.encryption.key_applier import KeyApplier
+from reprise.cluster.reference.machine.components import Components
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.guarantees import EARNING, needed_under_keys
+from reprise.commands.campaign.reference.main_job import as_main_job
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.simulation import simulate_plan
+from reprise.commands.campaign.search.choices import MAIN_JOB_SEEDS
+from reprise.commands.cli import main
+from reprise.harness.checkers.reference.registry.key_model import KEY_AGES
+from reprise.harness.errors import UserMistake
+from reprise.harness.run_result import Summary
+from reprise.harness.scenario import Scenario
+from reprise.reports.job_lines import job_guarantees
+from reprise.reports.reference.job_gaps import gaps_phrase, keys_phrase
+from reprise.workloads.reference.poisons import POISONS
+from reprise.workloads.reference.registry import turn
 
 pytestmark = pytest.mark.slow
 
@@ -157,7 +157,7 @@ def test_the_verdict_names_what_was_not_tried_under_keys():
 
 def test_the_job_begins_at_the_first_seed_that_it_is_given(tmp_path, monkeypatch, capsys):
     """Six seeds have keys of each age."""
-    monkeypatch.setattr("commands.campaign.search.choices.MAIN_JOB_SEEDS", 6)
+    monkeypatch.setattr("reprise.commands.campaign.search.choices.MAIN_JOB_SEEDS", 6)
     job = ["run", "--world", "sim", "--time-limit", "1", "--nodes", "3", "--store", str(tmp_path)]
 
     assert main([*job, "--first-seed", "600", "-o", "durability=data"]) == 0

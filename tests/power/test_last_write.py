@@ -5,17 +5,17 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from cluster.reference.bugs.catalogue import get
-from cluster.reference.machine.components import Components
-from cluster.reference.node.replica import Replica
-from cluster.reference.raft.errors import NotNow
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.simulation import simulate, simulate_plan
-from commands.campaign.search.planner import MIXED, fresh_attempt
-from commands.campaign.search.reference.bug_score import scenario_of
-from commands.campaign.subjects.reference.subject import USUAL
-from harness.scenario import Scenario
+from reprise.cluster.reference.bugs.catalogue import get
+from reprise.cluster.reference.machine.components import Components
+from reprise.cluster.reference.node.replica import Replica
+from reprise.cluster.reference.raft.errors import NotNow
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.simulation import simulate, simulate_plan
+from reprise.commands.campaign.search.planner import MIXED, fresh_attempt
+from reprise.commands.campaign.search.reference.bug_score import scenario_of
+from reprise.commands.campaign.subjects.reference.subject import USUAL
+from reprise.harness.scenario import Scenario
 
 pytestmark = pytest.mark.slow
 

@@ -6,15 +6,15 @@ import msgspec
 import pytest
 from plaintext import KEYS, files_of, late_values, readable
 
-from cluster.reference.encryption.node_keys import NodeKeys
-from cluster.worlds.reference.simulator.world import SimWorld
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.simulation import simulate, simulate_plan
-from commands.campaign.run.storing import store_finished
-from harness.scenario import At, FaultEntry, Scenario
-from harness.store import Store
-from reports.loading import write_report
+from reprise.cluster.reference.encryption.node_keys import NodeKeys
+from reprise.cluster.worlds.reference.simulator.world import SimWorld
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.simulation import simulate, simulate_plan
+from reprise.commands.campaign.run.storing import store_finished
+from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.store import Store
+from reprise.reports.loading import write_report
 
 
 @pytest.mark.slow

@@ -8,26 +8,26 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from cluster.reference.encryption.applier import EncryptionApplier
-from cluster.reference.encryption.errors import LocalEpochRollback
-from cluster.reference.encryption.key_applier import KeyApplier
-from cluster.reference.machine.components import Components
-from cluster.reference.node.crash_points import CATALOGUE, SEGMENT_POINTS
-from cluster.reference.node.journal import Journal
-from cluster.reference.storage.wal import WriteAheadLog
-from cluster.trace import Halted, Started
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.event_order import scenario_by_events
-from commands.campaign.reference.guarantees import needed_under_keys
-from commands.campaign.reference.main_job import MAIN_JOB
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.requirements import check_requirements
-from commands.campaign.reference.simulation import simulate_plan
-from commands.campaign.run.world_errors import UnsupportedByWorld
-from commands.campaign.search.choices import MAIN_JOB_SEEDS
-from commands.campaign.subjects.reference.subject import USUAL
-from harness.scenario import Scenario
-from workloads.reference.registry import POISONS, ROLLBACKS
+from reprise.cluster.reference.encryption.applier import EncryptionApplier
+from reprise.cluster.reference.encryption.errors import LocalEpochRollback
+from reprise.cluster.reference.encryption.key_applier import KeyApplier
+from reprise.cluster.reference.machine.components import Components
+from reprise.cluster.reference.node.crash_points import CATALOGUE, SEGMENT_POINTS
+from reprise.cluster.reference.node.journal import Journal
+from reprise.cluster.reference.storage.wal import WriteAheadLog
+from reprise.cluster.trace import Halted, Started
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.event_order import scenario_by_events
+from reprise.commands.campaign.reference.guarantees import needed_under_keys
+from reprise.commands.campaign.reference.main_job import MAIN_JOB
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.requirements import check_requirements
+from reprise.commands.campaign.reference.simulation import simulate_plan
+from reprise.commands.campaign.run.world_errors import UnsupportedByWorld
+from reprise.commands.campaign.search.choices import MAIN_JOB_SEEDS
+from reprise.commands.campaign.subjects.reference.subject import USUAL
+from reprise.harness.scenario import Scenario
+from reprise.workloads.reference.registry import POISONS, ROLLBACKS
 
 pytestmark = pytest.mark.slow
 

@@ -6,7 +6,7 @@ from collections import Counter
 
 import pytest
 
-from cluster.reference.node.crash_points import CATALOGUE, SEGMENT_POINTS
+from reprise.cluster.reference.node.crash_points import CATALOGUE, SEGMENT_POINTS
 from tests.determinism.test_fingerprints import test_a_seed_is_the_same_in_three_processes
 from tests.power.test_appendix_a import (
     test_concurrent_registrations_halt_nothing,

@@ -12,12 +12,12 @@ import functools
 import msgspec
 import pytest
 
-from cluster.reference.bugs.catalogue import CATALOGUE
-from cluster.trace import Applied, FalseClaim
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.simulation import simulate
-from harness.scenario import Scenario
+from reprise.cluster.reference.bugs.catalogue import CATALOGUE
+from reprise.cluster.trace import Applied, FalseClaim
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.harness.scenario import Scenario
 
 SEEDS = range(20)
 NAMED = ("node", "group", "index", "crash_point", "epoch_entry", "epoch_row")

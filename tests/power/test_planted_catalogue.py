@@ -15,14 +15,19 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from cluster.reference.bugs.catalogue import CATALOGUE, PENDING
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.simulation import simulate
-from commands.campaign.search.reference.bug_score import _search, scenario_of, score, search_bug
-from commands.cli.options import known
-from harness.checkers.reference.raft.invariants import RaftInvariants
-from harness.scenario import Scenario, check_names, check_values
+from reprise.cluster.reference.bugs.catalogue import CATALOGUE, PENDING
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.commands.campaign.search.reference.bug_score import (
+    _search,
+    scenario_of,
+    score,
+    search_bug,
+)
+from reprise.commands.cli.options import known
+from reprise.harness.checkers.reference.raft.invariants import RaftInvariants
+from reprise.harness.scenario import Scenario, check_names, check_values
 
 SCORED = {bug_id: bug for bug_id, bug in CATALOGUE.items() if bug.scenario is not None}
 

@@ -10,9 +10,9 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.reference.bugs.catalogue import CATALOGUE
-from commands.campaign.reference.simulation import simulate
-from harness.scenario import Scenario
+from reprise.cluster.reference.bugs.catalogue import CATALOGUE
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.harness.scenario import Scenario
 
 SEEDS = 20
 SHORT = {"time_limit_s": 6.0, "rate": 40.0}

@@ -13,13 +13,13 @@ from typing import Any
 import msgspec
 import pytest
 
-from cluster.reference.machine.components import Components
-from cluster.reference.raft.core import Raft, RaftInvariantBroken
-from cluster.reference.raft.messages import Message
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.simulation import simulate_plan
-from harness.scenario import Scenario
+from reprise.cluster.reference.machine.components import Components
+from reprise.cluster.reference.raft.core import Raft, RaftInvariantBroken
+from reprise.cluster.reference.raft.messages import Message
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.simulation import simulate_plan
+from reprise.harness.scenario import Scenario
 
 LOAD_S = 6.0
 DEAD_FROM_NS = int(LOAD_S * 1_000_000_000) - 500_000_000

@@ -6,16 +6,16 @@ Method: logs that remove too much, and a log that refuses a disk on which nothin
 import msgspec
 import pytest
 
-from cluster.reference.machine.components import Components
-from cluster.reference.node.journal import Journal
-from cluster.reference.storage.wal import LogDamaged, WriteAheadLog
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.simulation import simulate_plan
-from harness.records.failure_cause import signatures_of
-from harness.run_result import Summary
-from harness.scenario import Scenario
-from reports.job_lines import job_guarantees
+from reprise.cluster.reference.machine.components import Components
+from reprise.cluster.reference.node.journal import Journal
+from reprise.cluster.reference.storage.wal import LogDamaged, WriteAheadLog
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.simulation import simulate_plan
+from reprise.harness.records.failure_cause import signatures_of
+from reprise.harness.run_result import Summary
+from reprise.harness.scenario import Scenario
+from reprise.reports.job_lines import job_guarantees
 
 pytestmark = pytest.mark.slow
 

@@ -6,13 +6,13 @@ from __future__ import annotations
 
 from typing import Any
 
-from cluster.reference.machine.components import Components
-from cluster.reference.node.config import NodeConfig
-from cluster.requests import Request
-from cluster.worlds.reference.simulator.world import SimOptions, SimWorld
-from cluster.worlds.tape import Tape
-from nemesis.targets import leader_of
-from workloads.reference.leader_client import LeaderConnection
+from reprise.cluster.reference.machine.components import Components
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.requests import Request
+from reprise.cluster.worlds.reference.simulator.world import SimOptions, SimWorld
+from reprise.cluster.worlds.tape import Tape
+from reprise.nemesis.targets import leader_of
+from reprise.workloads.reference.leader_client import LeaderConnection
 
 MS = 1_000_000
 NODES = ("n1", "n2", "n3")

@@ -20,22 +20,22 @@ from typing import Any
 import msgspec
 import pytest
 
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.recorded_run import schedule_of
-from commands.campaign.reference.shrink.exact import shrink
-from commands.campaign.reference.simulation import simulate
-from commands.campaign.shrink.recorded_schedule import scenario_of
-from commands.campaign.shrink.result_folder import ShrunkFolder
-from commands.campaign.subjects.single_run import run_seed
-from commands.cli import main
-from commands.cli.options import known
-from harness.records.failure_cause import causes_of, main_cause
-from harness.scenario import Scenario, load_scenario
-from harness.store import Store, open_run
-from workloads.catalogue import ON_REFERENCE
-from workloads.reference.registry import COLLIDING
-from workloads.reference.registry_steps import registration
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.recorded_run import schedule_of
+from reprise.commands.campaign.reference.shrink.exact import shrink
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.commands.campaign.shrink.recorded_schedule import scenario_of
+from reprise.commands.campaign.shrink.result_folder import ShrunkFolder
+from reprise.commands.campaign.subjects.single_run import run_seed
+from reprise.commands.cli import main
+from reprise.commands.cli.options import known
+from reprise.harness.records.failure_cause import causes_of, main_cause
+from reprise.harness.scenario import Scenario, load_scenario
+from reprise.harness.store import Store, open_run
+from reprise.workloads.catalogue import ON_REFERENCE
+from reprise.workloads.reference.registry import COLLIDING
+from reprise.workloads.reference.registry_steps import registration
 
 pytestmark = pytest.mark.slow
 
@@ -246,7 +246,16 @@ def test_a_run_without_a_failure_is_refused(
 @pytest.mark.real
 def test_killed_shrinking_continues(run: Path) -> None:
     """A kill loses at most the run under way."""
-    command = [sys.executable, "-P", "-m", "commands.cli", "shrink", str(run), "--jobs", "1"]
+    command = [
+        sys.executable,
+        "-P",
+        "-m",
+        "reprise.commands.cli",
+        "shrink",
+        str(run),
+        "--jobs",
+        "1",
+    ]
     with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as killed:
         assert killed.stderr is not None
         assert killed.stderr.readline().startswith(b"shrinking")

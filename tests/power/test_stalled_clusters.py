@@ -9,12 +9,12 @@ from typing import Any
 import msgspec
 import pytest
 
-from cluster.reference.machine.components import Components
-from cluster.reference.raft.core import Raft
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.simulation import simulate_plan
-from harness.scenario import Scenario
+from reprise.cluster.reference.machine.components import Components
+from reprise.cluster.reference.raft.core import Raft
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.simulation import simulate_plan
+from reprise.harness.scenario import Scenario
 
 
 class HearsNoCommit(Raft):

@@ -6,8 +6,8 @@ from __future__ import annotations
 
 import pytest
 
-from commands.campaign.reference.explore.crash_pairs import explore_crashes
-from harness.scenario import Scenario
+from reprise.commands.campaign.reference.explore.crash_pairs import explore_crashes
+from reprise.harness.scenario import Scenario
 
 
 @pytest.mark.slow

@@ -6,13 +6,13 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.reference.bugs.catalogue import get
-from cluster.reference.machine.entries import OPCODE_KV, opcode_of
-from cluster.trace import Halted
-from commands.campaign.reference.simulation import simulate
-from commands.campaign.search.reference.bug_score import scenario_of
-from harness.checkers.reference.raft.committed_log import committed_logs
-from harness.scenario import Scenario
+from reprise.cluster.reference.bugs.catalogue import get
+from reprise.cluster.reference.machine.entries import OPCODE_KV, opcode_of
+from reprise.cluster.trace import Halted
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.commands.campaign.search.reference.bug_score import scenario_of
+from reprise.harness.checkers.reference.raft.committed_log import committed_logs
+from reprise.harness.scenario import Scenario
 
 
 @pytest.mark.slow

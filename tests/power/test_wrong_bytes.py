@@ -6,8 +6,8 @@ from __future__ import annotations
 
 import pytest
 
-from commands.campaign.reference.simulation import simulate
-from harness.scenario import At, FaultEntry, Scenario
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.harness.scenario import At, FaultEntry, Scenario
 
 
 @pytest.mark.slow

@@ -6,12 +6,12 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from cluster.reference.bugs.catalogue import CATALOGUE
-from commands.campaign.reference.code_places import with_code_places
-from commands.campaign.reference.simulation import simulate
-from commands.campaign.reference.wrong_step import first_wrong_step
-from commands.campaign.search.reference.bug_score import scenario_of
-from harness.records.failure_cause import causes_of, findings_of
+from reprise.cluster.reference.bugs.catalogue import CATALOGUE
+from reprise.commands.campaign.reference.code_places import with_code_places
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.commands.campaign.reference.wrong_step import first_wrong_step
+from reprise.commands.campaign.search.reference.bug_score import scenario_of
+from reprise.harness.records.failure_cause import causes_of, findings_of
 
 pytestmark = pytest.mark.slow
 

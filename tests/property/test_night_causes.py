@@ -7,12 +7,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from commands.campaign.judge.run_record import RunRecord
-from commands.campaign.nightly.observer import causes_in
-from harness.checkers.acceptance import Sighting
-from harness.records.confidence import clean_runs_needed
-from harness.records.night_causes import Memory, after_night
-from harness.records.night_evidence import Commit, Observation, Program, Sample, SeenCause
+from reprise.commands.campaign.judge.run_record import RunRecord
+from reprise.commands.campaign.nightly.observer import causes_in
+from reprise.harness.checkers.acceptance import Sighting
+from reprise.harness.records.confidence import clean_runs_needed
+from reprise.harness.records.night_causes import Memory, after_night
+from reprise.harness.records.night_evidence import Commit, Observation, Program, Sample, SeenCause
 
 LOST = "set: acknowledged-survives (lost)"
 AFTER_POWER = f"{LOST}; after: a power loss"

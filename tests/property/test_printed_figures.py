@@ -14,11 +14,11 @@ import pytest
 from hypothesis import Phase, given, settings
 from hypothesis import strategies as st
 
-from cluster.trace import Applied, Fault, Halted, HitPoint, Started, Stopped
-from commands.cli import main
-from harness.history.operation import NEMESIS
-from harness.store import Store, open_run
-from harness.toml_writer import dumps
+from reprise.cluster.trace import Applied, Fault, Halted, HitPoint, Started, Stopped
+from reprise.commands.cli import main
+from reprise.harness.history.operation import NEMESIS
+from reprise.harness.store import Store, open_run
+from reprise.harness.toml_writer import dumps
 
 pytestmark = pytest.mark.slow
 

@@ -12,7 +12,7 @@ from pathlib import Path
 import pytest
 
 import reprise
-from commands.cli import main
+from reprise.commands.cli import main
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -41,7 +41,7 @@ value.steps = [
 
 
 def reprise(folder, *words):
-    command = [sys.executable, "-P", "-m", "commands.cli", *words, "--json", "--quiet"]
+    command = [sys.executable, "-P", "-m", "reprise.commands.cli", *words, "--json", "--quiet"]
     done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
     return done.returncode, json.loads(done.stdout.splitlines()[-1]) if done.stdout else done.stderr
 
@@ -115,7 +115,7 @@ CLIENT = """
 @pytest.mark.parametrize("file", ["echo.py", "mydb.py"])
 def test_a_stricter_rule_finds_the_older_commit_with_the_bug(tmp_path, file):
     """The rule comes from today, also if it shares its file with the client."""
-    new = [sys.executable, "-P", "-m", "commands.cli", "new", "system", "mydb"]
+    new = [sys.executable, "-P", "-m", "reprise.commands.cli", "new", "system", "mydb"]
     subprocess.run(new, cwd=tmp_path, check=True)
     for name, text in (("mydb.py", CLIENT), (file, PROMISE)):
         with (tmp_path / name).open("a") as opened:

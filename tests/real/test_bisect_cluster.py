@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.store import Store
-from reports.index_page import write_index
+from reprise.harness.store import Store
+from reprise.reports.index_page import write_index
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
@@ -44,7 +44,7 @@ HISTORY = """
 
 def reprise(copy, *words):
     done = subprocess.run(
-        [sys.executable, "-P", "-m", "commands.cli", *words, "--json", "--quiet"],
+        [sys.executable, "-P", "-m", "reprise.commands.cli", *words, "--json", "--quiet"],
         cwd=copy,
         env={**os.environ, "PYTHONPATH": str(copy)},
         capture_output=True,

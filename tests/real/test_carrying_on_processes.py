@@ -9,10 +9,10 @@ from pathlib import Path
 
 import pytest
 
-from commands.campaign.subjects.single_run import run_seed
-from commands.cli import main
-from harness.scenario import At, FaultEntry, Scenario
-from harness.store import Store
+from reprise.commands.campaign.subjects.single_run import run_seed
+from reprise.commands.cli import main
+from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.store import Store
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

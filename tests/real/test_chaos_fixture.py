@@ -12,9 +12,9 @@ import time
 from pathlib import Path
 
 import pytest
+from reprise_pytest import Chaos
 
 import reprise
-from reprise_pytest import Chaos
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -51,7 +51,7 @@ def project(tmp_path, require) -> Path:
     """A folder with the system that ``reprise new`` writes."""
     require("namespaces", "makes the network of the nodes")
     require("fuse", "mounts their disks")
-    words = [sys.executable, "-m", "commands.cli", "new", "system", "mydb"]
+    words = [sys.executable, "-m", "reprise.commands.cli", "new", "system", "mydb"]
     subprocess.run(words, cwd=tmp_path, check=True, capture_output=True)
     return tmp_path
 

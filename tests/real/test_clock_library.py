@@ -16,8 +16,8 @@ from typing import Any
 
 import pytest
 
-from cluster.worlds.errors import WorldMissing
-from cluster.worlds.linux.clock_library import ClockFile, built_library, environment
+from reprise.cluster.worlds.errors import WorldMissing
+from reprise.cluster.worlds.linux.clock_library import ClockFile, built_library, environment
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

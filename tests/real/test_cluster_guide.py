@@ -26,7 +26,9 @@ def test_the_guide_goes_from_the_planted_commit_to_its_fix(tmp_path):
     for package in PACKAGES:
         shutil.copytree(ROOT / package, tmp_path / package)
     shutil.copy(ROOT / ".gitignore", tmp_path)
-    (tmp_path / "reprise").write_text(f'#!/bin/sh\nexec "{sys.executable}" -m commands.cli "$@"\n')
+    (tmp_path / "reprise").write_text(
+        f'#!/bin/sh\nexec "{sys.executable}" -m reprise.commands.cli "$@"\n'
+    )
     (tmp_path / "reprise").chmod(0o755)
     (tmp_path / "cluster.toml").write_text(page_commands.files_of(GUIDE)["cluster.toml"])
     people = {f"GIT_{who}_{key}": AUTHOR[key] for who in ("AUTHOR", "COMMITTER") for key in AUTHOR}

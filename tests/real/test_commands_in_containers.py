@@ -13,9 +13,9 @@ import docker_lab
 import pytest
 
 import reprise
-from cluster.worlds.hosts.docker.daemon import connect
-from commands.campaign.run.cleanup import clean_up_killed_runs
-from harness.errors import HarnessError
+from reprise.cluster.worlds.hosts.docker.daemon import connect
+from reprise.commands.campaign.run.cleanup import clean_up_killed_runs
+from reprise.harness.errors import HarnessError
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -14,12 +14,12 @@ import msgspec
 import pytest
 
 import reprise
-from cluster.systems.compose import engine, loading, reader
-from cluster.systems.compose.surroundings import Surroundings
-from cluster.worlds.activity import ACTIVITY, Activity
-from commands.campaign.project.copies import choose_copy
-from harness.errors import HarnessError
-from harness.store import RunFolder
+from reprise.cluster.systems.compose import engine, loading, reader
+from reprise.cluster.systems.compose.surroundings import Surroundings
+from reprise.cluster.worlds.activity import ACTIVITY, Activity
+from reprise.commands.campaign.project.copies import choose_copy
+from reprise.harness.errors import HarnessError
+from reprise.harness.store import RunFolder
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

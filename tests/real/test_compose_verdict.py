@@ -29,8 +29,8 @@ from control_lab import (
     wait_until,
 )
 
-from cluster.systems.compose.engine import build_from
-from commands.campaign.control.image import control_base
+from reprise.cluster.systems.compose.engine import build_from
+from reprise.commands.campaign.control.image import control_base
 
 pytestmark = [
     pytest.mark.real,
@@ -79,7 +79,7 @@ class Clone(UserFolder):
         output_of("chmod", "-R", "go=", folder)
 
     def ask(self, node: str, words: str) -> dict:
-        command = f"{self.compose} exec -T {node} python -m cluster.reference.query_cli {words}"
+        command = f"{self.compose} exec -T {node} python -m reprise.reference_client {words}"
         return json.loads(self.run(command).splitlines()[0])
 
 

@@ -18,7 +18,7 @@ def test_a_run_in_the_control_container_has_its_exit_code_and_its_files_outside(
     words = "control run --scenario a1-equal-epoch-replay.toml --bug B-S1 --quiet"
 
     done = subprocess.run(
-        [sys.executable, "-P", "-m", "commands.cli", *words.split()],
+        [sys.executable, "-P", "-m", "reprise.commands.cli", *words.split()],
         cwd=tmp_path,
         stdin=subprocess.DEVNULL,
         capture_output=True,

@@ -31,7 +31,7 @@ from control_lab import (
     wait_until,
 )
 
-from commands.campaign.control.image import control_base, control_image
+from reprise.commands.campaign.control.image import control_base, control_image
 from tests.real.test_tutorial import BLOCK, TUTORIAL, write
 
 pytestmark = [

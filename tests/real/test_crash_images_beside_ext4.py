@@ -18,7 +18,7 @@ from pathlib import Path
 import pytest
 from scripted_disk import PAGE, Script
 
-from cluster.worlds.disks.loop_disk import LoopDisk
+from reprise.cluster.worlds.disks.loop_disk import LoopDisk
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

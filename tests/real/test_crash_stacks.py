@@ -7,12 +7,12 @@ from pathlib import Path
 
 import pytest
 
-from commands.campaign.repeating.interface import Look
-from commands.campaign.repeating.look_into import look_into
-from commands.cli import main
-from commands.cli.stored_run import job_for
-from harness.records.explanation import EXPLANATION_FILE, read_explanation
-from harness.store import open_run
+from reprise.commands.campaign.repeating.interface import Look
+from reprise.commands.campaign.repeating.look_into import look_into
+from reprise.commands.cli import main
+from reprise.commands.cli.stored_run import job_for
+from reprise.harness.records.explanation import EXPLANATION_FILE, read_explanation
+from reprise.harness.store import open_run
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -81,7 +81,7 @@ int main(int argc, char **argv) {
 """
 SYSTEM = """
 import reprise
-from cluster.systems import redis
+from reprise.cluster.systems import redis
 
 class Forgetful(reprise.System):
     nodes = 1

@@ -13,15 +13,21 @@ import pytest
 from msgspec.structs import replace
 
 import reprise
-from cluster.trace import Fault
-from cluster.worlds.hosts.docker.base import known_base
-from cluster.worlds.hosts.docker.daemon import connect
-from cluster.worlds.linux.short_path import same_path
-from commands.campaign.subjects.catalogue import subject_of
-from harness.records.cluster_states import STAGES_PASSED
-from harness.scenario import Scenario, StateAim, dump_scenario
-from harness.store import RunFolder
-from nemesis.episodes.life import CATCHING_UP, CRASH_OF_ALL, NEW_MEMBER, RESTARTS, UNDER_LOAD
+from reprise.cluster.trace import Fault
+from reprise.cluster.worlds.hosts.docker.base import known_base
+from reprise.cluster.worlds.hosts.docker.daemon import connect
+from reprise.cluster.worlds.linux.short_path import same_path
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.harness.records.cluster_states import STAGES_PASSED
+from reprise.harness.scenario import Scenario, StateAim, dump_scenario
+from reprise.harness.store import RunFolder
+from reprise.nemesis.episodes.life import (
+    CATCHING_UP,
+    CRASH_OF_ALL,
+    NEW_MEMBER,
+    RESTARTS,
+    UNDER_LOAD,
+)
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -13,10 +13,10 @@ import pytest
 from msgspec.structs import replace
 
 import reprise
-from commands.campaign.subjects.catalogue import subject_of
-from harness.records.cluster_states import STAGES_PASSED
-from harness.scenario import Scenario, StateAim, dump_scenario
-from nemesis.episodes.life import CATCHING_UP, CRASH_OF_ALL, RESTARTS, UNDER_LOAD
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.harness.records.cluster_states import STAGES_PASSED
+from reprise.harness.scenario import Scenario, StateAim, dump_scenario
+from reprise.nemesis.episodes.life import CATCHING_UP, CRASH_OF_ALL, RESTARTS, UNDER_LOAD
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -5,9 +5,9 @@ from pathlib import Path
 import pytest
 
 import reprise
-from commands.cli import main
-from commands.cli.exit_codes import Exit
-from harness.store import RunFolder
+from reprise.commands.cli import main
+from reprise.commands.cli.exit_codes import Exit
+from reprise.harness.store import RunFolder
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

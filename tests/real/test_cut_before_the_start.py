@@ -3,12 +3,12 @@
 import pytest
 from billing_project import PROJECT, write
 
-from commands.campaign.nightly.observer import Observer
-from commands.campaign.run.cutting_off import cutting_off
-from commands.campaign.subjects.single_run import run_seed
-from harness.records.night_plan import Step
-from harness.scenario import Scenario
-from harness.store import Store
+from reprise.commands.campaign.nightly.observer import Observer
+from reprise.commands.campaign.run.cutting_off import cutting_off
+from reprise.commands.campaign.subjects.single_run import run_seed
+from reprise.harness.records.night_plan import Step
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import Store
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -17,13 +17,13 @@ from random import Random
 import pytest
 from scripted_disk import PAGE, Script, files_of
 
-from cluster.worlds.disks.crash_images.crash_states import basic_states, further_states
-from cluster.worlds.disks.crash_images.losses import CrashState, image_of
-from cluster.worlds.disks.loop_disk import LoopDisk
-from cluster.worlds.disks.mounted.backing import Backing
-from cluster.worlds.disks.mounted.device import Device
-from cluster.worlds.disks.mounted.recorder import Recorder
-from cluster.worlds.disks.mounted.volume import Volume
+from reprise.cluster.worlds.disks.crash_images.crash_states import basic_states, further_states
+from reprise.cluster.worlds.disks.crash_images.losses import CrashState, image_of
+from reprise.cluster.worlds.disks.loop_disk import LoopDisk
+from reprise.cluster.worlds.disks.mounted.backing import Backing
+from reprise.cluster.worlds.disks.mounted.device import Device
+from reprise.cluster.worlds.disks.mounted.recorder import Recorder
+from reprise.cluster.worlds.disks.mounted.volume import Volume
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -12,12 +12,12 @@ from pathlib import Path
 import pytest
 from plaintext import KEYS, files_of, late_values, readable
 
-from commands.campaign.reference.real_nodes import execute
-from commands.campaign.run.storing import store_finished
-from commands.cli.reference.keys import command
-from harness.scenario import Scenario
-from harness.store import Store
-from reports.loading import write_report
+from reprise.commands.campaign.reference.real_nodes import execute
+from reprise.commands.campaign.run.storing import store_finished
+from reprise.commands.cli.reference.keys import command
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import Store
+from reprise.reports.loading import write_report
 
 ROOT = Path(__file__).parents[2]
 
@@ -67,7 +67,7 @@ def test_an_administrator_encrypts_a_cluster(tmp_path, capsys):
     start = [
         sys.executable,
         "-m",
-        "cluster.reference.node.start_node",
+        "reprise.reference_node",
         "--name",
         "n1",
         "--nodes",

@@ -19,10 +19,10 @@ from pathlib import Path
 import pytest
 from simulator_lab import ending_of, start
 
-from cluster.worlds.hosts.simulator.hosts import SUPERVISOR
-from cluster.worlds.linux import linux_calls
-from commands.campaign.repeating.debuggers import stopped_processes
-from commands.cli import main
+from reprise.cluster.worlds.hosts.simulator.hosts import SUPERVISOR
+from reprise.cluster.worlds.linux import linux_calls
+from reprise.commands.campaign.repeating.debuggers import stopped_processes
+from reprise.commands.cli import main
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 

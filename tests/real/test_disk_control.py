@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 import reprise
-from commands.cli.error_handling import run_command
+from reprise.commands.cli.error_handling import run_command
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -34,7 +34,7 @@ def compose(*words):
 def ask(node, *words):
     """Ask the cluster from inside a node's container; returns the reply."""
     return json.loads(
-        compose("exec", "-T", node, "python", "-m", "cluster.reference.query_cli", *words)
+        compose("exec", "-T", node, "python", "-m", "reprise.reference_client", *words)
     )
 
 

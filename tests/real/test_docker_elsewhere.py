@@ -10,8 +10,8 @@ from typing import Any
 
 import pytest
 
-from cluster.worlds.errors import WorldMissing
-from cluster.worlds.hosts.docker import daemon
+from reprise.cluster.worlds.errors import WorldMissing
+from reprise.cluster.worlds.hosts.docker import daemon
 
 NO_PROCESS = 2**22 + 1
 """Above the largest process id of Linux."""
@@ -57,7 +57,15 @@ def test_a_run_from_another_process_namespace_is_refused(
     """That happens before an image is built or a folder is made."""
     require("docker", "is the daemon")
     require("namespaces", "hides its processes")
-    hidden = ["unshare", "--pid", "--fork", "--mount-proc", sys.executable, "-m", "commands.cli"]
+    hidden = [
+        "unshare",
+        "--pid",
+        "--fork",
+        "--mount-proc",
+        sys.executable,
+        "-m",
+        "reprise.commands.cli",
+    ]
     done = subprocess.run(
         [*hidden, "run", *words, "--world", "docker", "--store", str(tmp_path / "store")],
         cwd=Path(__file__).parents[2],

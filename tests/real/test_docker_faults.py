@@ -13,14 +13,14 @@ import docker_lab
 import pytest
 from real_examples import run_scenario
 
-from cluster.reference.node.config import NodeConfig
-from cluster.requests import Request
-from cluster.trace import Fault
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.world import FileDamage, Limits, LinkFault
-from commands.campaign.reference.world_abilities import CAPABILITIES
-from harness.scenario import Scenario
-from workloads.reference.leader_client import LeaderConnection
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.requests import Request
+from reprise.cluster.trace import Fault
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.world import FileDamage, Limits, LinkFault
+from reprise.commands.campaign.reference.world_abilities import CAPABILITIES
+from reprise.harness.scenario import Scenario
+from reprise.workloads.reference.leader_client import LeaderConnection
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

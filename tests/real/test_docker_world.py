@@ -13,18 +13,18 @@ from unittest.mock import Mock
 import docker_lab
 import pytest
 
-import cluster
-from cluster.reference.node.config import NodeConfig
-from cluster.requests import CrashOrder, Request
-from cluster.worlds.errors import UNKNOWN_EXIT, WorldFailed
-from cluster.worlds.hosts.docker.cleanup import RUN
-from cluster.worlds.hosts.docker.daemon import connect
-from cluster.worlds.linux import linux_calls
-from cluster.worlds.reference.docker import container
-from cluster.worlds.reference.docker.container import ContainerProcess
-from cluster.worlds.reference.docker.exit_status import exit_code_of
-from cluster.worlds.reference.docker.image import USER_ID, node_image
-from cluster.worlds.world import DiskFault
+from reprise import cluster
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.requests import CrashOrder, Request
+from reprise.cluster.worlds.errors import UNKNOWN_EXIT, WorldFailed
+from reprise.cluster.worlds.hosts.docker.cleanup import RUN
+from reprise.cluster.worlds.hosts.docker.daemon import connect
+from reprise.cluster.worlds.linux import linux_calls
+from reprise.cluster.worlds.reference.docker import container
+from reprise.cluster.worlds.reference.docker.container import ContainerProcess
+from reprise.cluster.worlds.reference.docker.exit_status import exit_code_of
+from reprise.cluster.worlds.reference.docker.image import USER_ID, node_image
+from reprise.cluster.worlds.world import DiskFault
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -79,7 +79,7 @@ def in_world(world, scenario):
 
 
 ENCRYPT = """
-from cluster.reference.encryption.aes_gcm import encrypt
+from reprise.cluster.reference.encryption.aes_gcm import encrypt
 print(encrypt(bytes(32), bytes(12), b"").hex())
 """
 """Prints the tag of a known AES-256-GCM vector."""
@@ -322,7 +322,7 @@ HARNESS = """
 import sys
 from pathlib import Path
 import docker_lab
-from cluster.reference.node.config import NodeConfig
+from reprise.cluster.reference.node.config import NodeConfig
 
 world = docker_lab.world(Path(sys.argv[1]), NodeConfig(name="", peers=("n1", "n2")))
 

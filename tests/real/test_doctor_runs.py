@@ -13,28 +13,28 @@ from pathlib import Path
 import pytest
 from lacking_machine import NO_ROOT
 
-from commands.campaign.doctor.examination import PROBES, WAYS_IN
-from commands.campaign.doctor.probe_process import run_probes
+from reprise.commands.campaign.doctor.examination import PROBES, WAYS_IN
+from reprise.commands.campaign.doctor.probe_process import run_probes
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 ROOT = Path(__file__).parents[2]
 BROKEN_DISK = """
 import sys
-if "cluster.worlds.disks.mounted" in sys.orig_argv:
-    from cluster.worlds.disks.mounted.operations import Operations
+if "reprise.cluster.worlds.disks.mounted" in sys.orig_argv:
+    from reprise.cluster.worlds.disks.mounted.operations import Operations
     def refuse(*arguments):
         raise OSError(22, "broken")
     Operations.utimens = refuse
 """
 MOUNTED_DISKS = """
 import pathlib, sys
-from commands.campaign.doctor.parts import mounted_disks
+from reprise.commands.campaign.doctor.parts import mounted_disks
 print(mounted_disks(pathlib.Path(sys.argv[1])))
 """
 BESIDE_AN_ENDING_THREAD = """
 import os, threading
-from cluster.worlds.linux.entering import stand_for
+from reprise.cluster.worlds.linux.entering import stand_for
 threading.Timer(0.5, int).start()
 stand_for(0, 0)
 print(os.getuid())
@@ -50,7 +50,7 @@ def _machine(require) -> None:
 def start_doctor(folder: Path) -> subprocess.Popen[bytes]:
     folders = dict.fromkeys(("TMPDIR", "XDG_CACHE_HOME"), str(folder))
     return subprocess.Popen(
-        [sys.executable, "-m", "commands.cli", "doctor", "--json"],
+        [sys.executable, "-m", "reprise.commands.cli", "doctor", "--json"],
         cwd=folder,
         env={**os.environ, **folders, "PYTHONPATH": str(ROOT)},
         stdout=subprocess.PIPE,

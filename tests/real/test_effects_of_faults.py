@@ -5,8 +5,8 @@ from __future__ import annotations
 import pytest
 
 import reprise
-from harness.checkers.run.crash_facts import kinds_without_effect
-from harness.store import RunFolder
+from reprise.harness.checkers.run.crash_facts import kinds_without_effect
+from reprise.harness.store import RunFolder
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -276,7 +276,7 @@ FETCHING = "reprise: fetching flask for a test (once)\n"
 def needing(library: str) -> tuple[str, str]:
     """The arguments of a Python that asks for `library` as our own code does, and imports it."""
     asking = f"require('{library}', extra='all', purpose='a test')"
-    return "-c", f"from harness.fetching import require; {asking}; import {library}"
+    return "-c", f"from reprise.harness.fetching import require; {asking}; import {library}"
 
 
 @pytest.fixture

@@ -10,11 +10,11 @@ from pathlib import Path
 import pytest
 
 import reprise
-from cluster.systems.catalogue import SHIPPED
-from commands.campaign.project.systems import load_system
-from commands.campaign.systems.disk_control import control_of
-from commands.cli.call_arguments import checked_scenario
-from harness.scenario import dump_scenario
+from reprise.cluster.systems.catalogue import SHIPPED
+from reprise.commands.campaign.project.systems import load_system
+from reprise.commands.campaign.systems.disk_control import control_of
+from reprise.commands.cli.call_arguments import checked_scenario
+from reprise.harness.scenario import dump_scenario
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

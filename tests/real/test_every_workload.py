@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.history.joint import JOINABLE
-from workloads.resuming import RESUMABLE
+from reprise.harness.history.joint import JOINABLE
+from reprise.workloads.resuming import RESUMABLE
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -29,7 +29,7 @@ SYNC = "os.fsync(log.fileno())  # before the reply"
 
 
 def reprise(folder, *words):
-    command = [sys.executable, "-P", "-m", "commands.cli", *words, "--json", "--quiet"]
+    command = [sys.executable, "-P", "-m", "reprise.commands.cli", *words, "--json", "--quiet"]
     done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
     return done.returncode, json.loads(done.stdout.splitlines()[-1]) if done.stdout else done.stderr
 

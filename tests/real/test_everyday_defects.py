@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 import reprise
-from commands.cli import main
-from commands.cli.exit_codes import Exit
+from reprise.commands.cli import main
+from reprise.commands.cli.exit_codes import Exit
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -7,7 +7,7 @@ import pytest
 from appendix_a import events
 from real_examples import run_example, run_replay_variant
 
-from cluster.trace import HitPoint
+from reprise.cluster.trace import HitPoint
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -8,7 +8,7 @@ from appendix_a import MODES, VARIANTS, events, fault_model
 from ledger_walk import CONFIG, cut_power_at
 from real_examples import TIME_LIMIT_S, run_example, run_replay_variant, run_scenario
 
-from cluster.trace import Halted, HitPoint
+from reprise.cluster.trace import Halted, HitPoint
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("variants")]
 

@@ -8,7 +8,7 @@ import pytest
 from explored_programs import LONG, explored
 
 import reprise
-from cluster.worlds.linux import abi
+from reprise.cluster.worlds.linux import abi
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -15,8 +15,8 @@ import pytest
 from explored_programs import LONG, command, explored
 
 import reprise
-from commands.campaign.explore.program.stored_causes import check_again, fails_alike
-from harness.records.crash_causes import read_cause
+from reprise.commands.campaign.explore.program.stored_causes import check_again, fails_alike
+from reprise.harness.records.crash_causes import read_cause
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

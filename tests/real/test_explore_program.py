@@ -20,8 +20,8 @@ import pytest
 from explored_programs import LONG, command, explored
 
 import reprise
-from commands.campaign.explore.program import first_run, workers, workplace
-from harness.errors import UserMistake
+from reprise.commands.campaign.explore.program import first_run, workers, workplace
+from reprise.harness.errors import UserMistake
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -438,7 +438,7 @@ def test_bad_input_gets_one_line_and_leaves_nothing(tmp_path, words, line):
 
 def test_a_recording_past_its_limit_is_refused(explore, monkeypatch):
     """The program is ended."""
-    monkeypatch.setattr("cluster.worlds.disks.recording.files.OPERATIONS_MAX", 50)
+    monkeypatch.setattr("reprise.cluster.worlds.disks.recording.files.OPERATIONS_MAX", 50)
 
     def run(data):
         while True:
@@ -498,7 +498,7 @@ def test_a_worker_that_is_ended_while_it_starts_a_step_kills_that_step(tmp_path,
 
 USERS_TEST = """
 import os
-from commands import WORD
+from reprise.commands import WORD
 
 def run(data):
     (data / "db").write_text(WORD)

@@ -21,7 +21,7 @@ ROOT = Path(__file__).parents[2]
 DATABASE = """
 import os, socket, sys, threading
 
-from cluster.systems.system import System
+from reprise.cluster.systems.system import System
 
 class Database(System):
     port = 7000
@@ -96,7 +96,7 @@ def _needs(require: Callable[[str, str], str]) -> None:
 
 def reprise(*words: str) -> subprocess.CompletedProcess[str]:
     return subprocess.run(
-        [sys.executable, "-m", "commands.cli", *words, "--json", "--quiet"],
+        [sys.executable, "-m", "reprise.commands.cli", *words, "--json", "--quiet"],
         cwd=ROOT,
         capture_output=True,
         text=True,
@@ -150,7 +150,7 @@ def test_a_power_loss_under_load_names_the_missing_fsync(tmp_path: Path) -> None
 CLUSTER = """
 import os, socket, sys, threading
 
-from cluster.systems.system import System
+from reprise.cluster.systems.system import System
 
 class Quorum(System):
     \"\"\"Three nodes; an element is acknowledged when two have it, and read from two.\"\"\"
@@ -326,7 +326,7 @@ def test_a_scenario_cuts_the_power_at_an_fsync(tmp_path: Path) -> None:
 
 DEAF = """
 import asyncio, pathlib
-from cluster.systems.system import System
+from reprise.cluster.systems.system import System
 
 class Deaf(System):
     port = 7000

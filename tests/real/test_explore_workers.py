@@ -10,8 +10,8 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 PROGRAM = """
 import os, signal, sys, types
-from commands.campaign.explore.program.workers import Workers
-from commands.campaign.explore.program.workplace import Workplace
+from reprise.commands.campaign.explore.program.workers import Workers
+from reprise.commands.campaign.explore.program.workplace import Workplace
 
 def miss_the_signal():
     signal.signal(signal.SIGTERM, signal.SIG_IGN)
@@ -61,7 +61,7 @@ with Workers(trials, 2) as workers:
 def test_ctrl_c_while_workers_are_forked_is_not_lost_and_leaves_none(tmp_path):
     """A program that has imported Reprise may go on after it."""
     code = """
-from cluster.worlds.linux.orphans import children
+from reprise.cluster.worlds.linux.orphans import children
 workers = Workers(trials, 2)
 os.register_at_fork(after_in_parent=lambda: signal.raise_signal(signal.SIGINT))
 try:

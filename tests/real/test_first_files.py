@@ -8,10 +8,10 @@ from pathlib import Path
 import pytest
 
 import reprise
-from harness.checkers.run.episode_facts import FIRST_FILES_LOST
-from harness.list_entries import AFTER_FIRST_START
-from harness.store import RunFolder
-from reports.services import limit_phrases
+from reprise.harness.checkers.run.episode_facts import FIRST_FILES_LOST
+from reprise.harness.list_entries import AFTER_FIRST_START
+from reprise.harness.store import RunFolder
+from reprise.reports.services import limit_phrases
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -178,7 +178,9 @@ def github():
         if WITHOUT_ROOT:
             os.chown(top, 65534, 65534)
         (top / "bin").mkdir()
-        start = f'#!/bin/sh\nPYTHONPATH={ROOT} exec {sys.executable} -P -m commands.cli "$@"\n'
+        start = (
+            f'#!/bin/sh\nPYTHONPATH={ROOT} exec {sys.executable} -P -m reprise.commands.cli "$@"\n'
+        )
         (top / "bin" / "reprise").write_text(start)
         (top / "bin" / "reprise").chmod(0o755)
         github = GitHub(top)

@@ -17,18 +17,18 @@ from unittest.mock import Mock
 
 import pytest
 
-from cluster import long_waits
-from cluster.systems.system import System
-from cluster.trace import Repaired
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
-from cluster.worlds.linux import watchdog
-from cluster.worlds.real_time import timeline
-from cluster.worlds.run_settings import RunSettings
-from cluster.worlds.system import hooks, readiness
-from cluster.worlds.system.world import SystemWorld
-from commands.cli import main
-from commands.cli.exit_codes import Exit
+from reprise.cluster import long_waits
+from reprise.cluster.systems.system import System
+from reprise.cluster.trace import Repaired
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
+from reprise.cluster.worlds.linux import watchdog
+from reprise.cluster.worlds.real_time import timeline
+from reprise.cluster.worlds.run_settings import RunSettings
+from reprise.cluster.worlds.system import hooks, readiness
+from reprise.cluster.worlds.system.world import SystemWorld
+from reprise.commands.cli import main
+from reprise.commands.cli.exit_codes import Exit
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -304,7 +304,7 @@ def test_ctrl_c_during_a_setup_keeps_the_logs(tmp_path, line):
     """It ends the command in time, even in a call that no signal ends."""
     mark = tmp_path / "waits"
     words = stuck_system(tmp_path, f"pathlib.Path({str(mark)!r}).touch(); {line}")
-    command = [sys.executable, "-m", "commands.cli", "run", "register", *words]
+    command = [sys.executable, "-m", "reprise.commands.cli", "run", "register", *words]
     with subprocess.Popen(command, cwd=ROOT, stderr=subprocess.PIPE, text=True) as run:
         try:
             asyncio.run(until(mark.exists))

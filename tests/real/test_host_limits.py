@@ -9,9 +9,9 @@ from pathlib import Path
 
 import pytest
 
-from cluster.worlds.linux.limits import GroupLimits, group_files, limit_open_files
-from cluster.worlds.linux.repair_journal import ChangeLog, repair
-from cluster.worlds.world import Limits
+from reprise.cluster.worlds.linux.limits import GroupLimits, group_files, limit_open_files
+from reprise.cluster.worlds.linux.repair_journal import ChangeLog, repair
+from reprise.cluster.worlds.world import Limits
 
 MEGABYTE = 1_000_000
 

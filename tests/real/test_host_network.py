@@ -23,13 +23,13 @@ from pathlib import Path
 import pytest
 from namespace_lab import CLIENT, NamespaceLab, run
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.programs import LocalRunner
-from cluster.worlds.linux.repair_journal import ChangeLog, repair
-from cluster.worlds.network.faults import HostNetwork, NodeInterface
-from cluster.worlds.network.links_rates import has_netem, render_tree
-from cluster.worlds.world import LinkFault
-from harness.scenario import SECONDS_MAX
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.linux.programs import LocalRunner
+from reprise.cluster.worlds.linux.repair_journal import ChangeLog, repair
+from reprise.cluster.worlds.network.faults import HostNetwork, NodeInterface
+from reprise.cluster.worlds.network.links_rates import has_netem, render_tree
+from reprise.cluster.worlds.world import LinkFault
+from reprise.harness.scenario import SECONDS_MAX
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -227,7 +227,7 @@ def test_packets_are_held_without_netem(
     lab: NamespaceLab, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """The queue of a receiver follows it through a restart, and leaves no rule."""
-    monkeypatch.setattr("cluster.worlds.network.faults.has_netem", lambda _run: False)
+    monkeypatch.setattr("reprise.cluster.worlds.network.faults.has_netem", lambda _run: False)
     with ExitStack() as undo:
         changes = ChangeLog(tmp_path, "run")
         network = HostNetwork(lab.places, label="each", namespace=lab.hub, changes=changes, seed=1)
@@ -269,7 +269,7 @@ def test_a_failed_tc_leaves_no_queue_that_blocks_later_faults(
         network.degrade([("n1", "n3")], slow)
     with monkeypatch.context() as patch:
         patch.setattr(
-            "cluster.worlds.network.links_rates.render_tree",
+            "reprise.cluster.worlds.network.links_rates.render_tree",
             lambda *given, **named: render_tree(*given, **named).replace("limit", "nonsense"),
         )
         with pytest.raises(WorldFailed, match="tc"):
@@ -318,10 +318,10 @@ def test_nothing_is_left_behind(lab: NamespaceLab, tmp_path: Path) -> None:
 KILLED = """
 import os, signal, sys
 from pathlib import Path
-from cluster.worlds.network import faults
-from cluster.worlds.network.faults import HostNetwork, NodeInterface
-from cluster.worlds.linux.repair_journal import ChangeLog
-from cluster.worlds.world import LinkFault
+from reprise.cluster.worlds.network import faults
+from reprise.cluster.worlds.network.faults import HostNetwork, NodeInterface
+from reprise.cluster.worlds.linux.repair_journal import ChangeLog
+from reprise.cluster.worlds.world import LinkFault
 faults.has_netem = lambda run: False
 directory, hub, *words = sys.argv[1:]
 places = {}
@@ -372,7 +372,7 @@ def test_a_daemon_that_exited_is_reported_and_still_cleaned_up(
     """Traffic flows past a dead daemon, so the fault did not happen: the world fails, and
     everything is undone all the same.
     """
-    monkeypatch.setattr("cluster.worlds.network.faults.has_netem", lambda _run: False)
+    monkeypatch.setattr("reprise.cluster.worlds.network.faults.has_netem", lambda _run: False)
     before = rules_of(lab)
     changes = ChangeLog(tmp_path, "run")
     network = HostNetwork(lab.places, label="died", namespace=lab.hub, changes=changes, seed=1)
@@ -419,7 +419,7 @@ def test_a_shared_bridge_gets_no_rules(lab: NamespaceLab, tmp_path: Path, monkey
         return call(runner, words, text)
 
     monkeypatch.setattr(LocalRunner, "__call__", noting)
-    monkeypatch.setattr("cluster.worlds.network.faults.has_netem", lambda _run: False)
+    monkeypatch.setattr("reprise.cluster.worlds.network.faults.has_netem", lambda _run: False)
     changes = ChangeLog(tmp_path, "run")
     network = HostNetwork(lab.places, label="shared", namespace="", changes=changes, seed=1)
     with closing(network):

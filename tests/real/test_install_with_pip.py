@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.version import VERSION
+from reprise.harness.version import VERSION
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("installations")]
 

@@ -207,7 +207,7 @@ def project(tmp_path: Path) -> Path:
 
 
 THEIRS = "; ".join(f"import {name}.monthly; assert {name}.monthly.TOTAL == 7" for name in NAMES)
-OLD = "from harness.store import Store; import cluster.raft.core, reports.page"
+OLD = "from reprise.harness.store import Store; import cluster.raft.core, reports.page"
 
 
 @pytest.mark.parametrize(
@@ -230,9 +230,9 @@ def test_folders_without_init_stay_importable(python: Path, project: Path, code:
     ("file", "statement"),
     [
         ("reports/__init__.py", "import reports"),
-        ("reports/__init__.py", "from reports import TOTAL"),
+        ("reports/__init__.py", "from reprise.reports import TOTAL"),
         ("reports/__init__.py", "from reports.monthly import TOTAL"),
-        ("reports/__init__.py", "from reports import page"),
+        ("reports/__init__.py", "from reprise.reports import page"),
         ("commands.py", "import commands"),
         ("src/nemesis.py", "import sys; sys.path.append('src'); import nemesis"),
     ],
@@ -275,7 +275,7 @@ def test_a_package_later_on_the_path_is_not_hidden(python: Path, project: Path) 
 def test_a_module_with_the_name_of_one_of_ours_is_the_projects(python: Path, project: Path) -> None:
     """Reprise then refuses to be imported, and names the file."""
     (project / "reports" / "page.py").write_text("STRANGER = True\n")
-    output = run(python, "-c", BOTH.replace("cluster", "reports.page"), folder=project)
+    output = run(python, "-c", BOTH.replace("cluster", "reprise.reports.page"), folder=project)
 
     assert f"has imported {project}/reports/page.py" in output
 
@@ -296,7 +296,7 @@ def test_a_simulated_node_imports_its_own_folders(python: Path, project: Path) -
 @pytest.mark.long("installations")
 def test_a_type_checker_sees_our_types_and_the_projects(python: Path, project: Path) -> None:
     """It runs no import hook, and finds the packages by the path alone."""
-    code = "from cluster.node_names import service_of; from reports.monthly import TOTAL; "
+    code = "from reprise.cluster.node_names import service_of; from reports.monthly import TOTAL; "
     code += "reveal_type((service_of('n1'), TOTAL))"
     output = run(python, "-m", "mypy", "-c", code, folder=project)
 

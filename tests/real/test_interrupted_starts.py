@@ -11,17 +11,17 @@ from pathlib import Path
 import docker_lab
 import pytest
 
-from cluster.worlds.hosts.docker.cleanup import HARNESS
-from cluster.worlds.hosts.docker.daemon import connect
+from reprise.cluster.worlds.hosts.docker.cleanup import HARNESS
+from reprise.cluster.worlds.hosts.docker.daemon import connect
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 COMMAND = """
 import itertools, os, signal, sys, threading
-from cluster.worlds.reference.docker.site import DockerHost
-from cluster.worlds.hosts.namespaces.program_host import ProgramHost
-from cluster.worlds.real_time import timeline
-from commands.cli.__main__ import main
+from reprise.cluster.worlds.reference.docker.site import DockerHost
+from reprise.cluster.worlds.hosts.namespaces.program_host import ProgramHost
+from reprise.cluster.worlds.real_time import timeline
+from reprise.commands.cli.__main__ import main
 
 # No limit may be what ends this run.
 for limit in ("UNDO_S", "BLOCKED_S", "TASKS_S", "THREADS_S", "CLEANUP_S"):

@@ -23,11 +23,11 @@ import docker_lab
 import pytest
 import ssh_lab
 
-from cluster.worlds.hosts.docker.cleanup import HARNESS, RUN
-from cluster.worlds.hosts.docker.daemon import connect
-from cluster.worlds.linux.orphans import adopt_orphans, children
-from cluster.worlds.linux.programs import LocalRunner
-from harness.toml_writer import dumps
+from reprise.cluster.worlds.hosts.docker.cleanup import HARNESS, RUN
+from reprise.cluster.worlds.hosts.docker.daemon import connect
+from reprise.cluster.worlds.linux.orphans import adopt_orphans, children
+from reprise.cluster.worlds.linux.programs import LocalRunner
+from reprise.harness.toml_writer import dumps
 from tests.real.test_ssh_links import held
 from tests.real.test_systems_over_ssh import STORE
 

@@ -18,9 +18,9 @@ from pathlib import Path
 
 import pytest
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.namespaces.hosts import IsolatedHost, IsolatedHosts
-from cluster.worlds.world import DiskCrash, Limits
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.hosts.namespaces.hosts import IsolatedHost, IsolatedHosts
+from reprise.cluster.worlds.world import DiskCrash, Limits
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -438,7 +438,7 @@ def test_limits_hold_for_running_and_for_new_programs(tmp_path: Path) -> None:
 KILLED = """
 import asyncio, os, signal, sys
 from pathlib import Path
-from cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
+from reprise.cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
 async def main():
     hosts = IsolatedHosts(["n1"], Path(sys.argv[1]))
     await hosts.open()

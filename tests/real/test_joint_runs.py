@@ -13,8 +13,8 @@ from typing import Any
 import flawed_memory
 import pytest
 
-from commands.cli import main
-from harness.history.joint import workload_of
+from reprise.commands.cli import main
+from reprise.harness.history.joint import workload_of
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -18,10 +18,10 @@ from pathlib import Path
 import docker_lab
 import pytest
 
-import cluster
 from benchmarks.soak_machine import machine
-from cluster.worlds.hosts.docker.daemon import connect
-from commands.campaign.run.cleanup import clean_up_killed_runs
+from reprise import cluster
+from reprise.cluster.worlds.hosts.docker.daemon import connect
+from reprise.commands.campaign.run.cleanup import clean_up_killed_runs
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -31,8 +31,8 @@ HARNESS = """
 import sys
 from pathlib import Path
 import docker_lab
-from cluster.reference.node.config import NodeConfig
-from cluster.worlds.world import DiskFault, Limits, LinkFault
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.worlds.world import DiskFault, Limits, LinkFault
 
 nodes = ("n1", "n2")
 config = NodeConfig(name="", peers=nodes, inspection=True, crash_points=True)
@@ -121,7 +121,13 @@ def test_the_next_command_undoes_what_a_killed_harness_left_and_says_it(tmp_path
         other = client.containers.create(docker_lab.image(), labels={"somebody": "else"})
         try:
             following = subprocess.run(
-                [sys.executable, "-m", "commands.cli", *words.split(), str(tmp_path / "store")],
+                [
+                    sys.executable,
+                    "-m",
+                    "reprise.commands.cli",
+                    *words.split(),
+                    str(tmp_path / "store"),
+                ],
                 capture_output=True,
                 text=True,
                 check=False,

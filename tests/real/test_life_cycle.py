@@ -9,12 +9,12 @@ from pathlib import Path
 import pytest
 
 import reprise
-from cluster.systems.described import described
-from cluster.systems.system import Node, changes_members
-from cluster.worlds.tape import Stream
-from harness.errors import HarnessError
-from nemesis.episodes.program_schedule import draw_program_episode, program_openings
-from nemesis.episodes.schedule import Scope
+from reprise.cluster.systems.described import described
+from reprise.cluster.systems.system import Node, changes_members
+from reprise.cluster.worlds.tape import Stream
+from reprise.harness.errors import HarnessError
+from reprise.nemesis.episodes.program_schedule import draw_program_episode, program_openings
+from reprise.nemesis.episodes.schedule import Scope
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -15,10 +15,10 @@ PROGRAM = """
 import random, sys
 sys.modules["numba"] = None
 from call_histories import brute_force, drawn, joined
-from harness.checkers.linearizable.search_driver import search_each_key
-from harness.checkers.linearizable.jit_driver import JitSettings, linearize_just_in_time
-from harness.checkers.linearizable.compiled import COMPILED
-from harness.checkers.linearizable.search import Budget
+from reprise.harness.checkers.linearizable.search_driver import search_each_key
+from reprise.harness.checkers.linearizable.jit_driver import JitSettings, linearize_just_in_time
+from reprise.harness.checkers.linearizable.compiled import COMPILED
+from reprise.harness.checkers.linearizable.search import Budget
 random_ = random.Random(3)
 histories = [drawn(random_, "cas-register", 6, False) for _ in range(20)]
 histories = [rows for rows in histories if rows]

@@ -11,15 +11,19 @@ from pathlib import Path
 
 import pytest
 
-from cluster.worlds.disks.crash_images.image_files import differences, read_image, write_image
-from cluster.worlds.disks.crash_images.losses import CrashState, image_of
-from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
-from cluster.worlds.disks.directory_tree import DirectoryTree
-from cluster.worlds.disks.mounted.power_disk import PowerDisk
-from cluster.worlds.disks.mounted.stream import read_stream
-from cluster.worlds.linux.sparse_files import dig_holes, pack
-from cluster.worlds.log_cutting import cut_logs
-from cluster.worlds.reference.processes import ledgers
+from reprise.cluster.worlds.disks.crash_images.image_files import (
+    differences,
+    read_image,
+    write_image,
+)
+from reprise.cluster.worlds.disks.crash_images.losses import CrashState, image_of
+from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
+from reprise.cluster.worlds.disks.directory_tree import DirectoryTree
+from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
+from reprise.cluster.worlds.disks.mounted.stream import read_stream
+from reprise.cluster.worlds.linux.sparse_files import dig_holes, pack
+from reprise.cluster.worlds.log_cutting import cut_logs
+from reprise.cluster.worlds.reference.processes import ledgers
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

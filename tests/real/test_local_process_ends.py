@@ -13,14 +13,14 @@ from pathlib import Path
 import msgspec
 import pytest
 
-import cluster
-from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.main import EXIT_CONFIG, EXIT_MISTAKE, EXIT_REFUSED, main
-from cluster.reference.node.process_config import ProcessConfig
-from cluster.reference.storage.real_disk import RealDisk
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.reference.local.ports import HOST, HeldPorts
-from cluster.worlds.reference.local.world import LocalOptions, LocalWorld
+from reprise import cluster
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.reference.node.main import EXIT_CONFIG, EXIT_MISTAKE, EXIT_REFUSED, main
+from reprise.cluster.reference.node.process_config import ProcessConfig
+from reprise.cluster.reference.storage.real_disk import RealDisk
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.reference.local.ports import HOST, HeldPorts
+from reprise.cluster.worlds.reference.local.world import LocalOptions, LocalWorld
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -50,7 +50,13 @@ class Place:
 
     def start(self) -> subprocess.Popen[str]:
         return subprocess.Popen(
-            [sys.executable, "-m", "cluster.reference.node.main", "--config", str(self.file)],
+            [
+                sys.executable,
+                "-m",
+                "reprise.cluster.reference.node.main",
+                "--config",
+                str(self.file),
+            ],
             stderr=subprocess.PIPE,
             text=True,
             env={**os.environ, "PYTHONPATH": f"{ROOT}:{SUPPORT}"},
@@ -160,7 +166,7 @@ def test_a_failure_of_the_second_group_leaves_nothing_of_the_first(place, capfd)
     ("changes", "words"),
     [
         ({"parts": ("cluster.nowhere", "Parts")}, "cluster.nowhere"),
-        ({"parts": ("cluster.reference.machine.components", "Parts", "x")}, "parts"),
+        ({"parts": ("reprise.cluster.reference.machine.components", "Parts", "x")}, "parts"),
     ],
 )
 def test_a_wrong_configuration_ends_with_2(place, changes, words):

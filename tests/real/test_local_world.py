@@ -12,13 +12,13 @@ from contextlib import closing
 import pytest
 from local_lab import MS, NODES, SECOND, Lab, in_lab
 
-from cluster.reference.node.crash_points import UnknownCrashPoint
-from cluster.reference.node.process_config import LinkCuts, read_process_config
-from cluster.requests import CrashOrder, Request
-from cluster.trace import Applied, Armed, FalseClaim, HitPoint, Stopped
-from cluster.worlds.errors import UNKNOWN_EXIT, WorldFailed
-from cluster.worlds.reference.local.world import LocalOptions
-from cluster.worlds.reference.processes.host import AwaitedProcess
+from reprise.cluster.reference.node.crash_points import UnknownCrashPoint
+from reprise.cluster.reference.node.process_config import LinkCuts, read_process_config
+from reprise.cluster.requests import CrashOrder, Request
+from reprise.cluster.trace import Applied, Armed, FalseClaim, HitPoint, Stopped
+from reprise.cluster.worlds.errors import UNKNOWN_EXIT, WorldFailed
+from reprise.cluster.worlds.reference.local.world import LocalOptions
+from reprise.cluster.worlds.reference.processes.host import AwaitedProcess
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -9,8 +9,8 @@ import pytest
 from browser import CUT_OFF, Browser, Page
 from system_runs import MS, crash, stored_run, write_activity, write_logs
 
-from cluster.worlds.activity import DiskCall, Message
-from reports.loading import write_report
+from reprise.cluster.worlds.activity import DiskCall, Message
+from reprise.reports.loading import write_report
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

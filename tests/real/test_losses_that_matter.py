@@ -7,15 +7,15 @@ import pytest
 from lossy_project import write_project
 
 import reprise
-from cluster.trace import WorkLost
-from commands.campaign.shrink.losses_that_matter import (
+from reprise.cluster.trace import WorkLost
+from reprise.commands.campaign.shrink.losses_that_matter import (
     NEEDS_ZEROS,
     NONE_NEEDED,
     losses_that_matter,
     needed_losses,
 )
-from harness.scenario import Scenario
-from harness.store import RunFolder
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import RunFolder
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

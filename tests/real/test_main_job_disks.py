@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-import cluster
+from reprise import cluster
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -34,8 +34,8 @@ when = { kind = "after", f = "register", type = "ok" }
 """
 REFUSED_MOUNT = """
 import sys
-if "cluster.worlds.disks.mounted" in sys.orig_argv:
-    from cluster.worlds.disks.mounted.connection import Connection
+if "reprise.cluster.worlds.disks.mounted" in sys.orig_argv:
+    from reprise.cluster.worlds.disks.mounted.connection import Connection
     def refuse(*arguments):
         raise OSError(1, "not permitted")
     Connection.__init__ = refuse
@@ -45,7 +45,7 @@ if "cluster.worlds.disks.mounted" in sys.orig_argv:
 def run(folder, **variables):
     """Run `SCENARIO` with the package `cluster` of `folder`, if it has one."""
     (folder / "replay.toml").write_text(SCENARIO)
-    command = [sys.executable, "-m", "commands.cli", "run", "--scenario", "replay.toml"]
+    command = [sys.executable, "-m", "reprise.commands.cli", "run", "--scenario", "replay.toml"]
     environment = {**os.environ, **variables, "PYTHONPATH": f"{folder}:{ROOT}"}
     done = subprocess.run(
         command, cwd=folder, env=environment, capture_output=True, text=True, check=False

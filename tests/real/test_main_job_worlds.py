@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 import ssh_lab
 
-from commands.cli import main
+from reprise.commands.cli import main
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -20,7 +20,7 @@ CALM = ["--nodes", "3", "--time-limit", "1", "--nemesis", "none", "-o", "put_per
 @pytest.fixture
 def job(world, tmp_path, require, capsys, monkeypatch):
     """Run the job with one simulated seed; return its exit code, its text and its real part."""
-    monkeypatch.setattr("commands.campaign.search.choices.MAIN_JOB_SEEDS", 1)
+    monkeypatch.setattr("reprise.commands.campaign.search.choices.MAIN_JOB_SEEDS", 1)
     where = ["--world", world, "--store", str(tmp_path)]
     if world == "docker":
         require("docker", "runs the nodes")

@@ -23,10 +23,10 @@ from typing import Any
 
 import pytest
 
-from commands.campaign.search.dask_pool import dask_pool
-from commands.cli import main
-from commands.cli.exit_codes import Exit
-from harness.scenario import Scenario
+from reprise.commands.campaign.search.dask_pool import dask_pool
+from reprise.commands.cli import main
+from reprise.commands.cli.exit_codes import Exit
+from reprise.harness.scenario import Scenario
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -116,7 +116,7 @@ def machines(_scheduler: Machines) -> Iterator[Machines]:
 def reprise(folder: Path, *arguments: str) -> subprocess.Popen[str]:
     """A command in a session of its own, so that it can be interrupted as from a terminal."""
     return subprocess.Popen(
-        [sys.executable, "-P", "-m", "commands.cli", *arguments],
+        [sys.executable, "-P", "-m", "reprise.commands.cli", *arguments],
         cwd=folder,
         env={**os.environ, "PYTHONPATH": str(ROOT)},
         stdout=subprocess.PIPE,

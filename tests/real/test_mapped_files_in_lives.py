@@ -9,13 +9,13 @@ from contextlib import ExitStack
 
 import pytest
 
-from cluster.worlds.disks.crash_images.complete_times import complete_times
-from cluster.worlds.disks.crash_images.losses import CrashState, image_of
-from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
-from cluster.worlds.disks.mounted.power_disk import PowerDisk
-from cluster.worlds.disks.mounted.stream import read_stream
-from cluster.worlds.disks.mounted.writeback import Writeback
-from nemesis.episodes.life import UNDER_LOAD
+from reprise.cluster.worlds.disks.crash_images.complete_times import complete_times
+from reprise.cluster.worlds.disks.crash_images.losses import CrashState, image_of
+from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
+from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
+from reprise.cluster.worlds.disks.mounted.stream import read_stream
+from reprise.cluster.worlds.disks.mounted.writeback import Writeback
+from reprise.nemesis.episodes.life import UNDER_LOAD
 from tests.real.test_crash_states_of_clusters import ROOT, states_of, subclass
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]

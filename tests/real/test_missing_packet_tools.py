@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux import programs
-from commands.campaign.doctor import ways_in
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.linux import programs
+from reprise.commands.campaign.doctor import ways_in
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -30,7 +30,7 @@ def replace_program(tmp_path, monkeypatch, require):
 
 
 def lint():
-    command = [sys.executable, "-m", "commands.cli", "lint", "--system", "redis", "--quiet"]
+    command = [sys.executable, "-m", "reprise.commands.cli", "lint", "--system", "redis", "--quiet"]
     root = Path(__file__).parents[2]
     return subprocess.run(command, cwd=root, capture_output=True, text=True, check=False)
 

@@ -9,9 +9,9 @@ from browser import Browser, Page
 from log_traces import appended, kill_and_replay, started
 from system_runs import MS, stored_run, write_logs
 
-from harness.history.operation import Operation
-from reports.loading import read_run
-from reports.page import render
+from reprise.harness.history.operation import Operation
+from reprise.reports.loading import read_run
+from reprise.reports.page import render
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -40,7 +40,7 @@ def report(tmp_path_factory: pytest.TempPathFactory) -> Path:
         trace=sorted([*kill_and_replay(), *busy], key=lambda event: event.at_ns),
     )
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("reports.reference.replica_logs.STATES_MAX", 80)
+        patch.setattr("reprise.reports.reference.replica_logs.STATES_MAX", 80)
         run.report.write_text(render(data), encoding="utf-8")
     return run.report
 

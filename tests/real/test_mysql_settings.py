@@ -13,7 +13,7 @@ from unittest.mock import MagicMock
 import pytest
 
 import reprise
-from commands.campaign.project.systems import load_system
+from reprise.commands.campaign.project.systems import load_system
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("systems")]
 

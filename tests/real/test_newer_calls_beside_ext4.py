@@ -17,11 +17,11 @@ from pathlib import Path
 import pytest
 from scripted_disk import PAGE, files_of
 
-from cluster.worlds.disks.crash_images.image_files import differences, opened_disk
-from cluster.worlds.disks.crash_images.losses import CrashState, image_of
-from cluster.worlds.disks.loop_disk import LoopDisk
-from cluster.worlds.linux.abi import AT_CWD, call
-from commands.campaign.explore.program.workplace import Workplace
+from reprise.cluster.worlds.disks.crash_images.image_files import differences, opened_disk
+from reprise.cluster.worlds.disks.crash_images.losses import CrashState, image_of
+from reprise.cluster.worlds.disks.loop_disk import LoopDisk
+from reprise.cluster.worlds.linux.abi import AT_CWD, call
+from reprise.commands.campaign.explore.program.workplace import Workplace
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

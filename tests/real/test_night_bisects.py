@@ -14,7 +14,7 @@ import pytest
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
 PROGRAMS = Path(__file__).parents[1] / "support" / "programs"
-COMMAND = [sys.executable, "-P", "-m", "commands.cli"]
+COMMAND = [sys.executable, "-P", "-m", "reprise.commands.cli"]
 BUILD = "mkdir -p build && cc -o build/tally tally.c"
 SCENARIO = """
 workload = "counter"

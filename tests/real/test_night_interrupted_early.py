@@ -10,7 +10,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.real]
 # A spawned process imports the main module again, under another name.
 NIGHT = """
 import os, signal, sys
-from commands.cli import main
+from reprise.commands.cli import main
 
 if __name__ == "__main__":
     sys.exit(main(["nightly", "night.toml"]))

@@ -18,7 +18,7 @@ from pathlib import Path
 
 import pytest
 
-from commands.cli.exit_codes import Exit
+from reprise.commands.cli.exit_codes import Exit
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

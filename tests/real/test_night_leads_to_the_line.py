@@ -39,7 +39,7 @@ CHANGES = """
 
 def reprise(copy, *words, **more):
     variables = {**os.environ, "PYTHONPATH": str(copy), "DB_PASSWORD": "hunter2hunter2"}
-    command = [sys.executable, "-P", "-m", "commands.cli", *words]
+    command = [sys.executable, "-P", "-m", "reprise.commands.cli", *words]
     return subprocess.run(command, cwd=copy, env=variables, text=True, check=False, **more)
 
 

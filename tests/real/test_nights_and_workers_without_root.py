@@ -24,7 +24,15 @@ def _needs(require) -> None:
 
 
 def reprise(folder: Path, *words: str) -> subprocess.CompletedProcess[str]:
-    command = [*WITHOUT_ROOT, sys.executable, "-m", "commands.cli", *words, "--json", "--quiet"]
+    command = [
+        *WITHOUT_ROOT,
+        sys.executable,
+        "-m",
+        "reprise.commands.cli",
+        *words,
+        "--json",
+        "--quiet",
+    ]
     return subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
 
 

@@ -12,11 +12,11 @@ import pytest
 import ssh_lab
 
 import reprise
-from cluster.worlds.disks.mounted.power_disk import PowerDisk
-from cluster.worlds.errors import WorldMissing
-from cluster.worlds.system.client_assertions import ClientAssertions
-from commands.campaign.run.cutting_off import cutting_off
-from commands.campaign.systems import observation
+from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
+from reprise.cluster.worlds.errors import WorldMissing
+from reprise.cluster.worlds.system.client_assertions import ClientAssertions
+from reprise.commands.campaign.run.cutting_off import cutting_off
+from reprise.commands.campaign.systems import observation
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -8,8 +8,8 @@ import memory_system
 import pytest
 
 import reprise
-from cluster.trace import Started
-from harness.store import RunFolder
+from reprise.cluster.trace import Started
+from reprise.harness.store import RunFolder
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -11,13 +11,13 @@ from pathlib import Path
 
 import pytest
 
-from cluster.ledger import legible
-from cluster.worlds.damage import Damager
-from cluster.worlds.disks.directory_tree import DirectoryTree
-from cluster.worlds.linux.cleanup import start_ticks
-from cluster.worlds.system.programs import version_of
-from cluster.worlds.world import FileDamage
-from commands.cli import main
+from reprise.cluster.ledger import legible
+from reprise.cluster.worlds.damage import Damager
+from reprise.cluster.worlds.disks.directory_tree import DirectoryTree
+from reprise.cluster.worlds.linux.cleanup import start_ticks
+from reprise.cluster.worlds.system.programs import version_of
+from reprise.cluster.worlds.world import FileDamage
+from reprise.commands.cli import main
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 

@@ -13,9 +13,9 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]
 HARNESS = """
 import json, sys
 from pathlib import Path
-from cluster.worlds.hosts.namespaces.opened_files import OpenedFiles
-from cluster.worlds.hosts.namespaces.orders import Surroundings, make_order
-from cluster.worlds.hosts.namespaces.process import Program
+from reprise.cluster.worlds.hosts.namespaces.opened_files import OpenedFiles
+from reprise.cluster.worlds.hosts.namespaces.orders import Surroundings, make_order
+from reprise.cluster.worlds.hosts.namespaces.process import Program
 
 opened = OpenedFiles()
 around = Surroundings(host="n1", data=Path("data").absolute(), names=Path("/etc/hosts"), groups=[])

@@ -9,9 +9,9 @@ from pathlib import Path
 import docker_lab
 import pytest
 
-from commands.cli import main
-from harness.store import Store
-from reports.index_page import index_rows
+from reprise.commands.cli import main
+from reprise.harness.store import Store
+from reprise.reports.index_page import index_rows
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

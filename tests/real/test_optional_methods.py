@@ -9,8 +9,8 @@ import memory_system
 import pytest
 from memory_system import OPTIONAL
 
-from commands.cli import main
-from harness.history.operation import BESIDE_THE_LOAD, WRITE_AGAIN
+from reprise.commands.cli import main
+from reprise.harness.history.operation import BESIDE_THE_LOAD, WRITE_AGAIN
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

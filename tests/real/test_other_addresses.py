@@ -18,13 +18,13 @@ from typing import NamedTuple
 import pytest
 from namespace_lab import CLIENT, NamespaceLab
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.ssh.local_links import LocalLinks, own_equipment
-from cluster.worlds.linux.programs import LocalRunner
-from cluster.worlds.linux.repair_journal import ChangeLog
-from cluster.worlds.network.faults import HostNetwork
-from cluster.worlds.network.packet_queue import REPORTED_GAPS
-from cluster.worlds.world import LinkFault
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.hosts.ssh.local_links import LocalLinks, own_equipment
+from reprise.cluster.worlds.linux.programs import LocalRunner
+from reprise.cluster.worlds.linux.repair_journal import ChangeLog
+from reprise.cluster.worlds.network.faults import HostNetwork
+from reprise.cluster.worlds.network.packet_queue import REPORTED_GAPS
+from reprise.cluster.worlds.world import LinkFault
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from commands.campaign.systems.resolved_run import resolve
-from commands.campaign.systems.simulation import run_simulator
-from commands.cli import main
-from harness.scenario import Scenario
-from harness.toml_writer import dumps
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.commands.campaign.systems.simulation import run_simulator
+from reprise.commands.cli import main
+from reprise.harness.scenario import Scenario
+from reprise.harness.toml_writer import dumps
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 
 import reprise
-from commands.cli import main
-from commands.cli.exit_codes import Exit
-from harness.store import Store
+from reprise.commands.cli import main
+from reprise.commands.cli.exit_codes import Exit
+from reprise.harness.store import Store
 from tests.support.fragile import system as fragile
 from tests.support.quorum import system as quorum
 

@@ -22,12 +22,12 @@ import msgspec
 import pytest
 from power_lab import mounted_disk, sync_directory
 
-from cluster.worlds.disks.mounted import power_disk
-from cluster.worlds.disks.mounted.device import DeviceFault
-from cluster.worlds.disks.mounted.mount_table import FILE_SYSTEM, MountedDisk, unmount
-from cluster.worlds.disks.mounted.power_disk import PowerDisk
-from cluster.worlds.errors import WorldFailed, WorldMissing
-from cluster.worlds.world import DiskCrash
+from reprise.cluster.worlds.disks.mounted import power_disk
+from reprise.cluster.worlds.disks.mounted.device import DeviceFault
+from reprise.cluster.worlds.disks.mounted.mount_table import FILE_SYSTEM, MountedDisk, unmount
+from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
+from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
+from reprise.cluster.worlds.world import DiskCrash
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -593,7 +593,7 @@ def test_the_daemon_ends_with_its_harness(folder):
     """A harness killed by SIGKILL leaves no mount and no daemon."""
     code = (
         "import sys, time; from pathlib import Path\n"
-        "from cluster.worlds.disks.mounted.power_disk import PowerDisk\n"
+        "from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk\n"
         "disk = PowerDisk(Path(sys.argv[1]), Path(sys.argv[2])); disk.start()\n"
         "print(disk._process.pid, flush=True); time.sleep(3600)\n"
     )
@@ -659,7 +659,7 @@ def test_a_mount_that_another_harness_has_removed_is_no_error(tmp_path: Path) ->
 
 LATE_DISK = """import sys
 from pathlib import Path
-from cluster.worlds.disks.mounted.power_disk import PowerDisk
+from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
 print("entered", flush=True)
 sys.stdin.read()
 with PowerDisk(Path("late/source"), Path("late/mount")):

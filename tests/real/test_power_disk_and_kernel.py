@@ -16,10 +16,10 @@ from pathlib import Path
 
 import pytest
 
-from cluster.worlds.disks import loop_disk
-from cluster.worlds.disks.loop_disk import LoopDisk, remove_stale
-from cluster.worlds.disks.mounted.power_disk import PowerDisk
-from cluster.worlds.errors import WorldMissing
+from reprise.cluster.worlds.disks import loop_disk
+from reprise.cluster.worlds.disks.loop_disk import LoopDisk, remove_stale
+from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
+from reprise.cluster.worlds.errors import WorldMissing
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -125,7 +125,7 @@ def test_images_of_dead_harnesses_are_removed(require, tmp_path):
     require("ext4", "is what the model is compared with")
     code = (
         "import sys; from pathlib import Path\n"
-        "from cluster.worlds.disks.loop_disk import LoopDisk\n"
+        "from reprise.cluster.worlds.disks.loop_disk import LoopDisk\n"
         "disk = LoopDisk(Path(sys.argv[1]), 'ext4'); disk.start()\n"
         "print(disk._image, flush=True); sys.stdin.read()\n"
     )

@@ -27,11 +27,11 @@ from pathlib import Path
 
 import pytest
 
-from cluster.worlds.disks.loop_disk import LoopDisk
-from cluster.worlds.disks.mounted.device import DeviceFault
-from cluster.worlds.disks.mounted.power_disk import PowerDisk
-from cluster.worlds.disks.mounted.unseen_calls import answer_calls
-from cluster.worlds.linux import abi
+from reprise.cluster.worlds.disks.loop_disk import LoopDisk
+from reprise.cluster.worlds.disks.mounted.device import DeviceFault
+from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
+from reprise.cluster.worlds.disks.mounted.unseen_calls import answer_calls
+from reprise.cluster.worlds.linux import abi
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -432,7 +432,8 @@ def test_a_disk_knows_when_its_syncs_cannot_be_held(require, tmp_path):
         outer, other_end = socket.socketpair()
         with outer, other_end, answer_calls(disk) as channel:
             files = [outer.fileno(), channel.fileno()]
-            code = f"from cluster.worlds.linux.held_calls import *; [*map(hold_calls, {files})]"
+            module = "reprise.cluster.worlds.linux.held_calls"
+            code = f"from {module} import *; [*map(hold_calls, {files})]"
             words = [sys.executable, "-c", code]
             subprocess.run(words, pass_fds=files, cwd=LIMITS.parents[1], check=True)
         end_s = time.monotonic() + 60
@@ -445,7 +446,7 @@ def as_a_node(disk: PowerDisk, code: str) -> None:
     """Run Python on `disk`, under the filter that the programs of nodes have."""
     with answer_calls(disk) as channel:
         start = (
-            "import ctypes, os; from cluster.worlds.linux.held_calls import hold_calls\n"
+            "import ctypes, os; from reprise.cluster.worlds.linux.held_calls import hold_calls\n"
             f"hold_calls({channel.fileno()}); libc = ctypes.CDLL(None); os.chdir('{disk.mount}')\n"
         )
         words = [sys.executable, "-c", start + code]

@@ -10,10 +10,10 @@ import pytest
 from ledger_walk import CONFIG, POINTS, cut_power_at
 from local_lab import MS, NODES, SECOND, Lab, in_lab
 
-from cluster.requests import CrashOrder
-from cluster.trace import FalseClaim, Stopped
-from cluster.worlds.reference.local.world import LocalOptions, LocalWorld
-from cluster.worlds.world import DiskFault
+from reprise.cluster.requests import CrashOrder
+from reprise.cluster.trace import FalseClaim, Stopped
+from reprise.cluster.worlds.reference.local.world import LocalOptions, LocalWorld
+from reprise.cluster.worlds.world import DiskFault
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -30,7 +30,7 @@ class CheatingLab(Lab):
     """The same with nodes that claim a row durable without having synced it."""
 
     options = LocalOptions(
-        power_disk=True, parts=("cluster.reference.bugs.catalogue", "parts_with", "B-S10")
+        power_disk=True, parts=("reprise.cluster.reference.bugs.catalogue", "parts_with", "B-S10")
     )
 
 

@@ -14,19 +14,19 @@ import sys
 
 import pytest
 
-from cluster.reference.probe import SilentProbe
-from cluster.reference.storage.directories import make_directories
-from cluster.reference.storage.real_disk import RealDisk
-from cluster.reference.storage.sqlite_store import SqliteStore
-from cluster.reference.storage.wal import WriteAheadLog
+from reprise.cluster.reference.probe import SilentProbe
+from reprise.cluster.reference.storage.directories import make_directories
+from reprise.cluster.reference.storage.real_disk import RealDisk
+from reprise.cluster.reference.storage.sqlite_store import SqliteStore
+from reprise.cluster.reference.storage.wal import WriteAheadLog
 
 CHILD = """
 import sys
-from cluster.reference.probe import SilentProbe
-from cluster.reference.storage.directories import make_directories
-from cluster.reference.storage.real_disk import RealDisk
-from cluster.reference.storage.sqlite_store import SqliteStore
-from cluster.reference.storage.wal import WriteAheadLog
+from reprise.cluster.reference.probe import SilentProbe
+from reprise.cluster.reference.storage.directories import make_directories
+from reprise.cluster.reference.storage.real_disk import RealDisk
+from reprise.cluster.reference.storage.sqlite_store import SqliteStore
+from reprise.cluster.reference.storage.wal import WriteAheadLog
 
 disk = RealDisk(sys.argv[1], undo_log=True)
 log, records = WriteAheadLog.open(disk, "raft", SilentProbe(), 1 << 20)

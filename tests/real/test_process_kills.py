@@ -9,11 +9,11 @@ from hosts_lab import logged, on_hosts
 from simulator_lab import python, simulated, start
 
 import reprise
-from cluster.systems.system import System
-from cluster.trace import ExitExcused, Started
-from cluster.worlds.hosts.simulator.fixed_world import RUN
-from cluster.worlds.hosts.simulator.world import SimulatedWorld
-from harness.checkers.run.paired_faults import faults_in_force
+from reprise.cluster.systems.system import System
+from reprise.cluster.trace import ExitExcused, Started
+from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN
+from reprise.cluster.worlds.hosts.simulator.world import SimulatedWorld
+from reprise.harness.checkers.run.paired_faults import faults_in_force
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 

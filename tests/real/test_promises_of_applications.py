@@ -43,7 +43,15 @@ def reprise(tmp_path):
         (tmp_path / name).write_text(text)
 
     def run(words):
-        command = [sys.executable, "-P", "-m", "commands.cli", *words.split(), "--json", "--quiet"]
+        command = [
+            sys.executable,
+            "-P",
+            "-m",
+            "reprise.commands.cli",
+            *words.split(),
+            "--json",
+            "--quiet",
+        ]
         done = subprocess.run(command, cwd=tmp_path, capture_output=True, text=True, check=False)
         assert done.stdout, done.stderr
         return done.returncode, json.loads(done.stdout.splitlines()[-1])

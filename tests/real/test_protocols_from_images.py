@@ -10,7 +10,7 @@ from struct import pack
 import pytest
 
 import reprise
-from cluster.systems.mongodb import _document
+from reprise.cluster.systems.mongodb import _document
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("systems")]
 

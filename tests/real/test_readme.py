@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from commands.cli import main
+from reprise.commands.cli import main
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -27,7 +27,7 @@ def test_the_first_command_prints_the_kills_and_the_three_guarantees(
     tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """With fewer seeds, and on real processes, only the numbers differ."""
-    monkeypatch.setattr("commands.campaign.search.choices.MAIN_JOB_SEEDS", 5)
+    monkeypatch.setattr("reprise.commands.campaign.search.choices.MAIN_JOB_SEEDS", 5)
 
     code = main(["run", "--store", str(tmp_path), "--quiet"])
 

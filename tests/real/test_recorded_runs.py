@@ -12,12 +12,12 @@ import pytest
 from simulator_lab import ending_of, python, start
 
 import reprise
-from cluster.worlds.activity import ACTIVITY, Activity, DiskCall, Message
-from cluster.worlds.hosts.simulator.hosts import SUPERVISOR
-from harness.store import open_run
-from reports.loading import read_run
-from reports.merged_logs import merged_logs
-from reports.node_log import NodeLog
+from reprise.cluster.worlds.activity import ACTIVITY, Activity, DiskCall, Message
+from reprise.cluster.worlds.hosts.simulator.hosts import SUPERVISOR
+from reprise.harness.store import open_run
+from reprise.reports.loading import read_run
+from reprise.reports.merged_logs import merged_logs
+from reprise.reports.node_log import NodeLog
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from commands.cli import main
+from reprise.commands.cli import main
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

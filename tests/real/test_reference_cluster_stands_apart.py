@@ -15,7 +15,7 @@ pytestmark = [pytest.mark.slow, pytest.mark.real]
 
 def search(store, *arguments):
     """Return the exit code of a search, and the modules that it and its workers have imported."""
-    command = [sys.executable, "-m", "commands.cli", "search", *arguments, "--store", store]
+    command = [sys.executable, "-m", "reprise.commands.cli", "search", *arguments, "--store", store]
     command += ["--seeds", "2", "--jobs", "2", "--time-limit", "1"]
     environment = {**os.environ, "PYTHONVERBOSE": "1"}
     done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
@@ -50,4 +50,4 @@ def test_the_search_of_the_reference_cluster_is_seen_to_load_it(tmp_path):
     """So the test above can fail."""
     _, modules = search(tmp_path, "set")
 
-    assert "cluster.reference.raft.core" in of_reference_cluster(modules)
+    assert "reprise.cluster.reference.raft.core" in of_reference_cluster(modules)

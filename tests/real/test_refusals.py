@@ -17,7 +17,7 @@ from pathlib import Path
 import pytest
 from lacking_machine import NO_COMPILER, NO_FUSE, NO_MTAB, NO_PTRACE, NO_ROOT, NO_USER_NAMESPACES
 
-import cluster
+from reprise import cluster
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -30,7 +30,15 @@ def refusal(tmp_path: Path, *words: str, front: tuple[str, ...] = (), **changes:
     `changes` in its environment.
     """
     store = tmp_path / "store"
-    command = [sys.executable, "-m", "commands.cli", "run", "register", "--store", str(store)]
+    command = [
+        sys.executable,
+        "-m",
+        "reprise.commands.cli",
+        "run",
+        "register",
+        "--store",
+        str(store),
+    ]
     done = subprocess.run(
         [*front, *command, *words],
         cwd=ROOT,
@@ -77,7 +85,7 @@ def test_a_daemon_that_cannot_be_used_is_refused(
     line = refusal(tmp_path, "--world", "docker", DOCKER_HOST=f"tcp://{closed_port}")
     assert "another machine's daemon" in line
     assert "try: unset DOCKER_HOST" in line
-    script = "from cluster.worlds.hosts.docker.daemon import connect; connect()"
+    script = "from reprise.cluster.worlds.hosts.docker.daemon import connect; connect()"
     done = subprocess.run(
         ["unshare", "--user", sys.executable, "-c", script],
         cwd=ROOT,

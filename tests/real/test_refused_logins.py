@@ -2,7 +2,7 @@
 
 import pytest
 
-from commands.cli import main
+from reprise.commands.cli import main
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -25,7 +25,7 @@ def test_a_wrong_password_in_toml_is_named(tmp_path, monkeypatch, capsys, requir
     require("namespaces", "makes the network of the nodes")
     require("fuse", "mounts their disks")
     require("redis", "refuses the login")
-    monkeypatch.setattr("cluster.worlds.system.readiness.LOGIN_S", 0.1)
+    monkeypatch.setattr("reprise.cluster.worlds.system.readiness.LOGIN_S", 0.1)
     monkeypatch.chdir(tmp_path)
     (tmp_path / "db.toml").write_text(SYSTEM)
 

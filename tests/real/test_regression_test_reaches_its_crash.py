@@ -7,12 +7,12 @@ from pathlib import Path
 import pytest
 
 import reprise
-from commands.campaign.shrink.regression_test import write_test
-from commands.campaign.subjects.known_names import known
-from harness.records.failure_cause import causes_of
-from harness.records.shrunk import FailureRate
-from harness.scenario import load_scenario
-from harness.store import open_run
+from reprise.commands.campaign.shrink.regression_test import write_test
+from reprise.commands.campaign.subjects.known_names import known
+from reprise.harness.records.failure_cause import causes_of
+from reprise.harness.records.shrunk import FailureRate
+from reprise.harness.scenario import load_scenario
+from reprise.harness.store import open_run
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

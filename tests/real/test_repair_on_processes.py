@@ -12,14 +12,14 @@ from pathlib import Path
 import pytest
 from local_lab import SECOND, Lab, in_lab
 
-from cluster.reference.node.repair import EPOCHS_LEFT_OUT
-from cluster.reference.node.start_node import parse_addresses
-from cluster.reference.query_cli import query_leader
-from cluster.requests import Request
-from commands.cli.reference.keys import command as keys_command
-from commands.cli.reference.repair import command
-from harness.checkers.reference.run_keys import KEK
-from harness.errors import UserMistake
+from reprise.cluster.reference.node.repair import EPOCHS_LEFT_OUT
+from reprise.cluster.reference.node.start_node import parse_addresses
+from reprise.cluster.reference.query_cli import query_leader
+from reprise.cluster.requests import Request
+from reprise.commands.cli.reference.keys import command as keys_command
+from reprise.commands.cli.reference.repair import command
+from reprise.harness.checkers.reference.run_keys import KEK
+from reprise.harness.errors import UserMistake
 
 ROOT = Path(__file__).parents[2]
 
@@ -84,7 +84,7 @@ class Cluster:
             self.start(name)
 
     def start(self, name):
-        arguments = [sys.executable, "-m", "cluster.reference.node.start_node", "--name", name]
+        arguments = [sys.executable, "-m", "reprise.reference_node", "--name", name]
         arguments += ["--nodes", self.nodes, "--directory", str(self.folder / name)]
         with (self.folder / f"{name}.log").open("a") as log:
             self.running[name] = subprocess.Popen(

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 import reprise
-from commands.cli.output import print_summary
+from reprise.commands.cli.output import print_summary
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 

@@ -13,9 +13,9 @@ from pathlib import Path
 import pytest
 from lossy_project import FILES, OPTIONS, add_print, mend, write_project
 
-from commands.cli import main
-from harness.records.project import read_project
-from harness.store import open_run
+from reprise.commands.cli import main
+from reprise.harness.records.project import read_project
+from reprise.harness.store import open_run
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -14,10 +14,10 @@ from beside_linux import TOOLS, check_on_both, printed
 from lossy_project import OPTIONS, write_project
 from simulator_lab import output, python, simulated, start
 
-from cluster.worlds.hosts.simulator.moved_folders import Move, renamed
-from commands.campaign.project.files import OUR_PARTS, REPRISE
-from commands.campaign.systems.simulation import simulate_system
-from harness.scenario import Scenario
+from reprise.cluster.worlds.hosts.simulator.moved_folders import Move, renamed
+from reprise.commands.campaign.project.files import OUR_PARTS, REPRISE
+from reprise.commands.campaign.systems.simulation import simulate_system
+from reprise.harness.scenario import Scenario
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -14,11 +14,11 @@ import pytest
 from browser import CUT_OFF, Browser, Page
 from synthetic_runs import synthetic_run
 
-from cluster.trace import Fault, Started, Stopped
-from harness.history.operation import Operation
-from reports.columns import rows
-from reports.index_page import IndexRow, render_index
-from reports.page import ReportData, render
+from reprise.cluster.trace import Fault, Started, Stopped
+from reprise.harness.history.operation import Operation
+from reprise.reports.columns import rows
+from reprise.reports.index_page import IndexRow, render_index
+from reprise.reports.page import ReportData, render
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from commands.campaign.search import budget
-from commands.cli import main
+from reprise.commands.campaign.search import budget
+from reprise.commands.cli import main
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -24,7 +24,16 @@ PANICS = "-o bug=panics-on-mix -o recovery_timeout_s=1 -o failover_timeout_s=1 -
 
 def search(store: Path, words: str, system: str = "system.py") -> tuple[int, dict, str]:
     """Return the exit code, the JSON and the text of a search, whose runs must add up."""
-    command = [sys.executable, "-P", "-m", "commands.cli", "search", "--seed", "0", *words.split()]
+    command = [
+        sys.executable,
+        "-P",
+        "-m",
+        "reprise.commands.cli",
+        "search",
+        "--seed",
+        "0",
+        *words.split(),
+    ]
     command += ["--system", ELUSIVE / system, "--store", store, "--json"]
     done = subprocess.run(command, capture_output=True, text=True, check=False)
     assert done.stdout, done.stderr
@@ -101,7 +110,16 @@ def test_a_seed_in_real_time_ends_once_its_history_is_invalid(tmp_path, faults):
 def test_a_failure_that_was_announced_survives_a_signal(tmp_path, number):
     """The signal goes to the whole group, as from `timeout`, while the failure is confirmed."""
     words = f"register+set -o bug=loses-on-mix --world sim --nemesis none {SHORT} --jobs 1"
-    command = [sys.executable, "-P", "-m", "commands.cli", "search", *words.split(), "--seed", "0"]
+    command = [
+        sys.executable,
+        "-P",
+        "-m",
+        "reprise.commands.cli",
+        "search",
+        *words.split(),
+        "--seed",
+        "0",
+    ]
     command += ["--keep-going", "--budget", "1h", "--system", ELUSIVE / "system.py"]
     pipes = {"stdout": subprocess.PIPE, "stderr": subprocess.PIPE, "text": True}
 

@@ -103,7 +103,15 @@ value = {{ steps = {steps} }}
 
 def command(folder: Path, *words: str) -> list[str]:
     (folder / "db.py").write_text(DATABASE)
-    return [sys.executable, "-P", "-m", "commands.cli", *words, "--store", str(folder / "store")]
+    return [
+        sys.executable,
+        "-P",
+        "-m",
+        "reprise.commands.cli",
+        *words,
+        "--store",
+        str(folder / "store"),
+    ]
 
 
 def summary_of(words: list[str]) -> dict:

@@ -12,7 +12,7 @@ from pathlib import Path
 
 import pytest
 
-from commands.cli.exit_codes import Exit
+from reprise.commands.cli.exit_codes import Exit
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -24,7 +24,7 @@ def searching(store: Path) -> subprocess.Popen[bytes]:
     """A search that has run its first seeds."""
     arguments = ["set", "--budget", "1h", "--time-limit", "1", "--jobs", "2", "--store", str(store)]
     search = subprocess.Popen(
-        [sys.executable, "-P", "-m", "commands.cli", "search", *arguments],
+        [sys.executable, "-P", "-m", "reprise.commands.cli", "search", *arguments],
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         start_new_session=True,

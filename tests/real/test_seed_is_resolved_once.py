@@ -12,7 +12,7 @@ SYSTEM = """
 import os, sys
 from contextlib import suppress
 from pathlib import Path
-from cluster.systems.redis import Redis
+from reprise.cluster.systems.redis import Redis
 
 assert getattr(sys, "loaded_by", None) != os.getpid(), "loaded twice"
 sys.loaded_by = os.getpid()
@@ -41,7 +41,7 @@ def test_each_process_loads_the_system_once(tmp_path, require, monkeypatch, word
     monkeypatch.setenv("REPRISE_NO_WATCH", "1")  # without root, the short run loads a class too
     (tmp_path / "system.py").write_text(SYSTEM)
     short = "set --system ./system.py --nemesis none --time-limit 0.5 --nodes 1"
-    command = [sys.executable, "-P", "-m", "commands.cli", *words.split(), *short.split()]
+    command = [sys.executable, "-P", "-m", "reprise.commands.cli", *words.split(), *short.split()]
 
     subprocess.run(command, cwd=tmp_path, check=True)
 

@@ -9,7 +9,7 @@ import docker_lab
 import pytest
 
 import reprise
-from harness.errors import HarnessError
+from reprise.harness.errors import HarnessError
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -2,9 +2,9 @@
 
 import pytest
 
-from commands.campaign.project.systems import load_system
-from commands.campaign.seeds.seed_plan import drawn_together
-from commands.cli import main
+from reprise.commands.campaign.project.systems import load_system
+from reprise.commands.campaign.seeds.seed_plan import drawn_together
+from reprise.commands.cli import main
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("systems")]
 

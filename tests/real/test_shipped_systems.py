@@ -13,7 +13,7 @@ import pytest
 from frame_rows import assert_operations
 
 import reprise
-from commands.cli import main
+from reprise.commands.cli import main
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

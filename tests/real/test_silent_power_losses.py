@@ -9,9 +9,9 @@ import pytest
 from hosts_lab import logged, on_hosts
 from simulator_lab import python, start
 
-from cluster.worlds.hosts.namespaces.namespaces import NetworkNamespace, join
-from cluster.worlds.linux.programs import LocalRunner
-from cluster.worlds.world import DiskCrash
+from reprise.cluster.worlds.hosts.namespaces.namespaces import NetworkNamespace, join
+from reprise.cluster.worlds.linux.programs import LocalRunner
+from reprise.cluster.worlds.world import DiskCrash
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 

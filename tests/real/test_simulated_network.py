@@ -9,7 +9,7 @@ import pytest
 from beside_linux import TOOLS, on_both, printed
 from simulator_lab import output, python, simulated, start
 
-from commands.cli import main
+from reprise.commands.cli import main
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 

@@ -15,13 +15,13 @@ from pathlib import Path
 import pytest
 from simulator_lab import NODES, ending_of, output, python, simulated, start
 
-from cluster.systems.system import System
-from cluster.worlds.hosts.simulator.call_log import first_different_call
-from cluster.worlds.hosts.simulator.fixed_world import RUN
-from cluster.worlds.hosts.simulator.hosts import SUPERVISOR
-from cluster.worlds.hosts.simulator.world import SimulatedWorld
-from cluster.worlds.system.node import Incarnation
-from cluster.worlds.world import LinkFault, Moment
+from reprise.cluster.systems.system import System
+from reprise.cluster.worlds.hosts.simulator.call_log import first_different_call
+from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN
+from reprise.cluster.worlds.hosts.simulator.hosts import SUPERVISOR
+from reprise.cluster.worlds.hosts.simulator.world import SimulatedWorld
+from reprise.cluster.worlds.system.node import Incarnation
+from reprise.cluster.worlds.world import LinkFault, Moment
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 

@@ -13,9 +13,9 @@ from pathlib import Path
 
 import pytest
 
-from commands.campaign.doctor.ways_in import server_in_simulation
-from commands.cli import main
-from harness.store import open_run
+from reprise.commands.campaign.doctor.ways_in import server_in_simulation
+from reprise.commands.cli import main
+from reprise.harness.store import open_run
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
@@ -232,7 +232,7 @@ def test_held_writes_wait_while_reads_go_on(require, reprise, tmp_path: Path) ->
 
 LAGGING = """
 import time
-from cluster.systems.redis import Client, Redis
+from reprise.cluster.systems.redis import Client, Redis
 from reprise import Fail
 
 class Lagging(Redis):

@@ -10,10 +10,10 @@ import pytest
 from beside_linux import printed
 from simulator_lab import ending_of, python, simulated
 
-from cluster.worlds.hosts.simulator import clock_page
-from commands.campaign.doctor.ways_in import server_in_simulation
-from commands.campaign.systems import simulation
-from commands.cli import main
+from reprise.cluster.worlds.hosts.simulator import clock_page
+from reprise.commands.campaign.doctor.ways_in import server_in_simulation
+from reprise.commands.campaign.systems import simulation
+from reprise.commands.cli import main
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 

@@ -10,10 +10,10 @@ import simulator_lab
 from beside_linux import TOOLS, printed
 from simulator_lab import python
 
-from commands.campaign.systems import preparation, simulation
-from commands.campaign.systems.resolved_run import resolve
-from commands.cli import main
-from harness.scenario import Scenario
+from reprise.commands.campaign.systems import preparation, simulation
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.commands.cli import main
+from reprise.harness.scenario import Scenario
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
@@ -79,7 +79,7 @@ def test_a_command_that_copies_cannot_stand_for_runs_in_every_seed(
 
 SIDE_BY_SIDE = f"""
 import asyncio
-from cluster.systems.redis import Redis
+from reprise.cluster.systems.redis import Redis
 
 class Own(Redis):
     async def prepare(self, node):
@@ -101,7 +101,7 @@ def test_nodes_that_are_prepared_side_by_side_are_also_prepared_once(tmp_path: P
 
 
 WITH_A_SERVICE = f"""
-from cluster.systems.redis import Redis
+from reprise.cluster.systems.redis import Redis
 from reprise import Service
 
 class Store(Service):

@@ -9,7 +9,7 @@ import pytest
 from beside_linux import on_both, printed
 from simulator_lab import output, python, simulated
 
-from cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
+from reprise.cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 

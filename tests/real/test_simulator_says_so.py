@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from cluster.worlds.hosts.simulator import system_calls
-from cluster.worlds.hosts.simulator.departures import blame
-from commands.cli import main
+from reprise.cluster.worlds.hosts.simulator import system_calls
+from reprise.cluster.worlds.hosts.simulator.departures import blame
+from reprise.commands.cli import main
 
 TESTS, PACKAGE = Path(__file__).parent, Path(system_calls.__file__).parent
 SYSTEM = """

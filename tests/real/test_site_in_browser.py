@@ -15,12 +15,12 @@ from browser import CUT_OFF, Browser
 from msgspec import structs
 from synthetic_runs import synthetic_run
 
-from harness.records.night_folder import open_night
-from harness.records.night_plan import NightPlan, Step
-from harness.records.night_progress import Done, Outcome, RunLine
-from harness.store import Store
-from reports.night_page import write_pages
-from reports.site.server import make_server
+from reprise.harness.records.night_folder import open_night
+from reprise.harness.records.night_plan import NightPlan, Step
+from reprise.harness.records.night_progress import Done, Outcome, RunLine
+from reprise.harness.store import Store
+from reprise.reports.night_page import write_pages
+from reprise.reports.site.server import make_server
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

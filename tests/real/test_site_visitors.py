@@ -8,7 +8,7 @@ from http.client import HTTPConnection
 
 import pytest
 
-from reports.site.server import make_server
+from reprise.reports.site.server import make_server
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -43,7 +43,7 @@ MOMENTS = {"torn.toml": "during write", "checkpoint.toml": "before truncate"}
 
 
 def reprise(folder, *words):
-    command = [sys.executable, "-P", "-m", "commands.cli", *words, "--json", "--quiet"]
+    command = [sys.executable, "-P", "-m", "reprise.commands.cli", *words, "--json", "--quiet"]
     done = subprocess.run(command, cwd=folder, capture_output=True, text=True, check=False)
     assert done.stdout, done.stderr
     return done.returncode, json.loads(done.stdout.splitlines()[-1])

@@ -6,8 +6,8 @@ import msgspec
 import pytest
 from real_examples import run_scenario
 
-from harness.scenario import Scenario
-from reports.services import limit_phrases
+from reprise.harness.scenario import Scenario
+from reprise.reports.services import limit_phrases
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("bugs")]
 
@@ -21,7 +21,7 @@ LOST_NODE = [
 @pytest.mark.parametrize("bug", ["", "R-D7"])
 def test_a_stall_is_still_found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, bug: str) -> None:
     """With the bug, one lost node blocks all commits."""
-    monkeypatch.setattr("commands.campaign.reference.real_worlds.slowdown", lambda: 3)
+    monkeypatch.setattr("reprise.commands.campaign.reference.real_worlds.slowdown", lambda: 3)
     fields = {"workload": "set", "nodes": 3, "time_limit_s": 5.0, "faults": LOST_NODE, "bug": bug}
     finished, _ = run_scenario(msgspec.convert(fields, Scenario), tmp_path)
 

@@ -13,12 +13,12 @@ from typing import Any
 
 import pytest
 
-from cluster.systems.system import Node, System
-from cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
-from cluster.worlds.system import readiness
-from cluster.worlds.system.world import SystemWorld
-from harness.history.operation import Operation
-from nemesis.process import ProcessNemesis
+from reprise.cluster.systems.system import Node, System
+from reprise.cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
+from reprise.cluster.worlds.system import readiness
+from reprise.cluster.worlds.system.world import SystemWorld
+from reprise.harness.history.operation import Operation
+from reprise.nemesis.process import ProcessNemesis
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -26,7 +26,7 @@ NODES = ("n1", "n2", "n3")
 
 SLOW = """
 import asyncio
-from cluster.systems.system import System
+from reprise.cluster.systems.system import System
 
 class Client:
     added = []
@@ -80,7 +80,15 @@ def test_a_final_read_may_take_longer_than_others(
     ]
     words += ["--nemesis", "none", "--time-limit", "0.3", "-o", "read_percent=0"]
     done = subprocess.run(
-        [sys.executable, "-m", "commands.cli", *words, "-o", "recovery_timeout_s=0.2", *options],
+        [
+            sys.executable,
+            "-m",
+            "reprise.commands.cli",
+            *words,
+            "-o",
+            "recovery_timeout_s=0.2",
+            *options,
+        ],
         cwd=Path(__file__).parents[2],
         capture_output=True,
         text=True,

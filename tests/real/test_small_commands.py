@@ -11,11 +11,11 @@ import docker_lab
 import pytest
 
 import reprise
-from commands.cli import main
+from reprise.commands.cli import main
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
-REPRISE = [sys.executable, "-P", "-m", "commands.cli"]
+REPRISE = [sys.executable, "-P", "-m", "reprise.commands.cli"]
 
 
 def test_serve_lists_a_run_until_ctrl_c(tmp_path):

@@ -15,10 +15,10 @@ from pathlib import Path
 import msgspec
 import pytest
 
-import cluster
-from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.process_config import ProcessConfig
-from cluster.worlds.hosts.ssh.agent_messages import (
+from reprise import cluster
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.reference.node.process_config import ProcessConfig
+from reprise.cluster.worlds.hosts.ssh.agent_messages import (
     Answer,
     Call,
     FileChunk,
@@ -31,7 +31,7 @@ from cluster.worlds.hosts.ssh.agent_messages import (
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 ROOT = Path(cluster.__file__).parent.parent
-SHORT_LEASE = "import cluster.worlds.ssh_agent as a; a.LEASE_S = 2; a.main()"
+SHORT_LEASE = "import reprise.cluster.worlds.ssh_agent as a; a.LEASE_S = 2; a.main()"
 NODE = NodeConfig(name="n1", peers=("n1",), election_timeout_ns=50_000_000, inspection=True)
 
 

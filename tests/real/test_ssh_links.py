@@ -20,11 +20,11 @@ import ssh_lab
 from msgspec.structs import replace
 from world_lab import CONFIG, MS, NODES, SECOND, between_up_and_down, leader
 
-import cluster
-from cluster.trace import Fault, Stopped
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.world import DiskFault, Limits, LinkFault
-from commands.campaign.reference.world_abilities import CAPABILITIES
+from reprise import cluster
+from reprise.cluster.trace import Fault, Stopped
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.world import DiskFault, Limits, LinkFault
+from reprise.commands.campaign.reference.world_abilities import CAPABILITIES
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -158,10 +158,10 @@ HARNESS = """
 import sys
 from pathlib import Path
 import msgspec
-from cluster.reference.node.config import NodeConfig
-from cluster.worlds.hosts.ssh.addresses import SshAccess
-from cluster.worlds.reference.ssh.world import SshOptions, SshWorld
-from cluster.worlds.world import Limits, LinkFault
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
+from reprise.cluster.worlds.reference.ssh.world import SshOptions, SshWorld
+from reprise.cluster.worlds.world import Limits, LinkFault
 
 nodes = ("n1", "n2")
 config = NodeConfig(name="", peers=nodes, inspection=True, crash_points=True)

@@ -16,13 +16,13 @@ from frame_rows import assert_operations
 from plaintext import KEYS, files_of, late_values, readable
 from world_lab import CONFIG, MS, NODES, SECOND, between_up_and_down, leader
 
-from cluster.requests import Request
-from cluster.trace import Applied, Stopped
-from cluster.worlds.errors import WorldFailed, WorldMissing
-from cluster.worlds.hosts.ssh import bundles, connection
-from cluster.worlds.reference.ssh import site
-from commands.cli import main
-from harness.store import RunFolder
+from reprise.cluster.requests import Request
+from reprise.cluster.trace import Applied, Stopped
+from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
+from reprise.cluster.worlds.hosts.ssh import bundles, connection
+from reprise.cluster.worlds.reference.ssh import site
+from reprise.commands.cli import main
+from reprise.harness.store import RunFolder
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

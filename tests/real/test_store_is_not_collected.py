@@ -6,12 +6,12 @@ import sys
 import pytest
 from releases import unpacked_store
 
-from commands.campaign.project.keeping import store_project
-from commands.campaign.run.replay import chosen_cause
-from commands.campaign.shrink.regression_test import write_test
-from harness.records.project import Project
-from harness.scenario import Scenario
-from harness.store import Store
+from reprise.commands.campaign.project.keeping import store_project
+from reprise.commands.campaign.run.replay import chosen_cause
+from reprise.commands.campaign.shrink.regression_test import write_test
+from reprise.harness.records.project import Project
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import Store
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

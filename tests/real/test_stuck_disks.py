@@ -14,24 +14,24 @@ from typing import Any
 
 import pytest
 
-from cluster.worlds.disks.mounted import daemon_watch
-from cluster.worlds.disks.mounted.mount_table import (
+from reprise.cluster.worlds.disks.mounted import daemon_watch
+from reprise.cluster.worlds.disks.mounted.mount_table import (
     MountedDisk,
     mounted_disks,
     unmount,
     unmount_stale,
 )
-from cluster.worlds.disks.mounted.power_disk import PowerDisk
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.cleanup import status_of
-from cluster.worlds.real_time.timeline import WallTimeline
-from commands.cli.exit_codes import Exit
+from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.linux.cleanup import status_of
+from reprise.cluster.worlds.real_time.timeline import WallTimeline
+from reprise.commands.cli.exit_codes import Exit
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 ROOT = Path(__file__).parents[2]
 STORE = f"--system={ROOT / 'examples/raft_store/system.py'}"
-REPRISE = [sys.executable, "-m", "commands.cli"]
+REPRISE = [sys.executable, "-m", "reprise.commands.cli"]
 PLAN = f"""
 name = "night"
 
@@ -166,9 +166,9 @@ def test_a_stopped_daemon_ends_its_run_at_a_limit(tmp_path, monkeypatch):
 HARNESS = """
 import os, signal, sys
 from pathlib import Path
-from cluster.worlds.disks.mounted.messages import Record
-from cluster.worlds.disks.mounted.power_disk import PowerDisk
-from cluster.worlds.real_time.timeline import WallTimeline
+from reprise.cluster.worlds.disks.mounted.messages import Record
+from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
+from reprise.cluster.worlds.real_time.timeline import WallTimeline
 
 async def main():
     with PowerDisk(Path(sys.argv[1], "source"), Path(sys.argv[1], "mount")) as disk:

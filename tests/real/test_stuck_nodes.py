@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from commands.cli import main
+from reprise.commands.cli import main
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

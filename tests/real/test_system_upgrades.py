@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 
 import reprise
-from harness.store import open_run
-from reports.loading import write_report
+from reprise.harness.store import open_run
+from reprise.reports.loading import write_report
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -17,10 +17,10 @@ import docker_lab
 import pytest
 
 import reprise
-from cluster.worlds.hosts.docker.base import known_base
-from cluster.worlds.hosts.docker.daemon import connect
-from cluster.worlds.hosts.docker.system_hosts import ContainerHosts
-from cluster.worlds.reference.docker.image import _python_of
+from reprise.cluster.worlds.hosts.docker.base import known_base
+from reprise.cluster.worlds.hosts.docker.daemon import connect
+from reprise.cluster.worlds.hosts.docker.system_hosts import ContainerHosts
+from reprise.cluster.worlds.reference.docker.image import _python_of
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

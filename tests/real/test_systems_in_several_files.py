@@ -28,7 +28,7 @@ class MyDb(System):
 """,
     "settings.py": f"PORT, SERVER = 7000, {str(ROOT / 'commands/templates/server.py')!r}",
     "wire/__init__.py": "",
-    "wire/client.py": "from commands.templates.system import Client",
+    "wire/client.py": "from reprise.commands.templates.system import Client",
     "load/mine.py": "from parts import workload",
     "load/parts.py": """
 from reprise import Workload, repeat
@@ -42,7 +42,7 @@ def nemesis(options):
     from chosen import NEMESES
     return NEMESES["kill"](options)
 """,
-    "faults/chosen.py": "from nemesis.catalogue import NEMESES",
+    "faults/chosen.py": "from reprise.nemesis.catalogue import NEMESES",
 }
 
 

@@ -10,7 +10,7 @@ import pytest
 import ssh_lab
 
 import reprise
-from commands.cli import main
+from reprise.commands.cli import main
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from harness.toml_writer import dumps
+from reprise.harness.toml_writer import dumps
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -45,7 +45,16 @@ def test_a_system_that_does_not_stay_is_refused(
     words = ["run", "set", "--system", str(file), "--store", str(tmp_path / "store")]
     words += ["-o", "recovery_timeout_s=1", "-o", "final_timeout_s=1"]  # it may never serve again
     done = subprocess.run(
-        [sys.executable, "-m", "commands.cli", *words, "--nemesis", "none", "--time-limit", "0.5"],
+        [
+            sys.executable,
+            "-m",
+            "reprise.commands.cli",
+            *words,
+            "--nemesis",
+            "none",
+            "--time-limit",
+            "0.5",
+        ],
         cwd=Path(__file__).parents[2],
         capture_output=True,
         text=True,
@@ -75,7 +84,7 @@ def test_a_job_that_a_hook_leaves_is_not_blamed_on_the_command(
     words = ["run", "set", "--system", str(file), "--store", str(tmp_path / "store")]
     words += ["--world", world, "--seed", "1", "--nemesis", "none", "--time-limit", "1"]
     done = subprocess.run(
-        [sys.executable, "-m", "commands.cli", *words],
+        [sys.executable, "-m", "reprise.commands.cli", *words],
         cwd=Path(__file__).parents[2],
         capture_output=True,
         text=True,

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 import reprise
-from commands.cli import main
+from reprise.commands.cli import main
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 

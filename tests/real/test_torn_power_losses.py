@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
-from cluster.worlds.world import DiskFault
+from reprise.cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
+from reprise.cluster.worlds.world import DiskFault
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

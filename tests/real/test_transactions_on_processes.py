@@ -4,10 +4,10 @@ in simulation.
 
 import pytest
 
-from cluster.trace import RoleChanged
-from commands.campaign.reference.real_nodes import execute
-from harness.scenario import Scenario
-from harness.store import Store
+from reprise.cluster.trace import RoleChanged
+from reprise.commands.campaign.reference.real_nodes import execute
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import Store
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

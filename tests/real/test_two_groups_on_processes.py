@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from commands.campaign.reference.real_nodes import execute
-from harness.scenario import Scenario
-from harness.store import Store
+from reprise.commands.campaign.reference.real_nodes import execute
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import Store
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 

@@ -14,10 +14,10 @@ from pathlib import Path
 
 import pytest
 
-from cluster.reference.encryption.errors import KeyServiceFailed
-from cluster.reference.node.key_file import key_source
-from commands.cli.reference.keys import command
-from harness.errors import UserMistake
+from reprise.cluster.reference.encryption.errors import KeyServiceFailed
+from reprise.cluster.reference.node.key_file import key_source
+from reprise.commands.cli.reference.keys import command
+from reprise.harness.errors import UserMistake
 
 ROOT = Path(__file__).parents[2]
 START_S = 60
@@ -125,7 +125,7 @@ def test_a_node_whose_key_is_in_vault_completes_the_life_cycle(
     key = tmp_path / "node.key"
     assert keys("protect", key, "--with", "transit/reprise") == 0
     nodes = ("--nodes", f"n1=127.0.0.1:{free_port()}")
-    start = [sys.executable, "-m", "cluster.reference.node.start_node", "--name", "n1", *nodes]
+    start = [sys.executable, "-m", "reprise.reference_node", "--name", "n1", *nodes]
     start += ["--directory", str(tmp_path), "--key-file", str(key)]
     monkeypatch.setenv("VAULT_TOKEN", vault.token(may="decrypt"))
 

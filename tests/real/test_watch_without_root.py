@@ -42,7 +42,7 @@ def project(tmp_path, require) -> Path:
 
 
 def reprise(project: Path, words: str, user=WITHOUT_ROOT) -> int:
-    command = [*user, sys.executable, "-P", "-m", "commands.cli", *words.split()]
+    command = [*user, sys.executable, "-P", "-m", "reprise.commands.cli", *words.split()]
     return subprocess.run(command, cwd=project, check=False).returncode
 
 

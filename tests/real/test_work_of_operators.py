@@ -6,8 +6,8 @@ import re
 import pytest
 
 import reprise
-from commands.cli import main
-from harness.errors import HarnessError
+from reprise.commands.cli import main
+from reprise.harness.errors import HarnessError
 from tests.real.test_raft_store import EXAMPLE, run, subclass
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
@@ -183,7 +183,7 @@ def test_a_database_that_ships_ignores_the_variables_of_an_operator(
 
 
 AS_NOBODY = """
-from cluster.systems.etcd import Etcd
+from reprise.cluster.systems.etcd import Etcd
 
 class AsNobody(Etcd):
     nodes, user = 1, "nobody"

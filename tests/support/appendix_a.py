@@ -10,11 +10,11 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.reference.encryption.identity import full_node_id
-from cluster.reference.encryption.registry_rows import decode_row
-from cluster.trace import Applied, HitPoint, Installed, SnapshotTaken, Started, Stopped
-from commands.cli.options import known
-from harness.scenario import After, FaultEntry, Scenario, load_scenario
+from reprise.cluster.reference.encryption.identity import full_node_id
+from reprise.cluster.reference.encryption.registry_rows import decode_row
+from reprise.cluster.trace import Applied, HitPoint, Installed, SnapshotTaken, Started, Stopped
+from reprise.commands.cli.options import known
+from reprise.harness.scenario import After, FaultEntry, Scenario, load_scenario
 
 __all__ = [
     "EXAMPLES",

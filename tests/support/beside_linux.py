@@ -9,7 +9,7 @@ from pathlib import Path
 
 from simulator_lab import output, python, simulated
 
-from cluster.worlds.hosts.simulator.system_calls import NUMBERS
+from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS
 
 TOOLS = """
 import ctypes, errno, mmap, os, resource, shutil, subprocess, uuid

@@ -89,7 +89,16 @@ def write(root: Path, files: dict[str, str]) -> None:
 
 def night(root: Path, user: list[str], **variables: str) -> dict:
     """Return the only cause after one more night."""
-    command = [*user, sys.executable, "-P", "-m", "commands.cli", "nightly", "night.toml", "--json"]
+    command = [
+        *user,
+        sys.executable,
+        "-P",
+        "-m",
+        "reprise.commands.cli",
+        "nightly",
+        "night.toml",
+        "--json",
+    ]
     done = subprocess.run(
         command, cwd=root, env=os.environ | variables, stdout=subprocess.PIPE, check=False
     )

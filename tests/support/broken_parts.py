@@ -2,7 +2,7 @@
 
 from typing import Any, NoReturn
 
-from cluster.reference.machine.components import Components
+from reprise.cluster.reference.machine.components import Components
 
 
 def broken() -> Components:

@@ -13,10 +13,10 @@ from collections.abc import Sequence
 import msgspec
 import numpy as np
 
-from harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Kind
-from harness.checkers.linearizable.segments import from_every_state
-from harness.checkers.linearizable.sequential import IMPOSSIBLE, MODELS, Action
-from harness.checkers.linearizable.vectors import register_accesses
+from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Kind
+from reprise.harness.checkers.linearizable.segments import from_every_state
+from reprise.harness.checkers.linearizable.sequential import IMPOSSIBLE, MODELS, Action
+from reprise.harness.checkers.linearizable.vectors import register_accesses
 
 CRASHED = 0.15
 SPOILED = 0.6

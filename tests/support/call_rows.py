@@ -2,7 +2,7 @@
 
 import numpy as np
 
-from harness.checkers.linearizable.calls import INFINITY, NIL, Calls
+from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Calls
 
 
 def calls(*rows, key=0):

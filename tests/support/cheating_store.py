@@ -16,19 +16,19 @@ from typing import Any, NamedTuple
 from msgspec.structs import replace
 from tiny_world import TinyWorld
 
-from cluster.requests import MISSING, Reply, ok, refused, unknown
-from cluster.systems.system import Fail, Missing, System
-from cluster.worlds.tape import Tape
-from commands.campaign.systems.plan import all_methods, plan_system
-from commands.campaign.systems.resolved_run import resolve
-from harness.checkers.acceptance import Acceptance
-from harness.checkers.checker import Run
-from harness.checkers.run.availability import CATCH_UP
-from harness.history.journal import Journal
-from harness.runner import interpreter
-from harness.runner.client import WrongAnswer
-from harness.scenario import Scenario
-from harness.verdict import Judgement, judge
+from reprise.cluster.requests import MISSING, Reply, ok, refused, unknown
+from reprise.cluster.systems.system import Fail, Missing, System
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.systems.plan import all_methods, plan_system
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.harness.checkers.acceptance import Acceptance
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.run.availability import CATCH_UP
+from reprise.harness.history.journal import Journal
+from reprise.harness.runner import interpreter
+from reprise.harness.runner.client import WrongAnswer
+from reprise.harness.scenario import Scenario
+from reprise.harness.verdict import Judgement, judge
 
 HABITS = {
     "honest": "has no habit",

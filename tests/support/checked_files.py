@@ -13,9 +13,9 @@ import msgspec
 from long_histories import long_history
 from object_histories import Object
 
-from harness.checkers.causal.guarantees import GUARANTEES
-from harness.formats import jsonl
-from harness.history.operation import Operation
+from reprise.harness.checkers.causal.guarantees import GUARANTEES
+from reprise.harness.formats import jsonl
+from reprise.harness.history.operation import Operation
 
 CLIENTS = 10
 

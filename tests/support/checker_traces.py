@@ -13,22 +13,22 @@ from typing import Any
 
 import msgspec
 
-from cluster.reference.encryption.identity import full_node_id, node16
-from cluster.reference.encryption.payloads import Registration, decode_registration
-from cluster.reference.encryption.registry_rows import (
+from reprise.cluster.reference.encryption.identity import full_node_id, node16
+from reprise.cluster.reference.encryption.payloads import Registration, decode_registration
+from reprise.cluster.reference.encryption.registry_rows import (
     RegistryRow,
     decode_row,
     encode_row,
     registry_key,
 )
-from cluster.reference.machine.entries import (
+from reprise.cluster.reference.machine.entries import (
     body_of,
     encode_entry,
     encode_registration_payload,
     opcode_of,
 )
-from cluster.reference.machine.kv_requests import KvRequest, encode_kv
-from cluster.trace import (
+from reprise.cluster.reference.machine.kv_requests import KvRequest, encode_kv
+from reprise.cluster.trace import (
     Appended,
     Applied,
     Committed,
@@ -39,8 +39,8 @@ from cluster.trace import (
     Started,
     Stopped,
 )
-from harness.checkers.checker import Run
-from harness.history.operation import NEMESIS, Operation
+from reprise.harness.checkers.checker import Run
+from reprise.harness.history.operation import NEMESIS, Operation
 
 NODES = ("n1", "n2", "n3")
 ROLLBACK = "LocalEpochRollback"

@@ -7,9 +7,9 @@ from __future__ import annotations
 from collections import Counter
 from typing import Any
 
-from cluster.power_loss import Below
-from cluster.reference.probe import Crash
-from cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.power_loss import Below
+from reprise.cluster.reference.probe import Crash
+from reprise.cluster.reference.storage.sim_disk import SimDisk
 
 __all__ = ["CrashingDisk"]
 

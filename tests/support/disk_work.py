@@ -7,9 +7,9 @@ from __future__ import annotations
 from itertools import product
 from typing import Any
 
-from cluster.power_loss import SECTOR_BYTES, change_entries, surviving_content
-from cluster.reference.storage.sim_disk import SimDisk
-from cluster.reference.storage.sim_tree import Directory, Inode
+from reprise.cluster.power_loss import SECTOR_BYTES, change_entries, surviving_content
+from reprise.cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.reference.storage.sim_tree import Directory, Inode
 
 __all__ = ["could_have_left", "random_work", "read", "tree"]
 

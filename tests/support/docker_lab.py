@@ -10,14 +10,14 @@ from typing import Any
 
 import pytest
 
-from cluster.reference.node.config import NodeConfig
-from cluster.worlds.errors import WorldMissing
-from cluster.worlds.hosts.docker.cleanup import HARNESS, RUN
-from cluster.worlds.hosts.docker.daemon import connect, require_host
-from cluster.worlds.hosts.docker.holders import interface_of
-from cluster.worlds.linux.programs import LocalRunner
-from cluster.worlds.reference.docker.image import node_image
-from cluster.worlds.reference.docker.world import DockerOptions, DockerWorld
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.worlds.errors import WorldMissing
+from reprise.cluster.worlds.hosts.docker.cleanup import HARNESS, RUN
+from reprise.cluster.worlds.hosts.docker.daemon import connect, require_host
+from reprise.cluster.worlds.hosts.docker.holders import interface_of
+from reprise.cluster.worlds.linux.programs import LocalRunner
+from reprise.cluster.worlds.reference.docker.image import node_image
+from reprise.cluster.worlds.reference.docker.world import DockerOptions, DockerWorld
 
 
 @cache

@@ -10,9 +10,9 @@ from typing import Any
 import pytest
 
 import reprise
-from harness.formats import jsonl
-from harness.history.operation import Operation
-from harness.store import RunFolder
+from reprise.harness.formats import jsonl
+from reprise.harness.history.operation import Operation
+from reprise.harness.store import RunFolder
 
 
 def rows_of(history: list[Operation]) -> list[tuple[Any, ...]]:

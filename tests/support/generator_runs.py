@@ -13,7 +13,7 @@ from typing import Any
 
 import msgspec
 
-from harness.generator import (
+from reprise.harness.generator import (
     PENDING,
     Context,
     Generatorish,
@@ -23,7 +23,7 @@ from harness.generator import (
     new_context,
     validate,
 )
-from harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.operation import NEMESIS, Operation
 
 LATENCY_NS = 10
 STEPS_MAX = 10_000

@@ -8,7 +8,7 @@ from pathlib import Path
 
 from simulator_lab import NODES, simulated
 
-from cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
+from reprise.cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
 
 
 def on_hosts(world: str, folder: Path, require, function, *arguments):
@@ -30,7 +30,7 @@ def on_hosts(world: str, folder: Path, require, function, *arguments):
 def _containers(folder: Path):
     import docker_lab  # noqa: PLC0415 - simulations would load it each time
 
-    from cluster.worlds.hosts.docker.system_hosts import ContainerHosts  # noqa: PLC0415
+    from reprise.cluster.worlds.hosts.docker.system_hosts import ContainerHosts  # noqa: PLC0415
 
     return ContainerHosts(NODES, folder, image=docker_lab.image())
 

@@ -11,12 +11,12 @@ import threading
 import time
 from pathlib import Path
 
-from cluster.worlds.reference.processes.world import ProcessWorld
-from cluster.worlds.reference.simulator.world import SimWorld
-from cluster.worlds.system.world import SystemWorld
-from commands.campaign.run import stages
-from commands.cli.__main__ import main
-from harness.runner.workers import Workers, _NemesisHandler
+from reprise.cluster.worlds.reference.processes.world import ProcessWorld
+from reprise.cluster.worlds.reference.simulator.world import SimWorld
+from reprise.cluster.worlds.system.world import SystemWorld
+from reprise.commands.campaign.run import stages
+from reprise.commands.cli.__main__ import main
+from reprise.harness.runner.workers import Workers, _NemesisHandler
 
 moment, delay_s, note, *words = sys.argv[1:]
 pressed = threading.Lock()

@@ -7,7 +7,7 @@ from typing import Any
 
 from node_lab import MS, Lab
 
-from harness.checkers.reference.run_keys import KEK, wrapped_data_key
+from reprise.harness.checkers.reference.run_keys import KEK, wrapped_data_key
 
 
 def text(key_id: int) -> str:

@@ -2,11 +2,11 @@
 
 import signal
 
-from cluster.reference.encryption.identity import full_node_id
-from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.crash_points import CATALOGUE, FAILURE_POINTS
-from cluster.requests import CrashOrder, Request
-from harness.checkers.reference.durability.disk_ledgers import LedgerChecker
+from reprise.cluster.reference.encryption.identity import full_node_id
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.reference.node.crash_points import CATALOGUE, FAILURE_POINTS
+from reprise.cluster.requests import CrashOrder, Request
+from reprise.harness.checkers.reference.durability.disk_ledgers import LedgerChecker
 
 MS = 1_000_000
 SECOND = 1000 * MS

@@ -8,13 +8,13 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
-from cluster.reference.client import NodeConnection
-from cluster.reference.encryption.identity import full_node_id
-from cluster.reference.encryption.payloads import Registration
-from cluster.reference.machine.entries import encode_registration_payload
-from cluster.reference.node.config import NodeConfig
-from cluster.requests import Reply, Request
-from cluster.worlds.reference.local.world import LocalOptions, LocalWorld
+from reprise.cluster.reference.client import NodeConnection
+from reprise.cluster.reference.encryption.identity import full_node_id
+from reprise.cluster.reference.encryption.payloads import Registration
+from reprise.cluster.reference.machine.entries import encode_registration_payload
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.requests import Reply, Request
+from reprise.cluster.worlds.reference.local.world import LocalOptions, LocalWorld
 
 MS = 1_000_000
 SECOND = 1000 * MS

@@ -2,7 +2,15 @@
 
 from typing import Any
 
-from cluster.trace import Appended, Applied, Committed, Event, SnapshotTaken, Started, Stopped
+from reprise.cluster.trace import (
+    Appended,
+    Applied,
+    Committed,
+    Event,
+    SnapshotTaken,
+    Started,
+    Stopped,
+)
 
 
 def event(kind: Any, ms: int, node: str = "n1", incarnation: int = 1, **fields: Any) -> Event:

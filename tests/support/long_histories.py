@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from object_histories import OBJECTS
 
-from harness.history.operation import Operation
+from reprise.harness.history.operation import Operation
 
 CRASHED = 0.01
 READS_OF_ALL = {"set-full": 100, "causal-reverse": 100}

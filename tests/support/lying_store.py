@@ -19,7 +19,7 @@ from cheating_store import (
     with_value,
 )
 
-from cluster.systems.system import Fail, Missing
+from reprise.cluster.systems.system import Fail, Missing
 
 ABOUT_A_WRITE = {
     "drops": "acknowledges a write and does nothing",

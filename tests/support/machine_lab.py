@@ -11,17 +11,17 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import Any
 
-from cluster.reference.encryption.applier import EncryptionApplier
-from cluster.reference.encryption.payloads import Registration
-from cluster.reference.encryption.registry import writer_registry_for
-from cluster.reference.machine.components import Components
-from cluster.reference.machine.entries import encode_entry, encode_registration_payload
-from cluster.reference.machine.kv_requests import KvRequest, encode_kv
-from cluster.reference.machine.machine import MachineConfig, StateMachine
-from cluster.reference.machine.snapshot_stream import restore_pairs
-from cluster.reference.probe import Crash
-from cluster.reference.raft.messages import Entry
-from cluster.reference.storage.state_store import APPLIED_INDEX_KEY, StoreFailed
+from reprise.cluster.reference.encryption.applier import EncryptionApplier
+from reprise.cluster.reference.encryption.payloads import Registration
+from reprise.cluster.reference.encryption.registry import writer_registry_for
+from reprise.cluster.reference.machine.components import Components
+from reprise.cluster.reference.machine.entries import encode_entry, encode_registration_payload
+from reprise.cluster.reference.machine.kv_requests import KvRequest, encode_kv
+from reprise.cluster.reference.machine.machine import MachineConfig, StateMachine
+from reprise.cluster.reference.machine.snapshot_stream import restore_pairs
+from reprise.cluster.reference.probe import Crash
+from reprise.cluster.reference.raft.messages import Entry
+from reprise.cluster.reference.storage.state_store import APPLIED_INDEX_KEY, StoreFailed
 
 STORE_PATH = "n1/store"
 NODE = 0x1122334455660A0B

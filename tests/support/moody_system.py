@@ -5,8 +5,8 @@ import os
 import sys
 from pathlib import Path
 
-from commands.templates.system import Client as Plain
 from reprise import System
+from reprise.commands.templates.system import Client as Plain
 
 SERVER = Path(__file__).parents[2] / "commands" / "templates" / "server.py"
 PANIC = "seq 100; echo 'panic: no licence'; seq 500 | sed 's/^/\tframe /'; exit 2"

@@ -16,7 +16,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Self
 
-from cluster.worlds.network.faults import NodeInterface
+from reprise.cluster.worlds.network.faults import NodeInterface
 
 CLONE_NEWNET = 0x40000000
 CLIENT = "c1"

@@ -7,17 +7,17 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Any
 
-from cluster.reference.encryption.identity import full_node_id
-from cluster.reference.encryption.payloads import Registration
-from cluster.reference.machine.components import Components
-from cluster.reference.machine.entries import encode_registration_payload
-from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.node import Node
-from cluster.reference.probe import Crash
-from cluster.reference.raft.messages import Message
-from cluster.reference.storage.sim_disk import SimDisk
-from cluster.requests import CrashOrder, Reply, Request
-from cluster.trace import Event
+from reprise.cluster.reference.encryption.identity import full_node_id
+from reprise.cluster.reference.encryption.payloads import Registration
+from reprise.cluster.reference.machine.components import Components
+from reprise.cluster.reference.machine.entries import encode_registration_payload
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.reference.node.node import Node
+from reprise.cluster.reference.probe import Crash
+from reprise.cluster.reference.raft.messages import Message
+from reprise.cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.requests import CrashOrder, Reply, Request
+from reprise.cluster.trace import Event
 
 MS = 1_000_000
 

@@ -5,22 +5,22 @@ from __future__ import annotations
 from object_histories import drawn
 from object_oracles import ORACLES
 
-from harness.checkers.causal.consistency import CausalConsistency
-from harness.checkers.causal.guarantees import SessionGuarantees
-from harness.checkers.causal.versions import SessionVersions
-from harness.checkers.checker import Run
-from harness.checkers.objects.bank import Bank
-from harness.checkers.objects.counter_bounds import CounterBounds
-from harness.checkers.objects.fenced_lock import FencedLock
-from harness.checkers.objects.long_fork import LongFork
-from harness.checkers.objects.monotonic import Monotonic
-from harness.checkers.objects.set_full import SetFull
-from harness.checkers.objects.subkey_order import SubkeyOrder
-from harness.checkers.objects.total_queue import TotalQueue
-from harness.checkers.objects.unique_ids import UniqueIds
-from harness.checkers.objects.write_precedence import WritePrecedence
-from harness.checkers.partitioned_log.checker import LogOrder
-from harness.history.paired import paired
+from reprise.harness.checkers.causal.consistency import CausalConsistency
+from reprise.harness.checkers.causal.guarantees import SessionGuarantees
+from reprise.harness.checkers.causal.versions import SessionVersions
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.objects.bank import Bank
+from reprise.harness.checkers.objects.counter_bounds import CounterBounds
+from reprise.harness.checkers.objects.fenced_lock import FencedLock
+from reprise.harness.checkers.objects.long_fork import LongFork
+from reprise.harness.checkers.objects.monotonic import Monotonic
+from reprise.harness.checkers.objects.set_full import SetFull
+from reprise.harness.checkers.objects.subkey_order import SubkeyOrder
+from reprise.harness.checkers.objects.total_queue import TotalQueue
+from reprise.harness.checkers.objects.unique_ids import UniqueIds
+from reprise.harness.checkers.objects.write_precedence import WritePrecedence
+from reprise.harness.checkers.partitioned_log.checker import LogOrder
+from reprise.harness.history.paired import paired
 
 CHECKERS = {
     "total-queue": TotalQueue(),

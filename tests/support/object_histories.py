@@ -10,7 +10,7 @@ from __future__ import annotations
 
 import msgspec
 
-from harness.history.operation import Operation
+from reprise.harness.history.operation import Operation
 
 CRASHED, FAILED, SPOILED, FORGOTTEN = 0.12, 0.08, 0.12, 0.3
 THREADS = 3

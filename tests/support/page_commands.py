@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from commands.cli.error_handling import COMMANDS
+from reprise.commands.cli.error_handling import COMMANDS
 
 ROOT = Path(__file__).parents[2]
 PAGES = [ROOT / "README.md", *sorted(ROOT.glob("docs/*.md")), ROOT / "examples/systems/README.md"]
@@ -31,7 +31,7 @@ RUN_BY = {
     r"^docker compose run ": "tests/real/test_compose_verdict.py",
     r"^docker[ -]compose ": "tests/real/test_docker_compose.py",
     r"reprise keys protect |^vault |^export VAULT": "tests/real/test_vault.py",
-    r"reprise keys |\.start_node |node\.key$": "tests/real/test_data_keys_on_processes.py",
+    r"reprise keys |\.reference_node |node\.key$": "tests/real/test_data_keys_on_processes.py",
     r"reprise repair ": "tests/real/test_repair_on_processes.py",
     r" --hosts ": "tests/real/test_ssh_world.py",
     r" -m dask | --scheduler tcp:": "tests/real/test_many_machines.py",

@@ -6,8 +6,8 @@ from base64 import b64encode
 from collections.abc import Iterable, Iterator
 from pathlib import Path
 
-from harness.checkers.reference.run_keys import KEK, data_key, hidden
-from harness.history.operation import Operation
+from reprise.harness.checkers.reference.run_keys import KEK, data_key, hidden
+from reprise.harness.history.operation import Operation
 
 __all__ = ["KEYS", "files_of", "late_values", "readable"]
 

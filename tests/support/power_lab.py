@@ -10,8 +10,8 @@ from pathlib import Path
 
 from descriptors import closing_files_below
 
-from cluster.reference.storage.mounted_disk import MountedDisk
-from cluster.worlds.disks.mounted.power_disk import PowerDisk
+from reprise.cluster.reference.storage.mounted_disk import MountedDisk
+from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
 
 __all__ = ["MountedHost", "mounted_disk", "sync_directory"]
 

@@ -12,7 +12,7 @@ from collections.abc import Callable
 
 from raft_network import MS, STAGES, Network
 
-from cluster.reference.raft.core import Change, ChangeRefused, NotNow, Raft, TooManyInFlight
+from reprise.cluster.reference.raft.core import Change, ChangeRefused, NotNow, Raft, TooManyInFlight
 
 
 class Chaos:

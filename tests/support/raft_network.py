@@ -13,14 +13,14 @@ from collections.abc import Callable, Iterable
 
 import msgspec
 
-from cluster.reference.raft.configuration import (
+from reprise.cluster.reference.raft.configuration import (
     Configuration,
     decode_configuration,
     is_configuration,
 )
-from cluster.reference.raft.core import Change, Raft, RaftConfig, Restored
-from cluster.reference.raft.messages import Entry, HardState, Message, SnapshotMeta
-from cluster.reference.raft.ready import Ready
+from reprise.cluster.reference.raft.core import Change, Raft, RaftConfig, Restored
+from reprise.cluster.reference.raft.messages import Entry, HardState, Message, SnapshotMeta
+from reprise.cluster.reference.raft.ready import Ready
 
 MS = 1_000_000
 STAGES = ("before_send", "before_write", "before_sync", "before_promise", "before_apply")

@@ -2,8 +2,8 @@
 
 from raft_network import MS, NO_SNAPSHOT, Snapshots
 
-from cluster.reference.raft.core import Raft, RaftConfig, Restored
-from cluster.reference.raft.messages import AppendReply, Entry, HardState
+from reprise.cluster.reference.raft.core import Raft, RaftConfig, Restored
+from reprise.cluster.reference.raft.messages import AppendReply, Entry, HardState
 
 VOTERS = ("n1", "n2", "n3")
 NEW = HardState(0, "", 0)

@@ -7,8 +7,8 @@ import msgspec
 from appendix_a import equal_epoch_replay, example
 from frame_rows import assert_operations
 
-from commands.campaign.reference.real_nodes import execute
-from harness.store import Store
+from reprise.commands.campaign.reference.real_nodes import execute
+from reprise.harness.store import Store
 
 TIME_LIMIT_S = 90.0
 """For a scenario that ends with its last operation: long enough on a busy machine."""

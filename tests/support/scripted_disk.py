@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from cluster.worlds.disks.crash_images.losses import CrashState, Image, image_of
-from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
-from cluster.worlds.disks.recorded_operations import ROOT, Operation, Recording, Stack
+from reprise.cluster.worlds.disks.crash_images.losses import CrashState, Image, image_of
+from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
+from reprise.cluster.worlds.disks.recorded_operations import ROOT, Operation, Recording, Stack
 
 PAGE = 4096
 

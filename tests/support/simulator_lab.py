@@ -16,10 +16,10 @@ import textwrap
 import traceback
 from pathlib import Path
 
-from cluster.worlds.hosts.simulator.hosts import SUPERVISOR, SimulatedHosts
-from cluster.worlds.hosts.simulator.server import Ending, serve
-from cluster.worlds.hosts.simulator.simulator import simulate
-from cluster.worlds.hosts.simulator.supervisor import Simulation
+from reprise.cluster.worlds.hosts.simulator.hosts import SUPERVISOR, SimulatedHosts
+from reprise.cluster.worlds.hosts.simulator.server import Ending, serve
+from reprise.cluster.worlds.hosts.simulator.simulator import simulate
+from reprise.cluster.worlds.hosts.simulator.supervisor import Simulation
 
 NODES = ("n1", "n2")
 
@@ -72,7 +72,7 @@ def _run() -> None:
 if __name__ == "__main__":
     import pytest  # noqa: F401 - loaded once for all test files
 
-    import cluster.worlds.hosts.simulator.world  # noqa: F401 - the same
+    import reprise.cluster.worlds.hosts.simulator.world  # noqa: F401 - the same
 
     sys.path.append(str(Path(__file__).parent))
     serve(_run)

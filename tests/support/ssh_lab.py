@@ -16,14 +16,14 @@ from typing import Any
 
 import pytest
 
-from cluster.reference.node.config import NodeConfig
-from cluster.worlds.errors import WorldMissing
-from cluster.worlds.hosts.docker.cleanup import labels, remove_leftovers, this_harness
-from cluster.worlds.hosts.docker.daemon import connect, require_host
-from cluster.worlds.hosts.docker.network import make_network
-from cluster.worlds.hosts.ssh.addresses import SshAccess
-from cluster.worlds.reference.docker.image import host_image
-from cluster.worlds.reference.ssh.world import SshOptions, SshWorld
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.worlds.errors import WorldMissing
+from reprise.cluster.worlds.hosts.docker.cleanup import labels, remove_leftovers, this_harness
+from reprise.cluster.worlds.hosts.docker.daemon import connect, require_host
+from reprise.cluster.worlds.hosts.docker.network import make_network
+from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
+from reprise.cluster.worlds.reference.docker.image import host_image
+from reprise.cluster.worlds.reference.ssh.world import SshOptions, SshWorld
 
 COUNT = 4
 PLAIN = "plain"

@@ -2,11 +2,11 @@
 
 from msgspec.structs import replace
 
-from cluster.trace import Fault, Stopped
-from cluster.worlds.system.node import started
-from harness.checkers.checker import Run
-from harness.checkers.run.node_agreement import differences
-from harness.history.operation import NEMESIS, Operation
+from reprise.cluster.trace import Fault, Stopped
+from reprise.cluster.worlds.system.node import started
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.run.node_agreement import differences
+from reprise.harness.history.operation import NEMESIS, Operation
 
 NODES = ("n1", "n2", "n3")
 SECOND = 1_000_000_000

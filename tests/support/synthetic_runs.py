@@ -10,7 +10,7 @@ from __future__ import annotations
 import random
 from typing import Any
 
-from cluster.trace import (
+from reprise.cluster.trace import (
     Applied,
     Armed,
     Event,
@@ -22,8 +22,8 @@ from cluster.trace import (
     Started,
     Stopped,
 )
-from harness.history.operation import NEMESIS, Operation
-from reports.page import ReportData
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.reports.page import ReportData
 
 NODES = ("n1", "n2", "n3", "n4", "n5")
 SECOND = 1_000_000_000

@@ -8,15 +8,15 @@ from typing import Any
 
 import msgspec
 
-from cluster.trace import Event, Fault, Stopped, WorkLost
-from cluster.worlds.activity import ACTIVITY, ActivityWriter, Record
-from cluster.worlds.log_times import LOG, TIMES, LogMarks
-from cluster.worlds.system.node import started
-from harness.checkers.checker import Run
-from harness.checkers.objects.set_full import SetFull
-from harness.checkers.run.circumstances import WithCircumstances
-from harness.history.operation import Operation
-from harness.store import RunFolder
+from reprise.cluster.trace import Event, Fault, Stopped, WorkLost
+from reprise.cluster.worlds.activity import ACTIVITY, ActivityWriter, Record
+from reprise.cluster.worlds.log_times import LOG, TIMES, LogMarks
+from reprise.cluster.worlds.system.node import started
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.objects.set_full import SetFull
+from reprise.harness.checkers.run.circumstances import WithCircumstances
+from reprise.harness.history.operation import Operation
+from reprise.harness.store import RunFolder
 
 MS = 1_000_000
 NODES = ("n1", "n2", "n3")

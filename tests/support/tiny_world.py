@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Callable, Coroutine
 from typing import Any
 
-from cluster.worlds.reference.simulator.kernel import Kernel, SimMailbox
-from harness.history.operation import Operation
+from reprise.cluster.worlds.reference.simulator.kernel import Kernel, SimMailbox
+from reprise.harness.history.operation import Operation
 
 
 class TinyWorld:

@@ -10,9 +10,9 @@ from typing import Any
 
 from hypothesis import strategies as st
 
-from harness.checkers.transactions.history import load
-from harness.checkers.transactions.judge import judge
-from harness.history.operation import Operation
+from reprise.harness.checkers.transactions.history import load
+from reprise.harness.checkers.transactions.judge import judge
+from reprise.harness.history.operation import Operation
 
 Ended = tuple[str, list[list[Any]]]
 """How a transaction ended, and its micro-operations."""

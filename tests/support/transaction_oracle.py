@@ -13,10 +13,10 @@ from __future__ import annotations
 
 from itertools import permutations, product
 
-from harness.checkers.transactions.history import load
-from harness.checkers.transactions.judge import judge
-from harness.checkers.transactions.lattice import implied_models
-from harness.history.operation import Operation
+from reprise.harness.checkers.transactions.history import load
+from reprise.harness.checkers.transactions.judge import judge
+from reprise.harness.checkers.transactions.lattice import implied_models
+from reprise.harness.history.operation import Operation
 
 SESSIONS = {
     "strong-session-read-atomic": "read-atomic",

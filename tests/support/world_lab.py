@@ -17,14 +17,14 @@ import docker_lab
 import pytest
 import ssh_lab
 
-from cluster.reference.machine.components import Components
-from cluster.reference.node.config import NodeConfig
-from cluster.requests import Request
-from cluster.worlds.reference.local.world import LocalOptions, LocalWorld
-from cluster.worlds.reference.simulator.world import SimOptions, SimWorld
-from cluster.worlds.tape import Tape
-from nemesis.targets import leader_of
-from workloads.reference.leader_client import LeaderConnection
+from reprise.cluster.reference.machine.components import Components
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.requests import Request
+from reprise.cluster.worlds.reference.local.world import LocalOptions, LocalWorld
+from reprise.cluster.worlds.reference.simulator.world import SimOptions, SimWorld
+from reprise.cluster.worlds.tape import Tape
+from reprise.nemesis.targets import leader_of
+from reprise.workloads.reference.leader_client import LeaderConnection
 
 MS = 1_000_000
 SECOND = 1_000 * MS

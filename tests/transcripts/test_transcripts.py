@@ -42,8 +42,8 @@ from pathlib import Path
 import pytest
 from raft_network import MS, STAGES, Network, show, show_configuration, show_entries
 
-from cluster.reference.raft.core import Change, Raft
-from cluster.reference.raft.quorum import majority_value, vote_result
+from reprise.cluster.reference.raft.core import Change, Raft
+from reprise.cluster.reference.raft.quorum import majority_value, vote_result
 
 FOLDER = Path(__file__).parent
 REWRITE = "REPRISE_REWRITE_TRANSCRIPTS"

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from cluster.systems.placeholders import unknown_placeholders
-from harness.formats.edn import read_form
+from reprise.cluster.systems.placeholders import unknown_placeholders
+from reprise.harness.formats.edn import read_form
 
 ROOT = Path(__file__).parents[2]
 PACKAGES = ("cluster", "commands", "harness", "nemesis", "reports", "workloads")

@@ -129,7 +129,7 @@ def test_the_long_tier_runs_whole_unless_only_its_failures_are_asked_for(project
 
 def test_the_command_runs_a_part_and_accepts_the_options_of_earlier_releases(project):
     """Its exit code is that of pytest."""
-    project.program = ["commands.cli", "test"]
+    project.program = ["reprise.commands.cli", "test"]
     arguments = f"--long --part bugs -p xdist.plugin -n 0 {project.folder}"
 
     assert project.run(arguments, exit_code=1, fail="") == {"bug"}

@@ -46,7 +46,7 @@ def _stack(error: AssertionError) -> list[tuple[FrameType, int]]:
     return [
         (frame, line)
         for frame, line in stack
-        if frame.f_globals.get("__name__") != "workloads.jobs"
+        if frame.f_globals.get("__name__") != "reprise.workloads.jobs"
         # The insides of a library of assertions change with its version.
         and (frame is stack[0][0] or _LIBRARY not in frame.f_code.co_filename)
     ]

@@ -12,13 +12,13 @@ from collections.abc import Callable, Iterable
 from copy import copy
 from typing import Any, Final, NamedTuple
 
-from harness.generator import SECOND_NS
-from harness.history.paired import NEVER
-from harness.history.values import frozen
-from workloads.promise.calls import Call, CallLog, Moment
-from workloads.promise.definition import Definition
-from workloads.promise.parts import Action
-from workloads.promise.rules import PromiseMistake, violation, without_order
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.history.paired import NEVER
+from reprise.harness.history.values import frozen
+from reprise.workloads.promise.calls import Call, CallLog, Moment
+from reprise.workloads.promise.definition import Definition
+from reprise.workloads.promise.parts import Action
+from reprise.workloads.promise.rules import PromiseMistake, violation, without_order
 
 READS_MAX: Final = 10
 """Of a read with arguments, only so many of the newest are awaited."""

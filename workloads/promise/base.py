@@ -5,13 +5,13 @@ from __future__ import annotations
 from collections.abc import Hashable
 from typing import Any, ClassVar
 
-from harness.errors import UserMistake
-from harness.runner.test import Workload
-from workloads.promise.calls import Call, Moment
-from workloads.promise.checker import PromiseChecker
-from workloads.promise.definition import define
-from workloads.promise.load import Load
-from workloads.promise.parts import Action, Args_co
+from reprise.harness.errors import UserMistake
+from reprise.harness.runner.test import Workload
+from reprise.workloads.promise.calls import Call, Moment
+from reprise.workloads.promise.checker import PromiseChecker
+from reprise.workloads.promise.definition import define
+from reprise.workloads.promise.load import Load
+from reprise.workloads.promise.parts import Action, Args_co
 
 
 class Promise:

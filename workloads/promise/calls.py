@@ -10,10 +10,10 @@ from dataclasses import dataclass
 from operator import attrgetter
 from typing import Any, Final, Generic, NamedTuple
 
-from harness.history.paired import NEVER, Paired
-from harness.history.promised import ARGS, RESULT
-from workloads.promise.parts import Args_co
-from workloads.promise.results import restored
+from reprise.harness.history.paired import NEVER, Paired
+from reprise.harness.history.promised import ARGS, RESULT
+from reprise.workloads.promise.parts import Args_co
+from reprise.workloads.promise.results import restored
 
 IMMUTABLE: Final = frozenset({int, str, bytes, float, bool, type(None)})
 

@@ -10,24 +10,24 @@ from contextlib import suppress
 from operator import attrgetter
 from typing import Any, Final
 
-from harness.checkers.checker import Checker, Run, Verdict
-from harness.checkers.evidence import concluded, finding, obstructed
-from harness.checkers.run.circumstances import WithCircumstances
-from harness.checkers.run.read_back import all_can_serve, end_of_faults
-from harness.checkers.traits import Tick, Traits
-from harness.generator import SECOND_NS
-from harness.history.paired import NEVER, Paired, paired, shown
-from harness.history.promised import call_words, is_call, is_read
-from harness.history.values import frozen
-from workloads.promise.asserts import is_last_of_rule, name_of_assert
-from workloads.promise.calls import CallLog, Moment, call_of
-from workloads.promise.definition import Definition
-from workloads.promise.offenders import offending_values
-from workloads.promise.parts import Rule
-from workloads.promise.relapses import Relapses
-from workloads.promise.rules import Breach, Polling, PromiseMistake, Unmet, Wait, breach_of
-from workloads.promise.vanished import vanished_work
-from workloads.recognisable import FOLLOWED
+from reprise.harness.checkers.checker import Checker, Run, Verdict
+from reprise.harness.checkers.evidence import concluded, finding, obstructed
+from reprise.harness.checkers.run.circumstances import WithCircumstances
+from reprise.harness.checkers.run.read_back import all_can_serve, end_of_faults
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.history.paired import NEVER, Paired, paired, shown
+from reprise.harness.history.promised import call_words, is_call, is_read
+from reprise.harness.history.values import frozen
+from reprise.workloads.promise.asserts import is_last_of_rule, name_of_assert
+from reprise.workloads.promise.calls import CallLog, Moment, call_of
+from reprise.workloads.promise.definition import Definition
+from reprise.workloads.promise.offenders import offending_values
+from reprise.workloads.promise.parts import Rule
+from reprise.workloads.promise.relapses import Relapses
+from reprise.workloads.promise.rules import Breach, Polling, PromiseMistake, Unmet, Wait, breach_of
+from reprise.workloads.promise.vanished import vanished_work
+from reprise.workloads.recognisable import FOLLOWED
 
 _MODEL: Final = "model"
 _NO_ASSERTS: Final = "Python skips the asserts of all rules; unset PYTHONOPTIMIZE and leave out -O"
@@ -234,7 +234,7 @@ class _Judge:
 
     def model(self) -> None:
         """Search for a linearization of each key."""
-        from workloads.promise.model import WORK_MAX, check_model  # noqa: PLC0415 - loads numpy
+        from reprise.workloads.promise.model import WORK_MAX, check_model  # noqa: PLC0415 - loads numpy
 
         work = WORK_MAX // (_SHARE_WHILE_RUNNING if self._run.is_cut_off else 1)
         outcomes = check_model(self._definition, self._operations, work)

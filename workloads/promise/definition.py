@@ -7,9 +7,9 @@ from collections.abc import MutableMapping, MutableSequence, MutableSet
 from dataclasses import dataclass
 from typing import Any, Final
 
-from harness.history.operation import BESIDE_THE_LOAD
-from workloads.promise.calls import Moment
-from workloads.promise.parts import RULES, Action, Earlier, Rule, operation, read, takes
+from reprise.harness.history.operation import BESIDE_THE_LOAD
+from reprise.workloads.promise.calls import Moment
+from reprise.workloads.promise.parts import RULES, Action, Earlier, Rule, operation, read, takes
 
 _RESERVED: Final = ("acknowledged", "close", "key", "model", "name", "possible", "workload")
 

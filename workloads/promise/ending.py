@@ -18,9 +18,9 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from cluster.worlds.run_signals import RunSignals
-from cluster.worlds.time_spent import ENDING, LATE_EFFECTS
-from harness.generator import (
+from reprise.cluster.worlds.run_signals import RunSignals
+from reprise.cluster.worlds.time_spent import ENDING, LATE_EFFECTS
+from reprise.harness.generator import (
     PENDING,
     SECOND_NS,
     Answer,
@@ -34,17 +34,17 @@ from harness.generator import (
     sleep,
     time_limit,
 )
-from harness.history.operation import Operation
-from harness.history.paired import NEVER
-from harness.history.promised import ARGS, RESULT
-from workloads.ending import LAST_READS_NS, RETRY_NS, ReadLimits, at_each_node, when_due
-from workloads.promise.calls import Call, Moment
-from workloads.promise.definition import Definition
-from workloads.promise.load import Load
-from workloads.promise.parts import Action
-from workloads.promise.relapses import Relapses
-from workloads.promise.results import restored
-from workloads.promise.rules import Polling, PromiseMistake, Wait
+from reprise.harness.history.operation import Operation
+from reprise.harness.history.paired import NEVER
+from reprise.harness.history.promised import ARGS, RESULT
+from reprise.workloads.ending import LAST_READS_NS, RETRY_NS, ReadLimits, at_each_node, when_due
+from reprise.workloads.promise.calls import Call, Moment
+from reprise.workloads.promise.definition import Definition
+from reprise.workloads.promise.load import Load
+from reprise.workloads.promise.parts import Action
+from reprise.workloads.promise.relapses import Relapses
+from reprise.workloads.promise.results import restored
+from reprise.workloads.promise.rules import Polling, PromiseMistake, Wait
 
 _PAUSE_MAX_NS: Final = 2 * SECOND_NS
 _CONFIRMATIONS: Final = 12

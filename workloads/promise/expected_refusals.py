@@ -7,8 +7,8 @@ from collections import Counter
 from collections.abc import Callable
 from typing import Any, Final
 
-from cluster.requests import MISSING
-from workloads.promise.parts import Action
+from reprise.cluster.requests import MISSING
+from reprise.workloads.promise.parts import Action
 
 _IN_A_ROW: Final = 12
 """An undeclared refusal counts as an answer once a write has got it this often, between its last

@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any, Final
 
-from harness.history.values import frozen
-from workloads.promise.parts import Action
+from reprise.harness.history.values import frozen
+from reprise.workloads.promise.parts import Action
 
 FEW_VALUES: Final = 100
 """The ending of a run cannot go through every value of a longer list."""

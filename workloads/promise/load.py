@@ -14,24 +14,24 @@ from math import prod
 from random import Random
 from typing import Any, Final
 
-from cluster.requests import EXPECTED_REFUSAL
-from cluster.trace import Event, Fault, Stopped
-from cluster.worlds.run_signals import RunSignals, signals_of
-from harness.errors import UserMistake
-from harness.generator import Generator, RandomSource
-from harness.history.operation import Operation
-from harness.history.promised import ARGS, RESULT, call_value, is_call
-from harness.history.values import frozen
-from harness.user_files import mistake_in_file, words_of
-from workloads.operation_mix import Mix, NextOperation, NumbersUsed
-from workloads.promise.backlog import PromiseBacklog
-from workloads.promise.calls import Call, CallLog, copied
-from workloads.promise.definition import Definition
-from workloads.promise.expected_refusals import ExpectedRefusals
-from workloads.promise.listed_values import FEW_VALUES, StalledValues
-from workloads.promise.parts import Action, Earlier, Supplied, Unique, require_plain
-from workloads.promise.results import restored, stored
-from workloads.system_client import NodeCaller, Unsuccessful
+from reprise.cluster.requests import EXPECTED_REFUSAL
+from reprise.cluster.trace import Event, Fault, Stopped
+from reprise.cluster.worlds.run_signals import RunSignals, signals_of
+from reprise.harness.errors import UserMistake
+from reprise.harness.generator import Generator, RandomSource
+from reprise.harness.history.operation import Operation
+from reprise.harness.history.promised import ARGS, RESULT, call_value, is_call
+from reprise.harness.history.values import frozen
+from reprise.harness.user_files import mistake_in_file, words_of
+from reprise.workloads.operation_mix import Mix, NextOperation, NumbersUsed
+from reprise.workloads.promise.backlog import PromiseBacklog
+from reprise.workloads.promise.calls import Call, CallLog, copied
+from reprise.workloads.promise.definition import Definition
+from reprise.workloads.promise.expected_refusals import ExpectedRefusals
+from reprise.workloads.promise.listed_values import FEW_VALUES, StalledValues
+from reprise.workloads.promise.parts import Action, Earlier, Supplied, Unique, require_plain
+from reprise.workloads.promise.results import restored, stored
+from reprise.workloads.system_client import NodeCaller, Unsuccessful
 
 _SMALL_ANSWER: Final = 200
 """A read with more items becomes rarer, or the history would grow with the square of the time."""

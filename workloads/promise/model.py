@@ -16,17 +16,17 @@ from typing import Any, Final, NamedTuple
 import numpy as np
 from msgspec.structs import replace
 
-from cluster.systems.system import Fail
-from harness.checkers.checker import Valid
-from harness.checkers.linearizable.calls import Calls, Kind
-from harness.checkers.linearizable.search import Budget, Found, search
-from harness.checkers.linearizable.sequential import IMPOSSIBLE, Action, Model
-from harness.history.paired import NEVER, Paired
-from harness.history.promised import ARGS, call_words
-from harness.history.shown import brief
-from workloads.promise.calls import IMMUTABLE, Call, CallLog, Moment, call_of, copied
-from workloads.promise.definition import Definition
-from workloads.promise.rules import PromiseMistake, mistake_of
+from reprise.cluster.systems.system import Fail
+from reprise.harness.checkers.checker import Valid
+from reprise.harness.checkers.linearizable.calls import Calls, Kind
+from reprise.harness.checkers.linearizable.search import Budget, Found, search
+from reprise.harness.checkers.linearizable.sequential import IMPOSSIBLE, Action, Model
+from reprise.harness.history.paired import NEVER, Paired
+from reprise.harness.history.promised import ARGS, call_words
+from reprise.harness.history.shown import brief
+from reprise.workloads.promise.calls import IMMUTABLE, Call, CallLog, Moment, call_of, copied
+from reprise.workloads.promise.definition import Definition
+from reprise.workloads.promise.rules import PromiseMistake, mistake_of
 
 WORK_MAX: Final = 20_000_000
 """The budget of one search, in items of state that are copied. A clock would not be repeatable."""

@@ -16,8 +16,8 @@ from itertools import chain
 from types import FrameType
 from typing import Any, Final
 
-from workloads.promise.calls import Call
-from workloads.recognisable import Scalar, is_recognisable, scalars
+from reprise.workloads.promise.calls import Call
+from reprise.workloads.recognisable import Scalar, is_recognisable, scalars
 
 VALUES_MAX: Final = 5
 

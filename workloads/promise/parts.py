@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final, Generic, TypeAlias, TypeVar, overl
 
 import msgspec
 
-from harness.history.shown import brief
+from reprise.harness.history.shown import brief
 
 Args_co = TypeVar("Args_co", bound=tuple[Any, ...], covariant=True)
 _Value_co = TypeVar("_Value_co", covariant=True)

@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from harness.history.values import frozen
-from workloads.promise.calls import Call
-from workloads.promise.parts import Rule
-from workloads.promise.rules import Unmet
+from reprise.harness.history.values import frozen
+from reprise.workloads.promise.calls import Call
+from reprise.workloads.promise.parts import Rule
+from reprise.workloads.promise.rules import Unmet
 
 
 class Relapses:

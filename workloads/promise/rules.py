@@ -12,13 +12,13 @@ from enum import Enum, auto
 from pathlib import PurePath
 from typing import Any, Final, NamedTuple
 
-from harness.generator import SECOND_NS
-from harness.history.shown import brief
-from harness.history.values import frozen
-from harness.user_files import mistake_in_file, words_of
-from workloads.promise.calls import Call, Moment, copied
-from workloads.promise.definition import Definition
-from workloads.promise.parts import Rule
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.history.shown import brief
+from reprise.harness.history.values import frozen
+from reprise.harness.user_files import mistake_in_file, words_of
+from reprise.workloads.promise.calls import Call, Moment, copied
+from reprise.workloads.promise.definition import Definition
+from reprise.workloads.promise.parts import Rule
 
 BACKLOG_FACTOR: Final = 10
 """Answers that keep changing are polled this many times as long as those that stand still. A

@@ -9,13 +9,13 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Any
 
-from harness.history.operation import Operation
-from harness.history.paired import Paired
-from harness.history.values import frozen
-from workloads.promise.calls import CallLog, Moment, call_of
-from workloads.promise.definition import Definition
-from workloads.promise.parts import Action, Earlier, Rule, Unique
-from workloads.promise.rules import Breach, PromiseMistake, breach_of
+from reprise.harness.history.operation import Operation
+from reprise.harness.history.paired import Paired
+from reprise.harness.history.values import frozen
+from reprise.workloads.promise.calls import CallLog, Moment, call_of
+from reprise.workloads.promise.definition import Definition
+from reprise.workloads.promise.parts import Action, Earlier, Rule, Unique
+from reprise.workloads.promise.rules import Breach, PromiseMistake, breach_of
 
 
 def vanished_work(

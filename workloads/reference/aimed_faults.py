@@ -9,12 +9,12 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final
 
-from cluster.reference.group_keys import key_in
-from cluster.reference.machine.entries import OPCODE_REGISTRATION
-from harness.checkers.run.availability import CATCH_UP, RECOVERY_LIMIT_NS
-from harness.generator import SECOND_NS, Generator, clients, delay, nemesis, once, phases
-from harness.scenario import GROUPS_MAX
-from workloads.reference.registry_steps import (
+from reprise.cluster.reference.group_keys import key_in
+from reprise.cluster.reference.machine.entries import OPCODE_REGISTRATION
+from reprise.harness.checkers.run.availability import CATCH_UP, RECOVERY_LIMIT_NS
+from reprise.harness.generator import SECOND_NS, Generator, clients, delay, nemesis, once, phases
+from reprise.harness.scenario import GROUPS_MAX
+from reprise.workloads.reference.registry_steps import (
     ENDING_DEK,
     FILLER,
     after_acknowledged,

@@ -6,15 +6,15 @@ from typing import Any
 
 import msgspec
 
-from harness.runner.test import Workload
-from workloads.append import operations
-from workloads.reference.kv_checkers import shared_checkers
-from workloads.reference.transactions import TransactionClient, logged
+from reprise.harness.runner.test import Workload
+from reprise.workloads.append import operations
+from reprise.workloads.reference.kv_checkers import shared_checkers
+from reprise.workloads.reference.transactions import TransactionClient, logged
 
 
 def workload(options: Mapping[str, Any]) -> Workload:
     """Return the workload; `operations` lists its options."""
-    from harness.checkers.transactions.judge import Isolation  # noqa: PLC0415 - loads numpy
+    from reprise.harness.checkers.transactions.judge import Isolation  # noqa: PLC0415 - loads numpy
 
     groups = options.get("groups", 1)
     return msgspec.structs.replace(

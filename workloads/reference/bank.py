@@ -12,12 +12,12 @@ from typing import Any, ClassVar
 
 import msgspec
 
-from harness.checkers.objects.bank import Bank
-from harness.history.operation import Operation
-from harness.runner.test import Workload
-from workloads.bank import account_names, operations
-from workloads.reference.kv_checkers import logged_transaction, shared_checkers
-from workloads.reference.kv_client import KeyValueClient, KeyValueConnection
+from reprise.harness.checkers.objects.bank import Bank
+from reprise.harness.history.operation import Operation
+from reprise.harness.runner.test import Workload
+from reprise.workloads.bank import account_names, operations
+from reprise.workloads.reference.kv_checkers import logged_transaction, shared_checkers
+from reprise.workloads.reference.kv_client import KeyValueClient, KeyValueConnection
 
 OPENING = 10
 """Initial balance of an account."""

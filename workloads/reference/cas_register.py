@@ -12,16 +12,16 @@ from typing import Annotated, Any
 
 import msgspec
 
-from cluster.reference.group_keys import keys_over
-from cluster.worlds.tape import Stream
-from harness.check.run_checker import Linearizability
-from harness.checkers.reference.durability.acknowledged import logged_register
-from harness.generator import RandomSource, each_thread
-from harness.runner.test import Workload
-from harness.scenario import Percent
-from workloads.operation_mix import Mix, NextOperation, NumbersUsed
-from workloads.reference.kv_checkers import shared_checkers
-from workloads.reference.register import RegisterClient
+from reprise.cluster.reference.group_keys import keys_over
+from reprise.cluster.worlds.tape import Stream
+from reprise.harness.check.run_checker import Linearizability
+from reprise.harness.checkers.reference.durability.acknowledged import logged_register
+from reprise.harness.generator import RandomSource, each_thread
+from reprise.harness.runner.test import Workload
+from reprise.harness.scenario import Percent
+from reprise.workloads.operation_mix import Mix, NextOperation, NumbersUsed
+from reprise.workloads.reference.kv_checkers import shared_checkers
+from reprise.workloads.reference.register import RegisterClient
 
 VALUES = 3
 """Number of different values."""

@@ -10,11 +10,18 @@ from typing import Any
 
 import msgspec
 
-from harness.errors import UserMistake
-from harness.generator import PENDING, SECOND_NS, Answer, Context, Generator, refused_without_leader
-from harness.history.operation import Operation
-from harness.scenario import Seconds
-from harness.typed_values import converted
+from reprise.harness.errors import UserMistake
+from reprise.harness.generator import (
+    PENDING,
+    SECOND_NS,
+    Answer,
+    Context,
+    Generator,
+    refused_without_leader,
+)
+from reprise.harness.history.operation import Operation
+from reprise.harness.scenario import Seconds
+from reprise.harness.typed_values import converted
 
 ASK_AGAIN_NS = SECOND_NS // 10
 

@@ -9,9 +9,9 @@ from __future__ import annotations
 from base64 import b64encode
 from typing import Final
 
-from cluster.requests import Request
-from harness.checkers.reference.run_keys import wrapped_data_key
-from harness.history.operation import Operation
+from reprise.cluster.requests import Request
+from reprise.harness.checkers.reference.run_keys import wrapped_data_key
+from reprise.harness.history.operation import Operation
 
 FIRST_KEYS: Final = (1, 2)
 """The data keys of the bootstrap, for storage and raft."""

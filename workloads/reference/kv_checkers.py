@@ -7,17 +7,17 @@ acknowledged operation, so that the durability checker can look for it.
 
 from typing import Any
 
-from cluster.reference.node.fatal_errors import EXIT_MISTAKE
-from harness.checkers.checker import Checker
-from harness.checkers.reference.durability.acknowledged import Durability, Logged
-from harness.checkers.reference.raft.liveness import Liveness
-from harness.checkers.reference.raft.replica_agreement import Agreement
-from harness.checkers.reference.restart_loop import RestartLoop
-from harness.checkers.run.availability import Availability
-from harness.checkers.run.crash_facts import CrashFacts
-from harness.checkers.run.stats import Stats
-from harness.checkers.run.unexpected_exits import UnexpectedExits
-from harness.checkers.run.wrong_answers import WrongAnswers
+from reprise.cluster.reference.node.fatal_errors import EXIT_MISTAKE
+from reprise.harness.checkers.checker import Checker
+from reprise.harness.checkers.reference.durability.acknowledged import Durability, Logged
+from reprise.harness.checkers.reference.raft.liveness import Liveness
+from reprise.harness.checkers.reference.raft.replica_agreement import Agreement
+from reprise.harness.checkers.reference.restart_loop import RestartLoop
+from reprise.harness.checkers.run.availability import Availability
+from reprise.harness.checkers.run.crash_facts import CrashFacts
+from reprise.harness.checkers.run.stats import Stats
+from reprise.harness.checkers.run.unexpected_exits import UnexpectedExits
+from reprise.harness.checkers.run.wrong_answers import WrongAnswers
 
 
 def shared_checkers(

@@ -18,14 +18,19 @@ from typing import Any, ClassVar, Self
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.reference.machine.key_ranges import group_of
-from cluster.reference.machine.kv_requests import STALE, KvResponse, is_read_only, micro_operations
-from cluster.requests import Reply, Request
-from cluster.worlds.world import Connection, World, groups_of
-from harness.history.operation import Operation
-from harness.runner.client import WrongAnswer
-from workloads.reference.leader_client import LeaderConnection
+from reprise.cluster.decoding import prepared
+from reprise.cluster.reference.machine.key_ranges import group_of
+from reprise.cluster.reference.machine.kv_requests import (
+    STALE,
+    KvResponse,
+    is_read_only,
+    micro_operations,
+)
+from reprise.cluster.requests import Reply, Request
+from reprise.cluster.worlds.world import Connection, World, groups_of
+from reprise.harness.history.operation import Operation
+from reprise.harness.runner.client import WrongAnswer
+from reprise.workloads.reference.leader_client import LeaderConnection
 
 TIMEOUT_NS = 1_000_000_000
 """How long an operation waits for its answer."""

@@ -8,8 +8,8 @@ outcome there is no retry, because it would falsify the history.
 
 from typing import Any
 
-from cluster.requests import Reply, Request
-from cluster.worlds.world import Connection, World
+from reprise.cluster.requests import Reply, Request
+from reprise.cluster.worlds.world import Connection, World
 
 _MS = 1_000_000
 _RETRYABLE = ("NotLeader", "Unavailable")

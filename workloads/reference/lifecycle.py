@@ -22,9 +22,9 @@ from typing import Annotated, Any, Final, Literal
 
 import msgspec
 
-from cluster.reference.encryption.identity import full_node_id
-from cluster.reference.encryption.key_wrapping import WRAPPED_BYTES
-from cluster.reference.encryption.payloads import (
+from reprise.cluster.reference.encryption.identity import full_node_id
+from reprise.cluster.reference.encryption.key_wrapping import WRAPPED_BYTES
+from reprise.cluster.reference.encryption.payloads import (
     PURPOSE_RAFT,
     PURPOSE_STORAGE,
     SUB_TAG_ENABLE_RAFT_ENVELOPE,
@@ -33,23 +33,23 @@ from cluster.reference.encryption.payloads import (
     Registration,
     Rotation,
 )
-from cluster.reference.group_keys import keys_over
-from cluster.reference.machine.entries import (
+from reprise.cluster.reference.group_keys import keys_over
+from reprise.cluster.reference.machine.entries import (
     OPCODE_ROTATION,
     encode_bootstrap_payload,
     encode_rotation_payload,
 )
-from cluster.requests import Request
-from cluster.worlds.tape import Stream
-from cluster.worlds.world import World
-from harness.check.run_checker import Linearizability
-from harness.checkers.reference.durability.acknowledged import logged_register
-from harness.checkers.reference.raft.log_outcomes import outcomes_from_log
-from harness.checkers.reference.registry.checker import RegistryModel
-from harness.checkers.reference.registry.key_lifecycle import KeyLifecycle
-from harness.checkers.reference.run_keys import hidden, revealed, wrapped_data_key
-from harness.checkers.run.availability import RECOVERY_LIMIT_NS
-from harness.generator import (
+from reprise.cluster.requests import Request
+from reprise.cluster.worlds.tape import Stream
+from reprise.cluster.worlds.world import World
+from reprise.harness.check.run_checker import Linearizability
+from reprise.harness.checkers.reference.durability.acknowledged import logged_register
+from reprise.harness.checkers.reference.raft.log_outcomes import outcomes_from_log
+from reprise.harness.checkers.reference.registry.checker import RegistryModel
+from reprise.harness.checkers.reference.registry.key_lifecycle import KeyLifecycle
+from reprise.harness.checkers.reference.run_keys import hidden, revealed, wrapped_data_key
+from reprise.harness.checkers.run.availability import RECOVERY_LIMIT_NS
+from reprise.harness.generator import (
     SECOND_NS,
     Generator,
     concat,
@@ -63,17 +63,17 @@ from harness.generator import (
     time_limit,
     until_ok,
 )
-from harness.history.operation import Operation
-from harness.runner.test import Workload
-from harness.scenario import Percent
-from workloads.reference.key_changes import FIRST_KEYS, KEY_CHANGES, key_request
-from workloads.reference.kv_checkers import shared_checkers
-from workloads.reference.kv_client import TIMEOUT_NS, KeyValueConnection, answers_understood
-from workloads.reference.leader_client import LeaderConnection
-from workloads.reference.poisons import COLLIDING, POISONS, ending
-from workloads.reference.register import RegisterClient
-from workloads.reference.registry import RegistryClient
-from workloads.register import register_load
+from reprise.harness.history.operation import Operation
+from reprise.harness.runner.test import Workload
+from reprise.harness.scenario import Percent
+from reprise.workloads.reference.key_changes import FIRST_KEYS, KEY_CHANGES, key_request
+from reprise.workloads.reference.kv_checkers import shared_checkers
+from reprise.workloads.reference.kv_client import TIMEOUT_NS, KeyValueConnection, answers_understood
+from reprise.workloads.reference.leader_client import LeaderConnection
+from reprise.workloads.reference.poisons import COLLIDING, POISONS, ending
+from reprise.workloads.reference.register import RegisterClient
+from reprise.workloads.reference.registry import RegistryClient
+from reprise.workloads.register import register_load
 
 _MS = 1_000_000
 

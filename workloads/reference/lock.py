@@ -10,13 +10,13 @@ from typing import Any
 
 import msgspec
 
-from harness.check.run_checker import LinearizableObject
-from harness.checkers.objects.fenced_lock import FencedLock
-from harness.history.operation import Operation
-from harness.runner.test import Workload
-from workloads.lock import operations
-from workloads.reference.kv_checkers import logged_transaction, shared_checkers
-from workloads.reference.kv_client import KeyValueClient, KeyValueConnection
+from reprise.harness.check.run_checker import LinearizableObject
+from reprise.harness.checkers.objects.fenced_lock import FencedLock
+from reprise.harness.history.operation import Operation
+from reprise.harness.runner.test import Workload
+from reprise.workloads.lock import operations
+from reprise.workloads.reference.kv_checkers import logged_transaction, shared_checkers
+from reprise.workloads.reference.kv_client import KeyValueClient, KeyValueConnection
 
 HOLDER, FENCE, RESOURCE = "lock", "fence", "resource"
 

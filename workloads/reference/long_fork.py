@@ -15,13 +15,13 @@ from typing import Annotated, Any
 
 import msgspec
 
-from cluster.worlds.tape import Stream
-from harness.checkers.objects.long_fork import LongFork
-from harness.generator import Generatorish, RandomSource, each_thread, limit, phases
-from harness.runner.test import Workload
-from workloads.operation_mix import Mix, NextOperation, NumbersUsed
-from workloads.reference.kv_checkers import shared_checkers
-from workloads.reference.transactions import TransactionClient, logged
+from reprise.cluster.worlds.tape import Stream
+from reprise.harness.checkers.objects.long_fork import LongFork
+from reprise.harness.generator import Generatorish, RandomSource, each_thread, limit, phases
+from reprise.harness.runner.test import Workload
+from reprise.workloads.operation_mix import Mix, NextOperation, NumbersUsed
+from reprise.workloads.reference.kv_checkers import shared_checkers
+from reprise.workloads.reference.transactions import TransactionClient, logged
 
 GROUPS_READ = 2
 """Reads choose among this many groups: the current one and those before it."""
@@ -45,7 +45,7 @@ def workload(options: Mapping[str, Any]) -> Workload:
     """Return the workload. Options: `group_size`, `read_percent`; the other operations
     are writes.
     """
-    from harness.checkers.transactions.judge import Isolation  # noqa: PLC0415 - loads numpy
+    from reprise.harness.checkers.transactions.judge import Isolation  # noqa: PLC0415 - loads numpy
 
     size: int = options["group_size"]
     reached = NumbersUsed()

@@ -15,10 +15,10 @@ from typing import Annotated, Any, Literal
 
 import msgspec
 
-from cluster.worlds.tape import Stream
-from cluster.worlds.world import World
-from harness.checkers.reference.mvcc.timestamp_reads import TimestampReads
-from harness.generator import (
+from reprise.cluster.worlds.tape import Stream
+from reprise.cluster.worlds.world import World
+from reprise.harness.checkers.reference.mvcc.timestamp_reads import TimestampReads
+from reprise.harness.generator import (
     RandomSource,
     delay,
     each_thread,
@@ -28,12 +28,12 @@ from harness.generator import (
     sleep,
     until_ok,
 )
-from harness.history.operation import Operation
-from harness.runner.test import Workload
-from harness.scenario import Count, Percent
-from workloads.operation_mix import Mix, NextOperation, NumbersUsed
-from workloads.reference.kv_checkers import logged_transaction, shared_checkers
-from workloads.reference.kv_client import KeyValueClient, KeyValueConnection
+from reprise.harness.history.operation import Operation
+from reprise.harness.runner.test import Workload
+from reprise.harness.scenario import Count, Percent
+from reprise.workloads.operation_mix import Mix, NextOperation, NumbersUsed
+from reprise.workloads.reference.kv_checkers import logged_transaction, shared_checkers
+from reprise.workloads.reference.kv_client import KeyValueClient, KeyValueConnection
 
 _MS = 1_000_000
 _STEPS_BACK = (1, 3, 10, 30, 100)

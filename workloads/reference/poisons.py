@@ -11,12 +11,12 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any, Final
 
-from cluster.reference.encryption.identity import full_node_id, node16
-from cluster.reference.encryption.payloads import Bootstrap
-from cluster.reference.group_keys import key_in
-from cluster.reference.machine.entries import encode_bootstrap_payload
-from harness.checkers.run.availability import CATCH_UP, RESTART_HALTED
-from harness.generator import (
+from reprise.cluster.reference.encryption.identity import full_node_id, node16
+from reprise.cluster.reference.encryption.payloads import Bootstrap
+from reprise.cluster.reference.group_keys import key_in
+from reprise.cluster.reference.machine.entries import encode_bootstrap_payload
+from reprise.harness.checkers.run.availability import CATCH_UP, RESTART_HALTED
+from reprise.harness.generator import (
     NOTHING,
     SECOND_NS,
     Generator,
@@ -27,8 +27,13 @@ from harness.generator import (
     phases,
     sleep,
 )
-from workloads.reference.registry_steps import ENDING_DEK, after_acknowledged, registration, retried
-from workloads.reference.rollbacks import FAULTS_BEFORE, WithRollback
+from reprise.workloads.reference.registry_steps import (
+    ENDING_DEK,
+    after_acknowledged,
+    registration,
+    retried,
+)
+from reprise.workloads.reference.rollbacks import FAULTS_BEFORE, WithRollback
 
 COLLIDING = ("n498", "n784")
 """Two names whose identities have the same low 16 bits."""

@@ -12,13 +12,13 @@ from typing import Any, ClassVar
 
 import msgspec
 
-from harness.check.run_checker import LinearizableObject
-from harness.checkers.objects.total_queue import TotalQueue
-from harness.history.operation import Operation
-from harness.runner.test import Workload
-from workloads.queue import operations
-from workloads.reference.kv_checkers import logged_transaction, shared_checkers
-from workloads.reference.kv_client import KeyValueClient, KeyValueConnection
+from reprise.harness.check.run_checker import LinearizableObject
+from reprise.harness.checkers.objects.total_queue import TotalQueue
+from reprise.harness.history.operation import Operation
+from reprise.harness.runner.test import Workload
+from reprise.workloads.queue import operations
+from reprise.workloads.reference.kv_checkers import logged_transaction, shared_checkers
+from reprise.workloads.reference.kv_client import KeyValueClient, KeyValueConnection
 
 KEY = "queue"
 """The key of the queue, a list."""

@@ -5,15 +5,15 @@ from typing import Any
 
 import msgspec
 
-from cluster.reference.group_keys import keys_over
-from harness.check.run_checker import Linearizability
-from harness.checkers.reference.durability.acknowledged import logged_register
-from harness.checkers.reference.raft.log_outcomes import outcomes_from_log
-from harness.history.operation import Operation
-from harness.runner.test import Workload
-from workloads.reference.kv_checkers import shared_checkers
-from workloads.reference.kv_client import KeyValueClient, KeyValueConnection
-from workloads.register import operations
+from reprise.cluster.reference.group_keys import keys_over
+from reprise.harness.check.run_checker import Linearizability
+from reprise.harness.checkers.reference.durability.acknowledged import logged_register
+from reprise.harness.checkers.reference.raft.log_outcomes import outcomes_from_log
+from reprise.harness.history.operation import Operation
+from reprise.harness.runner.test import Workload
+from reprise.workloads.reference.kv_checkers import shared_checkers
+from reprise.workloads.reference.kv_client import KeyValueClient, KeyValueConnection
+from reprise.workloads.register import operations
 
 
 class RegisterClient(KeyValueClient):

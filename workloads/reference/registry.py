@@ -22,23 +22,23 @@ from typing import Annotated, Any, Final, Literal
 
 import msgspec
 
-from cluster.reference.encryption.payloads import Registration
-from cluster.reference.group_keys import key_in
-from cluster.reference.machine.entries import (
+from reprise.cluster.reference.encryption.payloads import Registration
+from reprise.cluster.reference.group_keys import key_in
+from reprise.cluster.reference.machine.entries import (
     OPCODE_REGISTRATION,
     encode_registration_payload,
 )
-from cluster.reference.machine.key_ranges import group_of
-from cluster.requests import Reply, Request
-from cluster.worlds.tape import Stream
-from cluster.worlds.world import World, groups_of
-from harness.checkers.reference.durability.acknowledged import logged_register
-from harness.checkers.reference.registry.checker import RegistryModel
-from harness.checkers.reference.registry.key_lifecycle import KeyRules
-from harness.checkers.reference.registry.key_model import KEY_AGES
-from harness.checkers.reference.replay_window import ReplayWindow
-from harness.errors import UserMistake
-from harness.generator import (
+from reprise.cluster.reference.machine.key_ranges import group_of
+from reprise.cluster.requests import Reply, Request
+from reprise.cluster.worlds.tape import Stream
+from reprise.cluster.worlds.world import World, groups_of
+from reprise.harness.checkers.reference.durability.acknowledged import logged_register
+from reprise.harness.checkers.reference.registry.checker import RegistryModel
+from reprise.harness.checkers.reference.registry.key_lifecycle import KeyRules
+from reprise.harness.checkers.reference.registry.key_model import KEY_AGES
+from reprise.harness.checkers.reference.replay_window import ReplayWindow
+from reprise.harness.errors import UserMistake
+from reprise.harness.generator import (
     SECOND_NS,
     Context,
     Generator,
@@ -47,11 +47,11 @@ from harness.generator import (
     once,
     phases,
 )
-from harness.history.operation import Operation
-from harness.runner.test import Workload
-from harness.scenario import Percent
-from workloads.exact import CLOSING
-from workloads.reference.aimed_faults import (
+from reprise.harness.history.operation import Operation
+from reprise.harness.runner.test import Workload
+from reprise.harness.scenario import Percent
+from reprise.workloads.exact import CLOSING
+from reprise.workloads.reference.aimed_faults import (
     AIMED_KILL,
     AIMED_POWER_LOSS,
     AIMED_SNAPSHOT,
@@ -59,12 +59,12 @@ from workloads.reference.aimed_faults import (
     aimed_power_loss,
     aimed_snapshot,
 )
-from workloads.reference.fixed import Step, fixed_load, steps_from
-from workloads.reference.key_changes import CUTOVERS, KEY_CHANGES, key_request
-from workloads.reference.kv_checkers import shared_checkers
-from workloads.reference.kv_client import answers_understood
-from workloads.reference.leader_client import LeaderConnection
-from workloads.reference.poisons import (
+from reprise.workloads.reference.fixed import Step, fixed_load, steps_from
+from reprise.workloads.reference.key_changes import CUTOVERS, KEY_CHANGES, key_request
+from reprise.workloads.reference.kv_checkers import shared_checkers
+from reprise.workloads.reference.kv_client import answers_understood
+from reprise.workloads.reference.leader_client import LeaderConnection
+from reprise.workloads.reference.poisons import (
     COLLIDING,
     HALT_STRIKES,
     LAST_WRITE,
@@ -74,7 +74,7 @@ from workloads.reference.poisons import (
     ending,
     last_write,
 )
-from workloads.reference.registry_keys import (
+from reprise.workloads.reference.registry_keys import (
     DATA_KEY,
     IN_TURN,
     KEY_OPTIONS,
@@ -86,7 +86,7 @@ from workloads.reference.registry_keys import (
     has_data_keys,
     key_plan,
 )
-from workloads.reference.registry_steps import ENDING_DEK, registration
+from reprise.workloads.reference.registry_steps import ENDING_DEK, registration
 
 _MS = 1_000_000
 TIMEOUT_NS = 1000 * _MS

@@ -15,8 +15,8 @@ from typing import Annotated, Any, Final, Literal
 
 import msgspec
 
-from harness.checkers.reference.registry.key_model import KEY_AGES
-from harness.generator import (
+from reprise.harness.checkers.reference.registry.key_model import KEY_AGES
+from reprise.harness.generator import (
     PENDING,
     SECOND_NS,
     Answer,
@@ -28,9 +28,9 @@ from harness.generator import (
     phases,
     sleep,
 )
-from harness.history.operation import Operation
-from workloads.reference.key_changes import CUTOVERS, FIRST_KEYS
-from workloads.reference.registry_steps import after_acknowledged, retried
+from reprise.harness.history.operation import Operation
+from reprise.workloads.reference.key_changes import CUTOVERS, FIRST_KEYS
+from reprise.workloads.reference.registry_steps import after_acknowledged, retried
 
 DATA_KEY: Final = "data_key"
 NO_KEYS: Final = "none"

@@ -6,9 +6,9 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.reference.encryption.identity import full_node_id
-from harness.checkers.run.availability import RECOVERY_LIMIT_NS
-from harness.generator import (
+from reprise.cluster.reference.encryption.identity import full_node_id
+from reprise.harness.checkers.run.availability import RECOVERY_LIMIT_NS
+from reprise.harness.generator import (
     PENDING,
     SECOND_NS,
     Answer,
@@ -20,7 +20,7 @@ from harness.generator import (
     time_limit,
     until_ok,
 )
-from harness.history.operation import Operation
+from reprise.harness.history.operation import Operation
 
 ENDING_DEK: Final = 9
 """The data key of the rows that the end of a run makes; the load never uses it."""

@@ -12,15 +12,15 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.reference.encryption.registry_rows import (
+from reprise.cluster.reference.encryption.registry_rows import (
     RegistryKeyMalformed,
     RegistryRow,
     RegistryValueMalformed,
     decode_key,
     decode_row,
 )
-from cluster.reference.group_keys import key_in
-from harness.generator import (
+from reprise.cluster.reference.group_keys import key_in
+from reprise.harness.generator import (
     NOTHING,
     PENDING,
     SECOND_NS,
@@ -32,9 +32,9 @@ from harness.generator import (
     phases,
     sleep,
 )
-from harness.history.operation import Operation
-from harness.scenario import GROUPS_MAX
-from workloads.reference.registry_steps import ENDING_DEK, FILLER
+from reprise.harness.history.operation import Operation
+from reprise.harness.scenario import GROUPS_MAX
+from reprise.workloads.reference.registry_steps import ENDING_DEK, FILLER
 
 _ALL: Final = {"targets": ["all"]}
 _SNAPSHOT: Final = ({"f": "snapshot", "value": {}}, sleep(SECOND_NS // 2))

@@ -16,15 +16,15 @@ from typing import Annotated, Any
 
 import msgspec
 
-from cluster.worlds.tape import Stream
-from harness.checkers.causal.guarantees import SessionGuarantees
-from harness.checkers.reference.durability.acknowledged import logged_register
-from harness.generator import RandomSource, each_thread
-from harness.history.operation import Operation
-from harness.runner.test import Workload
-from workloads.operation_mix import Mix, NextOperation, NumbersUsed
-from workloads.reference.kv_checkers import shared_checkers
-from workloads.reference.kv_client import KeyValueClient, KeyValueConnection
+from reprise.cluster.worlds.tape import Stream
+from reprise.harness.checkers.causal.guarantees import SessionGuarantees
+from reprise.harness.checkers.reference.durability.acknowledged import logged_register
+from reprise.harness.generator import RandomSource, each_thread
+from reprise.harness.history.operation import Operation
+from reprise.harness.runner.test import Workload
+from reprise.workloads.operation_mix import Mix, NextOperation, NumbersUsed
+from reprise.workloads.reference.kv_checkers import shared_checkers
+from reprise.workloads.reference.kv_client import KeyValueClient, KeyValueConnection
 
 
 class SessionClient(KeyValueClient):
@@ -62,7 +62,7 @@ def workload(options: Mapping[str, Any]) -> Workload:
     """Return the workload. Options: `keys` (how many), `read_percent`; the other operations are
     writes.
     """
-    from harness.checkers.causal.consistency import CausalConsistency  # noqa: PLC0415 - loads numpy
+    from reprise.harness.checkers.causal.consistency import CausalConsistency  # noqa: PLC0415 - loads numpy
 
     keys = [f"s{number}" for number in range(options["keys"])]
 

@@ -11,13 +11,13 @@ from typing import Any, ClassVar
 
 import msgspec
 
-from cluster.reference.group_keys import key_in
-from harness.checkers.objects.set_full import SetFull
-from harness.history.operation import Operation
-from harness.runner.test import Workload
-from workloads.reference.kv_checkers import shared_checkers
-from workloads.reference.kv_client import KeyValueClient, KeyValueConnection
-from workloads.set import operations
+from reprise.cluster.reference.group_keys import key_in
+from reprise.harness.checkers.objects.set_full import SetFull
+from reprise.harness.history.operation import Operation
+from reprise.harness.runner.test import Workload
+from reprise.workloads.reference.kv_checkers import shared_checkers
+from reprise.workloads.reference.kv_client import KeyValueClient, KeyValueConnection
+from reprise.workloads.set import operations
 
 KEY = "set"
 """The key of the set, a list; the part of another group is `KEY.1` or the like."""

@@ -10,10 +10,10 @@ from typing import Any, ClassVar
 
 import msgspec
 
-from cluster.reference.group_keys import key_in
-from harness.history.operation import Operation
-from workloads.reference.kv_checkers import logged_transaction
-from workloads.reference.kv_client import KeyValueClient, KeyValueConnection
+from reprise.cluster.reference.group_keys import key_in
+from reprise.harness.history.operation import Operation
+from reprise.workloads.reference.kv_checkers import logged_transaction
+from reprise.workloads.reference.kv_client import KeyValueClient, KeyValueConnection
 
 
 def _requested(operations: list[list[Any]], groups: int) -> list[list[Any]]:

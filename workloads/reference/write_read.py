@@ -13,13 +13,13 @@ from typing import Annotated, Any
 
 import msgspec
 
-from cluster.worlds.tape import Stream
-from harness.runner.test import Workload
-from harness.scenario import Percent
-from workloads.operation_mix import Mix, NumbersUsed
-from workloads.reference.kv_checkers import shared_checkers
-from workloads.reference.transactions import TransactionClient, logged
-from workloads.transactions import last_reads, unique_writes
+from reprise.cluster.worlds.tape import Stream
+from reprise.harness.runner.test import Workload
+from reprise.harness.scenario import Percent
+from reprise.workloads.operation_mix import Mix, NumbersUsed
+from reprise.workloads.reference.kv_checkers import shared_checkers
+from reprise.workloads.reference.transactions import TransactionClient, logged
+from reprise.workloads.transactions import last_reads, unique_writes
 
 OPTIONS: dict[str, Any] = {
     "keys": Annotated[int, msgspec.Meta(ge=1, le=100)],
@@ -46,7 +46,7 @@ def workload(options: Mapping[str, Any]) -> Workload:
     """Return the workload. Options: `keys` at a time, `writes_max`, `length_max`, `read_percent`,
     `insists`.
     """
-    from harness.checkers.transactions.judge import Isolation  # noqa: PLC0415 - loads numpy
+    from reprise.harness.checkers.transactions.judge import Isolation  # noqa: PLC0415 - loads numpy
 
     groups = options.get("groups", 1)
     keys, uses_max = max(options["keys"], groups), options["writes_max"]

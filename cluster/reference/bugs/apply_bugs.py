@@ -6,16 +6,20 @@ Known from real stores.
 from collections.abc import Iterator, Sequence
 from typing import Any
 
-from cluster.reference.bugs.bug import BugScenario, bug_of
-from cluster.reference.machine.entries import OPCODE_KV, body_of, opcode_of
-from cluster.reference.machine.kv_requests import KvRequest, KvResponse, decode_kv
-from cluster.reference.machine.machine import StateMachine
-from cluster.reference.machine.outcome import Outcome
-from cluster.reference.machine.rows import SESSION_PREFIX, USER_PREFIX
-from cluster.reference.machine.snapshot_stream import SnapshotHeader, encode_dump, encode_header
-from cluster.reference.node.replica import Replica
-from cluster.reference.raft.messages import Entry
-from cluster.reference.storage.state_store import APPLIED_INDEX_KEY
+from reprise.cluster.reference.bugs.bug import BugScenario, bug_of
+from reprise.cluster.reference.machine.entries import OPCODE_KV, body_of, opcode_of
+from reprise.cluster.reference.machine.kv_requests import KvRequest, KvResponse, decode_kv
+from reprise.cluster.reference.machine.machine import StateMachine
+from reprise.cluster.reference.machine.outcome import Outcome
+from reprise.cluster.reference.machine.rows import SESSION_PREFIX, USER_PREFIX
+from reprise.cluster.reference.machine.snapshot_stream import (
+    SnapshotHeader,
+    encode_dump,
+    encode_header,
+)
+from reprise.cluster.reference.node.replica import Replica
+from reprise.cluster.reference.raft.messages import Entry
+from reprise.cluster.reference.storage.state_store import APPLIED_INDEX_KEY
 
 _BETWEEN = "eng.after_apply_before_set_applied"
 """The crash point these bugs add between effect and index. A correct machine writes

@@ -8,8 +8,7 @@ from typing import Any
 
 import msgspec
 
-from cluster.old_fields import OldFields
-from cluster.reference.machine.components import Components
+from reprise.cluster.reference.machine.components import Components
 
 
 class BugScenario(msgspec.Struct, frozen=True, kw_only=True):
@@ -30,7 +29,7 @@ class BugScenario(msgspec.Struct, frozen=True, kw_only=True):
     time_limit_s: float = 6.0
 
 
-class Bug(msgspec.Struct, frozen=True, kw_only=True, metaclass=OldFields):
+class Bug(msgspec.Struct, frozen=True, kw_only=True):
     """One seeded bug.
 
     `title` says in one sentence what is broken, `source` where that mistake was made or is

@@ -1,6 +1,6 @@
 """All seeded bugs by id. Add a new module of bugs to `_ALL`."""
 
-from cluster.reference.bugs import (
+from reprise.cluster.reference.bugs import (
     apply_bugs,
     commit_bugs,
     disk_bugs,
@@ -15,9 +15,9 @@ from cluster.reference.bugs import (
     snapshot_bugs,
     version_bugs,
 )
-from cluster.reference.bugs.bug import Bug
-from cluster.reference.bugs.pending import PENDING
-from cluster.reference.machine.components import Components
+from reprise.cluster.reference.bugs.bug import Bug
+from reprise.cluster.reference.bugs.pending import PENDING
+from reprise.cluster.reference.machine.components import Components
 
 __all__ = ["CATALOGUE", "PENDING", "UnknownBug", "get", "node_parts", "parts_with"]
 

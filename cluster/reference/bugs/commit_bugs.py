@@ -7,12 +7,12 @@ from typing import Any
 
 import msgspec
 
-from cluster.reference.bugs.bug import BugScenario, bug_of
-from cluster.reference.raft.configuration import Configuration
-from cluster.reference.raft.core import Raft
-from cluster.reference.raft.messages import Entry, HardState, SnapshotMeta
-from cluster.reference.raft.progress import Progress
-from cluster.reference.raft.quorum import agreed_value, majority_value
+from reprise.cluster.reference.bugs.bug import BugScenario, bug_of
+from reprise.cluster.reference.raft.configuration import Configuration
+from reprise.cluster.reference.raft.core import Raft
+from reprise.cluster.reference.raft.messages import Entry, HardState, SnapshotMeta
+from reprise.cluster.reference.raft.progress import Progress
+from reprise.cluster.reference.raft.quorum import agreed_value, majority_value
 
 
 class AloneWithoutSync(Raft):

@@ -5,14 +5,14 @@ Known from real systems.
 
 from typing import Any
 
-from cluster.reference.bugs.bug import BugScenario, bug_of
-from cluster.reference.node.journal import Journal
-from cluster.reference.node.replica import Replica
-from cluster.reference.raft.config import Restored
-from cluster.reference.raft.core import Raft
-from cluster.reference.raft.errors import RaftInvariantBroken
-from cluster.reference.storage.disk import DiskFault, DiskFull
-from cluster.reference.storage.wal import WriteAheadLog
+from reprise.cluster.reference.bugs.bug import BugScenario, bug_of
+from reprise.cluster.reference.node.journal import Journal
+from reprise.cluster.reference.node.replica import Replica
+from reprise.cluster.reference.raft.config import Restored
+from reprise.cluster.reference.raft.core import Raft
+from reprise.cluster.reference.raft.errors import RaftInvariantBroken
+from reprise.cluster.reference.storage.disk import DiskFault, DiskFull
+from reprise.cluster.reference.storage.wal import WriteAheadLog
 
 
 class _FaultyLogDisk:

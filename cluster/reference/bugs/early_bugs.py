@@ -10,15 +10,15 @@ wrong use of the old state.
 
 from collections.abc import Sequence
 
-from cluster.reference.bugs.bug import BugScenario, bug_of
-from cluster.reference.machine.entries import (
+from reprise.cluster.reference.bugs.bug import BugScenario, bug_of
+from reprise.cluster.reference.machine.entries import (
     OPCODE_KV,
     body_of,
     encode_entry,
     opcode_of,
     proposal_id_of,
 )
-from cluster.reference.machine.kv_requests import (
+from reprise.cluster.reference.machine.kv_requests import (
     KvRequest,
     KvResponse,
     MicroOperation,
@@ -26,12 +26,12 @@ from cluster.reference.machine.kv_requests import (
     encode_value,
     micro_operations,
 )
-from cluster.reference.machine.machine import StateMachine
-from cluster.reference.machine.outcome import Outcome
-from cluster.reference.machine.rows import USER_PREFIX, user_key
-from cluster.reference.machine.transactions import Changes, transact
-from cluster.reference.node.replica import Replica
-from cluster.reference.raft.messages import Entry
+from reprise.cluster.reference.machine.machine import StateMachine
+from reprise.cluster.reference.machine.outcome import Outcome
+from reprise.cluster.reference.machine.rows import USER_PREFIX, user_key
+from reprise.cluster.reference.machine.transactions import Changes, transact
+from reprise.cluster.reference.node.replica import Replica
+from reprise.cluster.reference.raft.messages import Entry
 
 _PAST = USER_PREFIX + b"\x00past|"
 _PAST_MAX = 8

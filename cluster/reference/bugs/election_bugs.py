@@ -9,10 +9,16 @@ from typing import Any
 
 import msgspec
 
-from cluster.reference.bugs.bug import BugScenario, bug_of
-from cluster.reference.raft.config import Restored
-from cluster.reference.raft.core import Raft
-from cluster.reference.raft.messages import Entry, HardState, Message, VoteReply, VoteRequest
+from reprise.cluster.reference.bugs.bug import BugScenario, bug_of
+from reprise.cluster.reference.raft.config import Restored
+from reprise.cluster.reference.raft.core import Raft
+from reprise.cluster.reference.raft.messages import (
+    Entry,
+    HardState,
+    Message,
+    VoteReply,
+    VoteRequest,
+)
 
 
 class VoteForgotten(Raft):

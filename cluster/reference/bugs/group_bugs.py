@@ -6,14 +6,14 @@ Each class behaves as elastickv does at one place (docs/reference-cluster.md#dat
 from collections.abc import Sequence
 from typing import Any, Final
 
-from cluster.reference.bugs.bug import BugScenario, bug_of
-from cluster.reference.encryption.key_applier import KeyApplier, Rows
-from cluster.reference.encryption.key_state import KeyState, key_state_rows
-from cluster.reference.encryption.node_keys import NodeKeys
-from cluster.reference.encryption.payloads import Registration
-from cluster.reference.node.fatal_errors import REFUSALS
-from cluster.reference.node.halted import NodeHalted
-from cluster.reference.node.replica import Replica
+from reprise.cluster.reference.bugs.bug import BugScenario, bug_of
+from reprise.cluster.reference.encryption.key_applier import KeyApplier, Rows
+from reprise.cluster.reference.encryption.key_state import KeyState, key_state_rows
+from reprise.cluster.reference.encryption.node_keys import NodeKeys
+from reprise.cluster.reference.encryption.payloads import Registration
+from reprise.cluster.reference.node.fatal_errors import REFUSALS
+from reprise.cluster.reference.node.halted import NodeHalted
+from reprise.cluster.reference.node.replica import Replica
 
 
 class OtherGroupWritesKeys(KeyApplier):

@@ -9,31 +9,31 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.reference.bugs.bug import Bug, BugScenario, bug_of
-from cluster.reference.encryption.applier import Decision
-from cluster.reference.encryption.errors import (
+from reprise.cluster.reference.bugs.bug import Bug, BugScenario, bug_of
+from reprise.cluster.reference.encryption.applier import Decision
+from reprise.cluster.reference.encryption.errors import (
     EncryptionApplyError,
     KeyConflict,
     LocalEpochRollback,
 )
-from cluster.reference.encryption.identity import node16
-from cluster.reference.encryption.key_applier import KeyApplier, Rows
-from cluster.reference.encryption.key_state import KeyEntryRejected, KeyState
-from cluster.reference.encryption.node_keys import NodeKeys
-from cluster.reference.encryption.payloads import (
+from reprise.cluster.reference.encryption.identity import node16
+from reprise.cluster.reference.encryption.key_applier import KeyApplier, Rows
+from reprise.cluster.reference.encryption.key_state import KeyEntryRejected, KeyState
+from reprise.cluster.reference.encryption.node_keys import NodeKeys
+from reprise.cluster.reference.encryption.payloads import (
     PURPOSE_STORAGE,
     SUB_TAG_ROTATE_DEK,
     Bootstrap,
     Registration,
     Rotation,
 )
-from cluster.reference.encryption.registry_rows import RegistryRow, decode_row, registry_key
-from cluster.reference.encryption.sidecar import ActiveKeys
-from cluster.reference.machine.components import Components
-from cluster.reference.machine.entries import is_raft_cutover
-from cluster.reference.node.replica import Replica
-from cluster.reference.raft.errors import NotNow
-from cluster.reference.storage.disk import Disk
+from reprise.cluster.reference.encryption.registry_rows import RegistryRow, decode_row, registry_key
+from reprise.cluster.reference.encryption.sidecar import ActiveKeys
+from reprise.cluster.reference.machine.components import Components
+from reprise.cluster.reference.machine.entries import is_raft_cutover
+from reprise.cluster.reference.node.replica import Replica
+from reprise.cluster.reference.raft.errors import NotNow
+from reprise.cluster.reference.storage.disk import Disk
 
 
 class BootstrapHaltsAfterRotation(KeyApplier):

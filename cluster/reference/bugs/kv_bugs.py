@@ -9,12 +9,12 @@ from typing import Any
 
 import msgspec
 
-from cluster.reference.bugs.bug import BugScenario, bug_of
-from cluster.reference.machine.kv_requests import KvRequest, KvResponse, micro_operations
-from cluster.reference.machine.machine import MachineConfig, StateMachine
-from cluster.reference.machine.transactions import transact
-from cluster.reference.node.queries import Query
-from cluster.reference.node.replica import Replica
+from reprise.cluster.reference.bugs.bug import BugScenario, bug_of
+from reprise.cluster.reference.machine.kv_requests import KvRequest, KvResponse, micro_operations
+from reprise.cluster.reference.machine.machine import MachineConfig, StateMachine
+from reprise.cluster.reference.machine.transactions import transact
+from reprise.cluster.reference.node.queries import Query
+from reprise.cluster.reference.node.replica import Replica
 
 
 class StaleReads(Replica):

@@ -3,7 +3,7 @@
 Data only.
 """
 
-from cluster.reference.bugs.bug import Pending
+from reprise.cluster.reference.bugs.bug import Pending
 
 _MIXED = "runs in which nodes differ in their settings"
 _DESIGN = "design and history of the public writer registry"

@@ -5,9 +5,9 @@ The default scenario of ``register`` or ``set`` finds most of them. For ``R-A`` 
 source names a system that had the mistake; ``R-P`` omit a rule of the paper.
 """
 
-from cluster.reference.bugs.bug import BugScenario, bug_of
-from cluster.reference.raft.core import Raft
-from cluster.reference.raft.messages import (
+from reprise.cluster.reference.bugs.bug import BugScenario, bug_of
+from reprise.cluster.reference.raft.core import Raft
+from reprise.cluster.reference.raft.messages import (
     Append,
     AppendReply,
     Entry,
@@ -16,7 +16,7 @@ from cluster.reference.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from cluster.reference.raft.peer import LEADER_MESSAGES
+from reprise.cluster.reference.raft.peer import LEADER_MESSAGES
 
 
 class AppendBeforeSync(Raft):

@@ -5,13 +5,13 @@ Known from real systems.
 
 from typing import Any
 
-from cluster.reference.bugs.bug import BugScenario, bug_of
-from cluster.reference.machine.outcome import Outcome
-from cluster.reference.node.queries import Query
-from cluster.reference.node.replica import Replica
-from cluster.reference.raft.core import Raft
-from cluster.reference.raft.messages import Entry, Message
-from cluster.requests import ok
+from reprise.cluster.reference.bugs.bug import BugScenario, bug_of
+from reprise.cluster.reference.machine.outcome import Outcome
+from reprise.cluster.reference.node.queries import Query
+from reprise.cluster.reference.node.replica import Replica
+from reprise.cluster.reference.raft.core import Raft
+from reprise.cluster.reference.raft.messages import Entry, Message
+from reprise.cluster.requests import ok
 
 
 class ReadsWhileRecovering(Replica):

@@ -6,20 +6,20 @@ be. `BUGS` says with which replay mode and guard each one shows.
 
 import msgspec
 
-from cluster.reference.bugs.bug import Bug, BugScenario, bug_of
-from cluster.reference.encryption.applier import Decision, EncryptionApplier
-from cluster.reference.encryption.identity import node16
-from cluster.reference.encryption.payloads import Bootstrap, Registration, Rotation
-from cluster.reference.encryption.registry import (
+from reprise.cluster.reference.bugs.bug import Bug, BugScenario, bug_of
+from reprise.cluster.reference.encryption.applier import Decision, EncryptionApplier
+from reprise.cluster.reference.encryption.identity import node16
+from reprise.cluster.reference.encryption.payloads import Bootstrap, Registration, Rotation
+from reprise.cluster.reference.encryption.registry import (
     StateStoreRegistry,
     WriterRegistryStore,
     writer_registry_for,
 )
-from cluster.reference.encryption.registry_rows import RegistryRow, registry_key
-from cluster.reference.machine.halt_check import HaltCheck
-from cluster.reference.node.replica import Replica
-from cluster.reference.probe import Probe
-from cluster.reference.storage.state_store import StateStore
+from reprise.cluster.reference.encryption.registry_rows import RegistryRow, registry_key
+from reprise.cluster.reference.machine.halt_check import HaltCheck
+from reprise.cluster.reference.node.replica import Replica
+from reprise.cluster.reference.probe import Probe
+from reprise.cluster.reference.storage.state_store import StateStore
 
 
 class EqualEpochHalts(EncryptionApplier):

@@ -4,13 +4,13 @@ snapshot and log.
 
 from typing import Any
 
-from cluster.reference.bugs.bug import BugScenario, bug_of
-from cluster.reference.node.journal import Journal
-from cluster.reference.node.replica import Replica
-from cluster.reference.raft.core import Raft
-from cluster.reference.raft.log import NO_TERM
-from cluster.reference.raft.messages import Append, AppendReply, SnapshotMeta
-from cluster.reference.storage.snapshot_files import SnapshotFiles
+from reprise.cluster.reference.bugs.bug import BugScenario, bug_of
+from reprise.cluster.reference.node.journal import Journal
+from reprise.cluster.reference.node.replica import Replica
+from reprise.cluster.reference.raft.core import Raft
+from reprise.cluster.reference.raft.log import NO_TERM
+from reprise.cluster.reference.raft.messages import Append, AppendReply, SnapshotMeta
+from reprise.cluster.reference.storage.snapshot_files import SnapshotFiles
 
 
 class LogDroppedFirst(Replica):

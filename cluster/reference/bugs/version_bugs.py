@@ -9,33 +9,33 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.reference.bugs.bug import Bug, BugScenario, bug_of
-from cluster.reference.machine.entries import (
+from reprise.cluster.reference.bugs.bug import Bug, BugScenario, bug_of
+from reprise.cluster.reference.machine.entries import (
     OPCODE_KV,
     body_of,
     encode_entry,
     opcode_of,
     proposal_id_of,
 )
-from cluster.reference.machine.hybrid_clock import CeilingExpired, HybridClock
-from cluster.reference.machine.kv_requests import (
+from reprise.cluster.reference.machine.hybrid_clock import CeilingExpired, HybridClock
+from reprise.cluster.reference.machine.kv_requests import (
     KvRequest,
     KvResponse,
     decode_kv,
     encode_kv,
     micro_operations,
 )
-from cluster.reference.machine.machine import StateMachine
-from cluster.reference.machine.transactions import transact
-from cluster.reference.machine.versioned_rows import (
+from reprise.cluster.reference.machine.machine import StateMachine
+from reprise.cluster.reference.machine.transactions import transact
+from reprise.cluster.reference.machine.versioned_rows import (
     FINAL_WATERMARK_KEY,
     PENDING_WATERMARK_KEY,
     VersionedRows,
 )
-from cluster.reference.node.commit_stamps import CommitStamps
-from cluster.reference.node.forwarded_writes import ForwardedWrites
-from cluster.reference.node.queries import Query
-from cluster.reference.node.replica import Replica
+from reprise.cluster.reference.node.commit_stamps import CommitStamps
+from reprise.cluster.reference.node.forwarded_writes import ForwardedWrites
+from reprise.cluster.reference.node.queries import Query
+from reprise.cluster.reference.node.replica import Replica
 
 _SOURCE: Final = "public store that this one models"
 

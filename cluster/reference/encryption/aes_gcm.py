@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from cluster.reference.encryption.errors import BadKeySize, IntegrityError
+from reprise.cluster.reference.encryption.errors import BadKeySize, IntegrityError
 
 KEY_BYTES: Final = 32
 NONCE_BYTES: Final = 12

@@ -10,7 +10,7 @@ from typing import Literal
 
 import msgspec
 
-from cluster.reference.encryption.errors import (
+from reprise.cluster.reference.encryption.errors import (
     EncryptionApplyError,
     KekNotConfigured,
     LocalEpochRollback,
@@ -18,17 +18,17 @@ from cluster.reference.encryption.errors import (
     RowSeen,
     WriterUint16Collision,
 )
-from cluster.reference.encryption.identity import node16
-from cluster.reference.encryption.node_keys import NodeKeys
-from cluster.reference.encryption.payloads import Bootstrap, Registration, Rotation
-from cluster.reference.encryption.registry import WriterRegistryStore
-from cluster.reference.encryption.registry_rows import (
+from reprise.cluster.reference.encryption.identity import node16
+from reprise.cluster.reference.encryption.node_keys import NodeKeys
+from reprise.cluster.reference.encryption.payloads import Bootstrap, Registration, Rotation
+from reprise.cluster.reference.encryption.registry import WriterRegistryStore
+from reprise.cluster.reference.encryption.registry_rows import (
     RegistryRow,
     decode_row,
     encode_row,
     registry_key,
 )
-from cluster.reference.probe import Probe
+from reprise.cluster.reference.probe import Probe
 
 RowReplayGuard = Literal["index", "epoch"]
 """``index``: replayed old entries are recognised by their raft index. ``epoch``: they are not.

@@ -10,14 +10,14 @@ from typing import Final
 
 import msgspec
 
-from cluster.reference.encryption.aes_gcm import NONCE_BYTES, TAG_BYTES, decrypt, encrypt
-from cluster.reference.encryption.errors import (
+from reprise.cluster.reference.encryption.aes_gcm import NONCE_BYTES, TAG_BYTES, decrypt, encrypt
+from reprise.cluster.reference.encryption.errors import (
     EncryptionApplyError,
     EnvelopeShort,
     EnvelopeVersion,
     RaftUnwrapFailed,
 )
-from cluster.reference.encryption.keystore import Keystore
+from reprise.cluster.reference.encryption.keystore import Keystore
 
 _VERSION: Final = 1
 _FLAGS: Final = 0

@@ -8,15 +8,15 @@ An invalid entry is rejected, the same on every replica; only a failure of this 
 from collections.abc import Sequence
 from typing import Final
 
-from cluster.reference.encryption.applier import Decision, EncryptionApplier, RowReplayGuard
-from cluster.reference.encryption.errors import (
+from reprise.cluster.reference.encryption.applier import Decision, EncryptionApplier, RowReplayGuard
+from reprise.cluster.reference.encryption.errors import (
     KekMismatch,
     LocalEpochRollback,
     RegistryStorageFailed,
     SidecarError,
 )
-from cluster.reference.encryption.identity import node16
-from cluster.reference.encryption.key_state import (
+from reprise.cluster.reference.encryption.identity import node16
+from reprise.cluster.reference.encryption.key_state import (
     KEYS_ROW,
     PURPOSE_NAMES,
     KeyEntryRejected,
@@ -26,8 +26,8 @@ from cluster.reference.encryption.key_state import (
     decode_key_state,
     key_state_rows,
 )
-from cluster.reference.encryption.node_keys import NodeKeys
-from cluster.reference.encryption.payloads import (
+from reprise.cluster.reference.encryption.node_keys import NodeKeys
+from reprise.cluster.reference.encryption.payloads import (
     SUB_TAG_ENABLE_RAFT_ENVELOPE,
     SUB_TAG_ENABLE_STORAGE_ENVELOPE,
     SUB_TAG_ROTATE_DEK,
@@ -35,15 +35,15 @@ from cluster.reference.encryption.payloads import (
     Registration,
     Rotation,
 )
-from cluster.reference.encryption.registry import WriterRegistryStore
-from cluster.reference.encryption.registry_rows import (
+from reprise.cluster.reference.encryption.registry import WriterRegistryStore
+from reprise.cluster.reference.encryption.registry_rows import (
     decode_row,
     encode_index,
     encode_row,
     index_key,
     registry_key,
 )
-from cluster.reference.probe import Probe
+from reprise.cluster.reference.probe import Probe
 
 ONE_LOG: Final = "log entries can be encrypted only on nodes with one group"
 

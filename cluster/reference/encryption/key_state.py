@@ -11,10 +11,10 @@ from typing import Final
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.reference.encryption.errors import RegistryValueMalformed
-from cluster.reference.encryption.key_wrapping import WRAPPED_BYTES
-from cluster.reference.encryption.payloads import (
+from reprise.cluster.decoding import prepared
+from reprise.cluster.reference.encryption.errors import RegistryValueMalformed
+from reprise.cluster.reference.encryption.key_wrapping import WRAPPED_BYTES
+from reprise.cluster.reference.encryption.payloads import (
     PURPOSE_RAFT,
     PURPOSE_STORAGE,
     SUB_TAG_ENABLE_STORAGE_ENVELOPE,
@@ -23,7 +23,7 @@ from cluster.reference.encryption.payloads import (
     Registration,
     Rotation,
 )
-from cluster.reference.encryption.registry_rows import INDEX_PREFIX, encode_index
+from reprise.cluster.reference.encryption.registry_rows import INDEX_PREFIX, encode_index
 
 KEYS_ROW: Final = b"!encryption|keys"
 """The store key of the state."""

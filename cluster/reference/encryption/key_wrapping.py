@@ -6,7 +6,7 @@
 import stat
 from typing import Final
 
-from cluster.reference.encryption.aes_gcm import (
+from reprise.cluster.reference.encryption.aes_gcm import (
     KEY_BYTES,
     NONCE_BYTES,
     TAG_BYTES,
@@ -14,7 +14,7 @@ from cluster.reference.encryption.aes_gcm import (
     decrypt,
     encrypt,
 )
-from cluster.reference.encryption.errors import EnvelopeShort, InsecureKekFile
+from reprise.cluster.reference.encryption.errors import EnvelopeShort, InsecureKekFile
 
 WRAPPED_BYTES: Final = NONCE_BYTES + KEY_BYTES + TAG_BYTES
 

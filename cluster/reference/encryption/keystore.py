@@ -2,8 +2,8 @@
 
 import hmac
 
-from cluster.reference.encryption.aes_gcm import check_key
-from cluster.reference.encryption.errors import KeyConflict, ReservedKeyId, UnknownKeyId
+from reprise.cluster.reference.encryption.aes_gcm import check_key
+from reprise.cluster.reference.encryption.errors import KeyConflict, ReservedKeyId, UnknownKeyId
 
 
 class Keystore:

@@ -14,28 +14,28 @@ from typing import Final
 
 import msgspec
 
-from cluster.reference.encryption.envelope import unwrap_payload, wrap_payload
-from cluster.reference.encryption.errors import (
+from reprise.cluster.reference.encryption.envelope import unwrap_payload, wrap_payload
+from reprise.cluster.reference.encryption.errors import (
     EnvelopeShort,
     IntegrityError,
     KekMismatch,
     LocalEpochExhausted,
 )
-from cluster.reference.encryption.identity import full_node_id, node16
-from cluster.reference.encryption.key_state import PURPOSE_NAMES, KeyState
-from cluster.reference.encryption.key_wrapping import unwrap_key
-from cluster.reference.encryption.keystore import Keystore
-from cluster.reference.encryption.nonces import NonceFactory
-from cluster.reference.encryption.sidecar import ActiveKeys, Sidecar, SidecarKey, utc_text
-from cluster.reference.encryption.sidecar_file import read_sidecar, write_sidecar
-from cluster.reference.encryption.stored_values import (
+from reprise.cluster.reference.encryption.identity import full_node_id, node16
+from reprise.cluster.reference.encryption.key_state import PURPOSE_NAMES, KeyState
+from reprise.cluster.reference.encryption.key_wrapping import unwrap_key
+from reprise.cluster.reference.encryption.keystore import Keystore
+from reprise.cluster.reference.encryption.nonces import NonceFactory
+from reprise.cluster.reference.encryption.sidecar import ActiveKeys, Sidecar, SidecarKey, utc_text
+from reprise.cluster.reference.encryption.sidecar_file import read_sidecar, write_sidecar
+from reprise.cluster.reference.encryption.stored_values import (
     decode_value,
     encode_cleartext,
     encode_encrypted,
 )
-from cluster.reference.probe import Probe
-from cluster.reference.storage.disk import Disk
-from cluster.trace import EpochBegun, KeysStored
+from reprise.cluster.reference.probe import Probe
+from reprise.cluster.reference.storage.disk import Disk
+from reprise.cluster.trace import EpochBegun, KeysStored
 
 EPOCH_MAX: Final = 0xFFFF
 

@@ -8,7 +8,7 @@ durable before the first nonce of each process.
 import struct
 from typing import Final
 
-from cluster.reference.encryption.errors import WriteCountExhausted
+from reprise.cluster.reference.encryption.errors import WriteCountExhausted
 
 _NONCE: Final = struct.Struct(">HHQ")
 _COUNT_MAX: Final = 0xFFFFFFFFFFFFFFFF

@@ -9,7 +9,7 @@ import struct
 
 import msgspec
 
-from cluster.reference.encryption.errors import (
+from reprise.cluster.reference.encryption.errors import (
     FsmWireMalformed,
     FsmWireSubtagError,
     FsmWireVersionError,

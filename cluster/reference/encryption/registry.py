@@ -8,13 +8,13 @@ failure of the store becomes `RegistryStorageFailed`, which halts the replica. T
 
 from typing import Protocol
 
-from cluster.reference.encryption.errors import (
+from reprise.cluster.reference.encryption.errors import (
     RegistryStorageFailed,
     UnsupportedStoreForWriterRegistry,
 )
-from cluster.reference.encryption.registry_rows import decode_index, encode_index, index_key
-from cluster.reference.probe import Probe
-from cluster.reference.storage.state_store import StateStore, StoreFailed
+from reprise.cluster.reference.encryption.registry_rows import decode_index, encode_index, index_key
+from reprise.cluster.reference.probe import Probe
+from reprise.cluster.reference.storage.state_store import StateStore, StoreFailed
 
 _DAMAGED_ROW_BYTES = 11
 _ROW_BYTES = 12

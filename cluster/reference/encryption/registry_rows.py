@@ -10,7 +10,7 @@ import struct
 
 import msgspec
 
-from cluster.reference.encryption.errors import RegistryKeyMalformed, RegistryValueMalformed
+from reprise.cluster.reference.encryption.errors import RegistryKeyMalformed, RegistryValueMalformed
 
 __all__ = [
     "INDEX_PREFIX",

@@ -10,8 +10,8 @@ from typing import Annotated, Final
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.reference.encryption.errors import (
+from reprise.cluster.decoding import prepared
+from reprise.cluster.reference.encryption.errors import (
     SidecarActiveKeyMissing,
     SidecarActivePurposeMismatch,
     SidecarKeyIdFormat,

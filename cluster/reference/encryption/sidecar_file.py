@@ -4,14 +4,14 @@ from collections.abc import Callable
 from contextlib import closing, suppress
 from typing import Final
 
-from cluster.reference.encryption.errors import UnsupportedFilesystem
-from cluster.reference.encryption.sidecar import (
+from reprise.cluster.reference.encryption.errors import UnsupportedFilesystem
+from reprise.cluster.reference.encryption.sidecar import (
     SIDECAR_NAME,
     Sidecar,
     decode_sidecar,
     encode_sidecar,
 )
-from cluster.reference.storage.disk import Disk
+from reprise.cluster.reference.storage.disk import Disk
 
 _TEMPORARY: Final = f"{SIDECAR_NAME}.tmp"
 _OWNER_ONLY: Final = 0o600

@@ -9,20 +9,20 @@ from typing import Final
 
 import msgspec
 
-from cluster.reference.encryption.aes_gcm import NONCE_BYTES, decrypt, encrypt
-from cluster.reference.encryption.envelope import (
+from reprise.cluster.reference.encryption.aes_gcm import NONCE_BYTES, decrypt, encrypt
+from reprise.cluster.reference.encryption.envelope import (
     ENVELOPE_EXTRA_BYTES,
     Envelope,
     decode_envelope,
     encode_envelope,
     envelope_head,
 )
-from cluster.reference.encryption.errors import (
+from reprise.cluster.reference.encryption.errors import (
     EncryptedValueReservedState,
     EnvelopeShort,
     IntegrityError,
 )
-from cluster.reference.encryption.keystore import Keystore
+from reprise.cluster.reference.encryption.keystore import Keystore
 
 _HEADER: Final = struct.Struct("<BQ")
 HEADER_BYTES: Final = _HEADER.size

@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from cluster.reference.encryption.identity import full_node_id
+from reprise.cluster.reference.encryption.identity import full_node_id
 
 MUTATORS = (
     "BootstrapEncryption",

@@ -10,13 +10,13 @@ from typing import Any
 
 import msgspec
 
-from cluster.reference.encryption.applier import EncryptionApplier, RowReplayGuard
-from cluster.reference.encryption.key_applier import KeyApplier
-from cluster.reference.encryption.node_keys import NodeKeys
-from cluster.reference.encryption.registry import WriterRegistryStore, writer_registry_for
-from cluster.reference.machine.machine import StateMachine
-from cluster.reference.probe import Probe
-from cluster.reference.storage.state_store import StateStore
+from reprise.cluster.reference.encryption.applier import EncryptionApplier, RowReplayGuard
+from reprise.cluster.reference.encryption.key_applier import KeyApplier
+from reprise.cluster.reference.encryption.node_keys import NodeKeys
+from reprise.cluster.reference.encryption.registry import WriterRegistryStore, writer_registry_for
+from reprise.cluster.reference.machine.machine import StateMachine
+from reprise.cluster.reference.probe import Probe
+from reprise.cluster.reference.storage.state_store import StateStore
 
 
 class Components(msgspec.Struct, frozen=True, kw_only=True):

@@ -10,7 +10,7 @@ instead of skipping it.
 
 from typing import Final
 
-from cluster.reference.encryption import payloads
+from reprise.cluster.reference.encryption import payloads
 
 NO_OPCODE: Final = -1
 """Returned by `opcode_of` for an entry that is a no-op for the state machine."""

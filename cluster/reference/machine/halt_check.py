@@ -12,12 +12,12 @@ the caller raises `NotReady`.
 
 from collections.abc import Callable, Iterable
 
-from cluster.reference.encryption.errors import EncryptionApplyError, RegistryValueMalformed
-from cluster.reference.encryption.identity import node16
-from cluster.reference.encryption.payloads import Registration, decode_registration
-from cluster.reference.encryption.registry_rows import RegistryRow, decode_row, registry_key
-from cluster.reference.machine.entries import OPCODE_REGISTRATION, body_of, opcode_of
-from cluster.reference.raft.messages import Entry
+from reprise.cluster.reference.encryption.errors import EncryptionApplyError, RegistryValueMalformed
+from reprise.cluster.reference.encryption.identity import node16
+from reprise.cluster.reference.encryption.payloads import Registration, decode_registration
+from reprise.cluster.reference.encryption.registry_rows import RegistryRow, decode_row, registry_key
+from reprise.cluster.reference.machine.entries import OPCODE_REGISTRATION, body_of, opcode_of
+from reprise.cluster.reference.raft.messages import Entry
 
 
 class RegistrationRefused(Exception):

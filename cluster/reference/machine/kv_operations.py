@@ -6,7 +6,7 @@ returns an error response, the same on every replica; only a failing store raise
 
 from collections.abc import Callable
 
-from cluster.reference.machine.kv_requests import (
+from reprise.cluster.reference.machine.kv_requests import (
     KvOp,
     KvRequest,
     KvResponse,
@@ -14,9 +14,9 @@ from cluster.reference.machine.kv_requests import (
     encode_value,
     micro_operations,
 )
-from cluster.reference.machine.row_keys import user_key
-from cluster.reference.machine.rows import StagedRows
-from cluster.reference.machine.transactions import transact
+from reprise.cluster.reference.machine.row_keys import user_key
+from reprise.cluster.reference.machine.rows import StagedRows
+from reprise.cluster.reference.machine.transactions import transact
 
 _DONE = KvResponse(True)
 _MISMATCH = KvResponse(False, None, "mismatch")

@@ -15,8 +15,8 @@ from typing import Annotated, Any, Final, Literal
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.reference.machine.entries import (
+from reprise.cluster.decoding import prepared
+from reprise.cluster.reference.machine.entries import (
     OPCODE_BATCH,
     OPCODE_KV,
     body_of,

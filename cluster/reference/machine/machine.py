@@ -21,25 +21,29 @@ from typing import Any
 
 import msgspec
 
-from cluster.reference.encryption.applier import EncryptionApplier
-from cluster.reference.encryption.errors import (
+from reprise.cluster.reference.encryption.applier import EncryptionApplier
+from reprise.cluster.reference.encryption.errors import (
     EncryptionApplyError,
     EncryptionNotWired,
     RaftUnwrapFailed,
     UnknownEncryptionOpcode,
 )
-from cluster.reference.encryption.key_state import KeyEntryRejected
-from cluster.reference.encryption.payloads import (
+from reprise.cluster.reference.encryption.key_state import KeyEntryRejected
+from reprise.cluster.reference.encryption.payloads import (
     Registration,
     decode_bootstrap,
     decode_registration,
     decode_rotation,
 )
-from cluster.reference.encryption.registry_rows import INDEX_PREFIX, REGISTRY_PREFIX, decode_index
-from cluster.reference.machine import entries
-from cluster.reference.machine.hybrid_clock import COUNTER_BITS
-from cluster.reference.machine.kv_operations import execute
-from cluster.reference.machine.kv_requests import (
+from reprise.cluster.reference.encryption.registry_rows import (
+    INDEX_PREFIX,
+    REGISTRY_PREFIX,
+    decode_index,
+)
+from reprise.cluster.reference.machine import entries
+from reprise.cluster.reference.machine.hybrid_clock import COUNTER_BITS
+from reprise.cluster.reference.machine.kv_operations import execute
+from reprise.cluster.reference.machine.kv_requests import (
     BATCH_MAX,
     KvMalformed,
     KvRequest,
@@ -49,20 +53,24 @@ from cluster.reference.machine.kv_requests import (
     decode_kv,
     decode_value,
 )
-from cluster.reference.machine.outcome import Outcome
-from cluster.reference.machine.row_keys import SESSION_PREFIX, user_key
-from cluster.reference.machine.rows import StagedRows
-from cluster.reference.machine.sealed_rows import SealedRows
-from cluster.reference.machine.sessions import Sessions
-from cluster.reference.machine.snapshot_stream import SnapshotHeader, encode_dump, encode_header
-from cluster.reference.machine.state_hash import REPLICATED, StateHash
-from cluster.reference.machine.transactions import transact
-from cluster.reference.machine.versioned_rows import VersionedRows, has_versions
-from cluster.reference.probe import Probe
-from cluster.reference.raft.configuration import is_configuration
-from cluster.reference.raft.messages import Entry
-from cluster.reference.storage.state_store import StateStore, StoreFailed, StoreRefused
-from cluster.requests import Durability
+from reprise.cluster.reference.machine.outcome import Outcome
+from reprise.cluster.reference.machine.row_keys import SESSION_PREFIX, user_key
+from reprise.cluster.reference.machine.rows import StagedRows
+from reprise.cluster.reference.machine.sealed_rows import SealedRows
+from reprise.cluster.reference.machine.sessions import Sessions
+from reprise.cluster.reference.machine.snapshot_stream import (
+    SnapshotHeader,
+    encode_dump,
+    encode_header,
+)
+from reprise.cluster.reference.machine.state_hash import REPLICATED, StateHash
+from reprise.cluster.reference.machine.transactions import transact
+from reprise.cluster.reference.machine.versioned_rows import VersionedRows, has_versions
+from reprise.cluster.reference.probe import Probe
+from reprise.cluster.reference.raft.configuration import is_configuration
+from reprise.cluster.reference.raft.messages import Entry
+from reprise.cluster.reference.storage.state_store import StateStore, StoreFailed, StoreRefused
+from reprise.cluster.requests import Durability
 
 __all__ = ["Durability", "MachineConfig", "MachineHalted", "Outcome", "StateMachine"]
 

@@ -4,7 +4,7 @@ from typing import Any
 
 import msgspec
 
-from cluster.trace import Applied
+from reprise.cluster.trace import Applied
 
 
 class Outcome(msgspec.Struct, frozen=True):

@@ -3,9 +3,14 @@
 The key functions are those of `row_keys`; this module exports them too.
 """
 
-from cluster.reference.machine.row_keys import SESSION_PREFIX, USER_PREFIX, session_key, user_key
-from cluster.reference.machine.state_hash import StateHash
-from cluster.reference.storage.state_store import StateStore
+from reprise.cluster.reference.machine.row_keys import (
+    SESSION_PREFIX,
+    USER_PREFIX,
+    session_key,
+    user_key,
+)
+from reprise.cluster.reference.machine.state_hash import StateHash
+from reprise.cluster.reference.storage.state_store import StateStore
 
 __all__ = ["SESSION_PREFIX", "USER_PREFIX", "StagedRows", "session_key", "user_key"]
 

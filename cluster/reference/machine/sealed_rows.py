@@ -6,12 +6,12 @@ to header, key and timestamp. Other rows have no header and begin with `SEALED`.
 
 from collections.abc import Iterable, Sequence
 
-from cluster.reference.encryption.envelope import decode_envelope
-from cluster.reference.encryption.errors import EncryptionApplyError
-from cluster.reference.encryption.node_keys import SEALED, NodeKeys, is_sealed
-from cluster.reference.encryption.stored_values import HEADER_BYTES, is_envelope
-from cluster.reference.machine.row_keys import SESSION_PREFIX, USER_PREFIX, VERSION_PREFIX
-from cluster.reference.storage.state_store import StateStore, StoreFailed
+from reprise.cluster.reference.encryption.envelope import decode_envelope
+from reprise.cluster.reference.encryption.errors import EncryptionApplyError
+from reprise.cluster.reference.encryption.node_keys import SEALED, NodeKeys, is_sealed
+from reprise.cluster.reference.encryption.stored_values import HEADER_BYTES, is_envelope
+from reprise.cluster.reference.machine.row_keys import SESSION_PREFIX, USER_PREFIX, VERSION_PREFIX
+from reprise.cluster.reference.storage.state_store import StateStore, StoreFailed
 
 _CLIENTS = (USER_PREFIX, SESSION_PREFIX)
 """Only these rows are encrypted."""

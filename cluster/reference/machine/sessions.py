@@ -14,10 +14,10 @@ from collections.abc import Iterable
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.reference.machine.kv_requests import STALE, KvRequest, KvResponse
-from cluster.reference.machine.row_keys import SESSION_PREFIX, session_key
-from cluster.reference.machine.rows import StagedRows
+from reprise.cluster.decoding import prepared
+from reprise.cluster.reference.machine.kv_requests import STALE, KvRequest, KvResponse
+from reprise.cluster.reference.machine.row_keys import SESSION_PREFIX, session_key
+from reprise.cluster.reference.machine.rows import StagedRows
 
 _STALE = KvResponse(False, None, STALE)
 

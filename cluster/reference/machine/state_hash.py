@@ -11,9 +11,9 @@ from collections.abc import Iterable
 from hashlib import blake2b
 from typing import Final
 
-from cluster.reference.encryption.key_state import KEYS_ROW
-from cluster.reference.encryption.registry_rows import REGISTRY_PREFIX
-from cluster.reference.machine.row_keys import SESSION_PREFIX, USER_PREFIX, VERSION_PREFIX
+from reprise.cluster.reference.encryption.key_state import KEYS_ROW
+from reprise.cluster.reference.encryption.registry_rows import REGISTRY_PREFIX
+from reprise.cluster.reference.machine.row_keys import SESSION_PREFIX, USER_PREFIX, VERSION_PREFIX
 
 _COMPACTED_KEY: Final = b"_meta_compacted_hash"
 """The key of the sum of the hashes of all deleted versions, a little-endian u64."""

@@ -12,14 +12,14 @@ because the session stores them (`RESULT_BYTES_MAX`).
 from collections.abc import Callable, Sequence
 from typing import Any, Final
 
-from cluster.reference.machine.kv_requests import (
+from reprise.cluster.reference.machine.kv_requests import (
     KvResponse,
     MicroOp,
     MicroOperation,
     decode_value,
     encode_value,
 )
-from cluster.reference.machine.row_keys import user_key
+from reprise.cluster.reference.machine.row_keys import user_key
 
 RESULT_BYTES_MAX = 1 << 20
 """Limit for the encoded size of the results of one transaction."""

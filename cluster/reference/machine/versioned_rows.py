@@ -12,7 +12,7 @@ from bisect import bisect_left
 from collections.abc import Generator, Sequence
 from typing import Any, Final
 
-from cluster.reference.encryption.stored_values import (
+from reprise.cluster.reference.encryption.stored_values import (
     HEADER_BYTES,
     encode_cleartext,
     encode_tombstone,
@@ -20,13 +20,13 @@ from cluster.reference.encryption.stored_values import (
     split_version_key,
     version_key,
 )
-from cluster.reference.machine.hybrid_clock import COUNTER_BITS
-from cluster.reference.machine.kv_requests import decode_value
-from cluster.reference.machine.row_keys import USER_PREFIX, VERSION_PREFIX
-from cluster.reference.machine.rows import StagedRows
-from cluster.reference.machine.state_hash import StateHash
-from cluster.reference.probe import Probe
-from cluster.reference.storage.state_store import StateStore, StoreFailed, StoreRefused
+from reprise.cluster.reference.machine.hybrid_clock import COUNTER_BITS
+from reprise.cluster.reference.machine.kv_requests import decode_value
+from reprise.cluster.reference.machine.row_keys import USER_PREFIX, VERSION_PREFIX
+from reprise.cluster.reference.machine.rows import StagedRows
+from reprise.cluster.reference.machine.state_hash import StateHash
+from reprise.cluster.reference.probe import Probe
+from reprise.cluster.reference.storage.state_store import StateStore, StoreFailed, StoreRefused
 
 LAST_COMMIT_KEY: Final = b"_meta_last_commit_ts"
 FINAL_WATERMARK_KEY: Final = b"_meta_min_retained_ts"

@@ -8,17 +8,17 @@ committed only with it.
 
 from collections.abc import Callable
 
-from cluster.reference.machine.entries import (
+from reprise.cluster.reference.machine.entries import (
     STAGED_OPCODES,
     encode_entry,
     encode_lease_payload,
     opcode_of,
 )
-from cluster.reference.machine.hybrid_clock import CeilingExpired, HybridClock
-from cluster.reference.machine.kv_requests import stamped
-from cluster.reference.machine.machine import StateMachine
-from cluster.reference.node.group_state import GroupState
-from cluster.reference.raft.errors import NotLeader, NotNow, TooManyInFlight
+from reprise.cluster.reference.machine.hybrid_clock import CeilingExpired, HybridClock
+from reprise.cluster.reference.machine.kv_requests import stamped
+from reprise.cluster.reference.machine.machine import StateMachine
+from reprise.cluster.reference.node.group_state import GroupState
+from reprise.cluster.reference.raft.errors import NotLeader, NotNow, TooManyInFlight
 
 _MS = 1_000_000
 _RENEWALS = 10

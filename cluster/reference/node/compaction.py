@@ -4,8 +4,8 @@ steps.
 
 from collections.abc import Generator
 
-from cluster.reference.machine.hybrid_clock import COUNTER_BITS
-from cluster.reference.node.group_state import GroupState
+from reprise.cluster.reference.machine.hybrid_clock import COUNTER_BITS
+from reprise.cluster.reference.node.group_state import GroupState
 
 _MS = 1_000_000
 

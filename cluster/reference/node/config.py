@@ -4,7 +4,7 @@ from typing import Literal
 
 import msgspec
 
-from cluster.requests import Durability
+from reprise.cluster.requests import Durability
 
 RowReplayGuard = Literal["index", "epoch"]
 

@@ -17,7 +17,7 @@ import socket
 from collections.abc import Callable
 from typing import Protocol
 
-from cluster.reference.node.frames import (
+from reprise.cluster.reference.node.frames import (
     REQUEST_BYTES_MAX,
     FrameDamaged,
     FrameReader,
@@ -29,9 +29,9 @@ from cluster.reference.node.frames import (
     decode_request_frame,
     frame,
 )
-from cluster.reference.node.process_config import Address
-from cluster.reference.raft.messages import Message
-from cluster.requests import Request
+from reprise.cluster.reference.node.process_config import Address
+from reprise.cluster.reference.raft.messages import Message
+from reprise.cluster.requests import Request
 
 PEER_BUFFER_BYTES_MAX = 4 * 1024 * 1024
 """Further messages to a peer are dropped while more than this many bytes wait for it."""

@@ -6,7 +6,7 @@ What a strike does is up to the world, which provides a `Strike`.
 from collections.abc import Callable
 from typing import Protocol
 
-from cluster.crash_points import (
+from reprise.cluster.crash_points import (
     ALL_POINTS,
     CATALOGUE,
     FAILURE_POINTS,
@@ -14,9 +14,9 @@ from cluster.crash_points import (
     SEGMENT_POINTS,
     VERSION_POINTS,
 )
-from cluster.reference.storage.disk import Disk
-from cluster.requests import CrashOrder
-from cluster.trace import Event, FalseClaim, HitPoint, Passed
+from reprise.cluster.reference.storage.disk import Disk
+from reprise.cluster.requests import CrashOrder
+from reprise.cluster.trace import Event, FalseClaim, HitPoint, Passed
 
 __all__ = [
     "ALL_POINTS",

@@ -9,9 +9,9 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import Final
 
-from cluster.power_loss import UNDO_DIRECTORY
-from cluster.reference.node.dump import disk_with
-from cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.power_loss import UNDO_DIRECTORY
+from reprise.cluster.reference.node.dump import disk_with
+from reprise.cluster.reference.storage.sim_disk import SimDisk
 
 _GROUP: Final = re.compile(r"g\d+", re.ASCII)
 _PARTS: Final = ("peers.json", "wal", "snap", "store")

@@ -11,24 +11,24 @@ from typing import Any
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.reference.encryption.errors import SidecarError
-from cluster.reference.encryption.key_state import KEYS_ROW, decode_key_state
-from cluster.reference.encryption.registry_rows import REGISTRY_PREFIX
-from cluster.reference.encryption.sidecar_file import read_sidecar
-from cluster.reference.machine.sealed_rows import is_encrypted
-from cluster.reference.machine.state_hash import StateHash
-from cluster.reference.node.journal import ENTRY, Journal, entry_index
-from cluster.reference.node.membership import configuration_as_data
-from cluster.reference.probe import SilentProbe
-from cluster.reference.raft.configuration import decode_configuration, is_configuration
-from cluster.reference.raft.messages import SnapshotMeta
-from cluster.reference.storage.disk import Disk
-from cluster.reference.storage.sim_disk import SimDisk
-from cluster.reference.storage.snapshot_files import SnapshotFiles, SnapshotUnusable
-from cluster.reference.storage.store_directory import StoreDirectory
-from cluster.reference.storage.wal import LogDamaged
-from cluster.reference.storage.wal_frames import decode_segment_header, read_frames
+from reprise.cluster.decoding import prepared
+from reprise.cluster.reference.encryption.errors import SidecarError
+from reprise.cluster.reference.encryption.key_state import KEYS_ROW, decode_key_state
+from reprise.cluster.reference.encryption.registry_rows import REGISTRY_PREFIX
+from reprise.cluster.reference.encryption.sidecar_file import read_sidecar
+from reprise.cluster.reference.machine.sealed_rows import is_encrypted
+from reprise.cluster.reference.machine.state_hash import StateHash
+from reprise.cluster.reference.node.journal import ENTRY, Journal, entry_index
+from reprise.cluster.reference.node.membership import configuration_as_data
+from reprise.cluster.reference.probe import SilentProbe
+from reprise.cluster.reference.raft.configuration import decode_configuration, is_configuration
+from reprise.cluster.reference.raft.messages import SnapshotMeta
+from reprise.cluster.reference.storage.disk import Disk
+from reprise.cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.reference.storage.snapshot_files import SnapshotFiles, SnapshotUnusable
+from reprise.cluster.reference.storage.store_directory import StoreDirectory
+from reprise.cluster.reference.storage.wal import LogDamaged
+from reprise.cluster.reference.storage.wal_frames import decode_segment_header, read_frames
 
 _UNFINISHED = (".tmp", ".spool", ".backup", ".new")
 

@@ -5,19 +5,19 @@ Worlds report these as one line and an exit code. Any other exception of a node 
 has an exit code of its own that no fault excuses.
 """
 
-from cluster.reference.encryption.errors import (
+from reprise.cluster.reference.encryption.errors import (
     EncryptionApplyError,
     EncryptionStartRefused,
     InsecureKekFile,
     UnsupportedFilesystem,
     UnsupportedStoreForWriterRegistry,
 )
-from cluster.reference.machine.snapshot_stream import SnapshotError
-from cluster.reference.node.peers import WrongDisk
-from cluster.reference.raft.errors import NotInLog, RaftInvariantBroken, RaftMisused
-from cluster.reference.storage.snapshot_files import SnapshotUnusable
-from cluster.reference.storage.state_store import StoreFailed, StoreRefused
-from cluster.reference.storage.wal import LogDamaged, LogFailed
+from reprise.cluster.reference.machine.snapshot_stream import SnapshotError
+from reprise.cluster.reference.node.peers import WrongDisk
+from reprise.cluster.reference.raft.errors import NotInLog, RaftInvariantBroken, RaftMisused
+from reprise.cluster.reference.storage.snapshot_files import SnapshotUnusable
+from reprise.cluster.reference.storage.state_store import StoreFailed, StoreRefused
+from reprise.cluster.reference.storage.wal import LogDamaged, LogFailed
 
 EXIT_MISTAKE = 70
 

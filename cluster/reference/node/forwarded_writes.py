@@ -5,12 +5,12 @@ The leader does not answer. The follower knows the outcome when it applies the e
 it recognizes by client and number of the request; a lost write is one with unknown outcome.
 """
 
-from cluster.reference.machine.entries import OPCODE_KV, body_of, opcode_of
-from cluster.reference.machine.kv_requests import KvMalformed, decode_kv
-from cluster.reference.node.group_state import GroupState
-from cluster.reference.node.outbox import Outbox
-from cluster.reference.raft.messages import Entry, ForwardedWrite
-from cluster.requests import Reply, unknown
+from reprise.cluster.reference.machine.entries import OPCODE_KV, body_of, opcode_of
+from reprise.cluster.reference.machine.kv_requests import KvMalformed, decode_kv
+from reprise.cluster.reference.node.group_state import GroupState
+from reprise.cluster.reference.node.outbox import Outbox
+from reprise.cluster.reference.raft.messages import Entry, ForwardedWrite
+from reprise.cluster.requests import Reply, unknown
 
 FORWARDED_MAX = 4096
 """Limit for the writes that wait at one follower."""

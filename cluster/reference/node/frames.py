@@ -20,9 +20,9 @@ from typing import Literal, TypeVar
 import msgspec
 from crc32c import crc32c
 
-from cluster.decoding import prepared
-from cluster.reference.raft.messages import Message
-from cluster.requests import Reply, Request
+from reprise.cluster.decoding import prepared
+from reprise.cluster.reference.raft.messages import Message
+from reprise.cluster.requests import Reply, Request
 
 PROTOCOL_VERSION = 2
 

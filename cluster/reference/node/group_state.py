@@ -5,12 +5,12 @@ core.
 (`snapshots`, `membership`) take a `GroupState`.
 """
 
-from cluster.reference.machine.components import Components
-from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.crash_points import NodeProbe
-from cluster.reference.node.recovery import RecoveredGroup
-from cluster.reference.raft.core import Raft
-from cluster.reference.storage.disk import Disk
+from reprise.cluster.reference.machine.components import Components
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.reference.node.crash_points import NodeProbe
+from reprise.cluster.reference.node.recovery import RecoveredGroup
+from reprise.cluster.reference.raft.core import Raft
+from reprise.cluster.reference.storage.disk import Disk
 
 
 class GroupState:

@@ -12,23 +12,23 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.reference.encryption.envelope import decode_envelope
-from cluster.reference.encryption.node_keys import FRAME_BYTES, is_framed
-from cluster.reference.encryption.payloads import (
+from reprise.cluster.decoding import prepared
+from reprise.cluster.reference.encryption.envelope import decode_envelope
+from reprise.cluster.reference.encryption.node_keys import FRAME_BYTES, is_framed
+from reprise.cluster.reference.encryption.payloads import (
     decode_bootstrap,
     decode_registration,
     decode_rotation,
 )
-from cluster.reference.encryption.registry_rows import (
+from reprise.cluster.reference.encryption.registry_rows import (
     decode_index,
     decode_key,
     decode_row,
     index_key,
     is_registry_key,
 )
-from cluster.reference.encryption.sidecar import SIDECAR_NAME, decode_sidecar
-from cluster.reference.machine.entries import (
+from reprise.cluster.reference.encryption.sidecar import SIDECAR_NAME, decode_sidecar
+from reprise.cluster.reference.machine.entries import (
     OPCODE_BATCH,
     OPCODE_BOOTSTRAP,
     OPCODE_KV,
@@ -39,22 +39,27 @@ from cluster.reference.machine.entries import (
     decode_lease,
     opcode_of,
 )
-from cluster.reference.machine.kv_requests import KvRequest, decode_batch, decode_kv, decode_value
-from cluster.reference.machine.row_keys import SESSION_PREFIX, USER_PREFIX, VERSION_PREFIX
-from cluster.reference.machine.sealed_rows import is_encrypted, key_of
-from cluster.reference.machine.snapshot_stream import restore_pairs
-from cluster.reference.machine.state_hash import StateHash
-from cluster.reference.machine.versioned_rows import read_version
-from cluster.reference.node.journal import Journal
-from cluster.reference.node.membership import configuration_as_data
-from cluster.reference.node.peers import Peers
-from cluster.reference.node.skipped_entries import read_skipped
-from cluster.reference.probe import SilentProbe
-from cluster.reference.raft.configuration import decode_configuration, is_configuration
-from cluster.reference.raft.messages import Entry, SnapshotMeta
-from cluster.reference.storage.sim_disk import SimDisk
-from cluster.reference.storage.snapshot_files import SnapshotFiles, SnapshotUnusable
-from cluster.reference.storage.sqlite_store import DATABASE_NAME, SqliteStore
+from reprise.cluster.reference.machine.kv_requests import (
+    KvRequest,
+    decode_batch,
+    decode_kv,
+    decode_value,
+)
+from reprise.cluster.reference.machine.row_keys import SESSION_PREFIX, USER_PREFIX, VERSION_PREFIX
+from reprise.cluster.reference.machine.sealed_rows import is_encrypted, key_of
+from reprise.cluster.reference.machine.snapshot_stream import restore_pairs
+from reprise.cluster.reference.machine.state_hash import StateHash
+from reprise.cluster.reference.machine.versioned_rows import read_version
+from reprise.cluster.reference.node.journal import Journal
+from reprise.cluster.reference.node.membership import configuration_as_data
+from reprise.cluster.reference.node.peers import Peers
+from reprise.cluster.reference.node.skipped_entries import read_skipped
+from reprise.cluster.reference.probe import SilentProbe
+from reprise.cluster.reference.raft.configuration import decode_configuration, is_configuration
+from reprise.cluster.reference.raft.messages import Entry, SnapshotMeta
+from reprise.cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.reference.storage.snapshot_files import SnapshotFiles, SnapshotUnusable
+from reprise.cluster.reference.storage.sqlite_store import DATABASE_NAME, SqliteStore
 
 _STALE: Final = (".tmp", ".spool", ".backup", ".new")
 

@@ -21,11 +21,11 @@ from collections.abc import Iterable, Sequence
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.reference.probe import Probe
-from cluster.reference.raft.messages import Entry, HardState, SnapshotMeta
-from cluster.reference.storage.disk import Disk
-from cluster.reference.storage.wal import LogDamaged, WriteAheadLog
+from reprise.cluster.decoding import prepared
+from reprise.cluster.reference.probe import Probe
+from reprise.cluster.reference.raft.messages import Entry, HardState, SnapshotMeta
+from reprise.cluster.reference.storage.disk import Disk
+from reprise.cluster.reference.storage.wal import LogDamaged, WriteAheadLog
 
 ENTRY, STATE, SNAPSHOT, RESET = 1, 2, 3, 4
 

@@ -9,10 +9,10 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Final
 
-from cluster.reference.encryption.aes_gcm import KEY_BYTES, check_key
-from cluster.reference.encryption.errors import BadKeySize
-from cluster.reference.encryption.key_wrapping import check_key_file_mode
-from cluster.reference.node.key_service import unwrap_text
+from reprise.cluster.reference.encryption.aes_gcm import KEY_BYTES, check_key
+from reprise.cluster.reference.encryption.errors import BadKeySize
+from reprise.cluster.reference.encryption.key_wrapping import check_key_file_mode
+from reprise.cluster.reference.node.key_service import unwrap_text
 
 KEY_VARIABLE: Final = "REPRISE_NODE_KEY"
 """Its value is the key in base64."""

@@ -10,7 +10,7 @@ from collections.abc import Callable, Iterable
 from contextlib import closing, suppress
 from typing import Any, Final
 
-from cluster.reference.encryption.errors import (
+from reprise.cluster.reference.encryption.errors import (
     EnvelopeCutoverDivergence,
     FsmWireMalformed,
     FsmWireVersionError,
@@ -23,17 +23,17 @@ from cluster.reference.encryption.errors import (
     SidecarPresentWithoutFlag,
     UnsupportedFilesystem,
 )
-from cluster.reference.encryption.identity import full_node_id, node16
-from cluster.reference.encryption.node_keys import EPOCH_MAX, NodeKeys
-from cluster.reference.encryption.payloads import decode_registration
-from cluster.reference.encryption.sidecar import SIDECAR_NAME, Sidecar
-from cluster.reference.encryption.sidecar_file import read_sidecar
-from cluster.reference.machine.entries import OPCODE_REGISTRATION, body_of, opcode_of
-from cluster.reference.machine.snapshot_stream import SnapshotError, restore_pairs
-from cluster.reference.node.config import NodeConfig
-from cluster.reference.probe import Probe
-from cluster.reference.raft.messages import Entry
-from cluster.reference.storage.disk import Disk
+from reprise.cluster.reference.encryption.identity import full_node_id, node16
+from reprise.cluster.reference.encryption.node_keys import EPOCH_MAX, NodeKeys
+from reprise.cluster.reference.encryption.payloads import decode_registration
+from reprise.cluster.reference.encryption.sidecar import SIDECAR_NAME, Sidecar
+from reprise.cluster.reference.encryption.sidecar_file import read_sidecar
+from reprise.cluster.reference.machine.entries import OPCODE_REGISTRATION, body_of, opcode_of
+from reprise.cluster.reference.machine.snapshot_stream import SnapshotError, restore_pairs
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.reference.probe import Probe
+from reprise.cluster.reference.raft.messages import Entry
+from reprise.cluster.reference.storage.disk import Disk
 
 KeySource = Callable[[], bytes]
 """Returns the key-encryption key. Raises InsecureKekFile, BadKeySize or OSError."""

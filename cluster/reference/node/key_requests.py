@@ -13,11 +13,11 @@ from typing import Annotated, Any, Final
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.reference.encryption.errors import KekMismatch
-from cluster.reference.encryption.identity import full_node_id, node16
-from cluster.reference.encryption.key_applier import ONE_LOG
-from cluster.reference.encryption.key_state import (
+from reprise.cluster.decoding import prepared
+from reprise.cluster.reference.encryption.errors import KekMismatch
+from reprise.cluster.reference.encryption.identity import full_node_id, node16
+from reprise.cluster.reference.encryption.key_applier import ONE_LOG
+from reprise.cluster.reference.encryption.key_state import (
     KEYS_ROW,
     PURPOSE_NAMES,
     KeyEntryRejected,
@@ -27,8 +27,8 @@ from cluster.reference.encryption.key_state import (
     decode_key_state,
     new_rows,
 )
-from cluster.reference.encryption.node_keys import NodeKeys
-from cluster.reference.encryption.payloads import (
+from reprise.cluster.reference.encryption.node_keys import NodeKeys
+from reprise.cluster.reference.encryption.payloads import (
     PURPOSE_RAFT,
     PURPOSE_STORAGE,
     SUB_TAG_ENABLE_RAFT_ENVELOPE,
@@ -38,8 +38,8 @@ from cluster.reference.encryption.payloads import (
     Registration,
     Rotation,
 )
-from cluster.reference.encryption.registry_rows import decode_row, registry_key
-from cluster.reference.machine.entries import (
+from reprise.cluster.reference.encryption.registry_rows import decode_row, registry_key
+from reprise.cluster.reference.machine.entries import (
     OPCODE_BOOTSTRAP,
     OPCODE_ROTATION,
     encode_bootstrap_payload,
@@ -47,15 +47,15 @@ from cluster.reference.machine.entries import (
     encode_rotation_payload,
     opcode_of,
 )
-from cluster.reference.machine.halt_check import HaltCheck, RegistrationRefused
-from cluster.reference.machine.machine import StateMachine
-from cluster.reference.machine.row_keys import SESSION_PREFIX, USER_PREFIX, VERSION_PREFIX
-from cluster.reference.machine.sealed_rows import is_encrypted
-from cluster.reference.node.member_poll import MemberPoll
-from cluster.reference.node.queries import Query
-from cluster.reference.node.replica import Replica
-from cluster.reference.raft.errors import NotLeader, NotNow
-from cluster.requests import Reply, ok, refused
+from reprise.cluster.reference.machine.halt_check import HaltCheck, RegistrationRefused
+from reprise.cluster.reference.machine.machine import StateMachine
+from reprise.cluster.reference.machine.row_keys import SESSION_PREFIX, USER_PREFIX, VERSION_PREFIX
+from reprise.cluster.reference.machine.sealed_rows import is_encrypted
+from reprise.cluster.reference.node.member_poll import MemberPoll
+from reprise.cluster.reference.node.queries import Query
+from reprise.cluster.reference.node.replica import Replica
+from reprise.cluster.reference.raft.errors import NotLeader, NotNow
+from reprise.cluster.requests import Reply, ok, refused
 
 KeyId = Annotated[int, msgspec.Meta(ge=1, le=0xFFFFFFFF)]
 _PURPOSES: Final = {name: purpose for purpose, name in PURPOSE_NAMES.items()}

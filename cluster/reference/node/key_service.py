@@ -16,8 +16,8 @@ from http.client import HTTPConnection, HTTPException, HTTPSConnection
 from typing import Any, Final, Protocol
 from urllib.parse import SplitResult, unquote_to_bytes, urljoin, urlsplit
 
-from cluster.reference.encryption.aes_gcm import check_key
-from cluster.reference.encryption.errors import KeyServiceFailed
+from reprise.cluster.reference.encryption.aes_gcm import check_key
+from reprise.cluster.reference.encryption.errors import KeyServiceFailed
 
 ADDRESS: Final = "VAULT_ADDR"
 TOKEN: Final = "VAULT_TOKEN"  # noqa: S105 - the name of a variable

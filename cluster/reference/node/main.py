@@ -1,4 +1,4 @@
-"""One node as a process: ``python -m cluster.reference.node.main --config FILE``.
+"""One node as a process: ``python -m reprise.cluster.reference.node.main --config FILE``.
 
 The only module that ends a process. The exit codes are an interface:
 
@@ -27,18 +27,22 @@ from collections.abc import Sequence
 from functools import cache, partial
 from typing import Any
 
-from cluster.reference.machine.components import Components
-from cluster.reference.node.fatal_errors import EXIT_MISTAKE, REFUSALS
-from cluster.reference.node.key_file import key_source
-from cluster.reference.node.node import Node
-from cluster.reference.node.process_config import ConfigRefused, ProcessConfig, read_process_config
-from cluster.reference.node.replica import NodeHalted
-from cluster.reference.node.server import Server
-from cluster.reference.node.start_rotation import rotate_once
-from cluster.reference.node.trace_file import TraceFile
-from cluster.reference.storage.mounted_disk import MountedDisk
-from cluster.reference.storage.real_disk import RealDisk
-from cluster.requests import CrashOrder
+from reprise.cluster.reference.machine.components import Components
+from reprise.cluster.reference.node.fatal_errors import EXIT_MISTAKE, REFUSALS
+from reprise.cluster.reference.node.key_file import key_source
+from reprise.cluster.reference.node.node import Node
+from reprise.cluster.reference.node.process_config import (
+    ConfigRefused,
+    ProcessConfig,
+    read_process_config,
+)
+from reprise.cluster.reference.node.replica import NodeHalted
+from reprise.cluster.reference.node.server import Server
+from reprise.cluster.reference.node.start_rotation import rotate_once
+from reprise.cluster.reference.node.trace_file import TraceFile
+from reprise.cluster.reference.storage.mounted_disk import MountedDisk
+from reprise.cluster.reference.storage.real_disk import RealDisk
+from reprise.cluster.requests import CrashOrder
 
 EXIT_REFUSED = 1
 EXIT_CONFIG = 2
@@ -51,7 +55,7 @@ _SIGNALLED = 128
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run a node until it ends; return the exit code (see the table above)."""
     parser = argparse.ArgumentParser(
-        prog="python -m cluster.reference.node.main", description="Run one node."
+        prog="python -m reprise.cluster.reference.node.main", description="Run one node."
     )
     parser.add_argument(
         "--config", required=True, metavar="FILE", help="the node's configuration (JSON)"

@@ -7,9 +7,9 @@ learner answers in time and is capable.
 
 from collections.abc import Callable, Sequence
 
-from cluster.reference.encryption.identity import full_node_id
-from cluster.reference.raft.messages import Capability, CapabilityRequest
-from cluster.requests import Reply, refused
+from reprise.cluster.reference.encryption.identity import full_node_id
+from reprise.cluster.reference.raft.messages import Capability, CapabilityRequest
+from reprise.cluster.requests import Reply, refused
 
 
 class MemberPoll:

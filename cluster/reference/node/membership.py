@@ -13,12 +13,12 @@ from typing import Any
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.reference.node.group_state import GroupState
-from cluster.reference.node.peers import Peers, save_peers
-from cluster.reference.raft.configuration import Change, Configuration
-from cluster.reference.raft.core import Raft
-from cluster.requests import Reply, ok, refused, unknown
+from reprise.cluster.decoding import prepared
+from reprise.cluster.reference.node.group_state import GroupState
+from reprise.cluster.reference.node.peers import Peers, save_peers
+from reprise.cluster.reference.raft.configuration import Change, Configuration
+from reprise.cluster.reference.raft.core import Raft
+from reprise.cluster.requests import Reply, ok, refused, unknown
 
 HANDOVER_TIMEOUTS = 4
 """Election timeouts to wait for a leader before a transfer ends as ``unknown``."""

@@ -15,19 +15,19 @@ from typing import Any
 
 import msgspec
 
-from cluster.reference.encryption.node_keys import NodeKeys
-from cluster.reference.machine.components import Components
-from cluster.reference.node.clock import TimestampSource
-from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.crash_points import NodeProbe, Strike
-from cluster.reference.node.halted import NodeHalted
-from cluster.reference.node.key_guards import KeySource, open_keys
-from cluster.reference.node.replica import Outbox, Replica
-from cluster.reference.node.request_handlers import RequestHandlers
-from cluster.reference.raft.messages import Message
-from cluster.reference.storage.disk import Disk
-from cluster.requests import CrashOrder, Request
-from cluster.trace import Event
+from reprise.cluster.reference.encryption.node_keys import NodeKeys
+from reprise.cluster.reference.machine.components import Components
+from reprise.cluster.reference.node.clock import TimestampSource
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.reference.node.crash_points import NodeProbe, Strike
+from reprise.cluster.reference.node.halted import NodeHalted
+from reprise.cluster.reference.node.key_guards import KeySource, open_keys
+from reprise.cluster.reference.node.replica import Outbox, Replica
+from reprise.cluster.reference.node.request_handlers import RequestHandlers
+from reprise.cluster.reference.raft.messages import Message
+from reprise.cluster.reference.storage.disk import Disk
+from reprise.cluster.requests import CrashOrder, Request
+from reprise.cluster.trace import Event
 
 
 class Node:

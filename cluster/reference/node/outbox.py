@@ -2,8 +2,8 @@
 
 from typing import Protocol
 
-from cluster.reference.raft.messages import Message
-from cluster.requests import Reply
+from reprise.cluster.reference.raft.messages import Message
+from reprise.cluster.requests import Reply
 
 
 class Outbox(Protocol):

@@ -8,10 +8,10 @@ from contextlib import closing
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.reference.probe import Probe
-from cluster.reference.raft.configuration import Configuration
-from cluster.reference.storage.disk import Disk
+from reprise.cluster.decoding import prepared
+from reprise.cluster.reference.probe import Probe
+from reprise.cluster.reference.raft.configuration import Configuration
+from reprise.cluster.reference.storage.disk import Disk
 
 
 class WrongDisk(ValueError):

@@ -9,9 +9,9 @@ from typing import Annotated
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.reference.node.config import NodeConfig
-from cluster.requests import CrashOrder
+from reprise.cluster.decoding import prepared
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.requests import CrashOrder
 
 Address = tuple[str, int]
 """Host and port."""
@@ -73,7 +73,7 @@ class ProcessConfig(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fi
     """See `ClockRate`."""
     parent: int = 0
     """Process id of the harness; this process ends with it. 0: no such process."""
-    parts: tuple[str, ...] = ("cluster.reference.machine.components", "Components")
+    parts: tuple[str, ...] = ("reprise.cluster.reference.machine.components", "Components")
     """Module, callable and arguments that create the replica's `Components`."""
 
 

@@ -4,8 +4,8 @@ from typing import Any
 
 import msgspec
 
-from cluster.reference.machine.kv_requests import MicroOperation
-from cluster.reference.machine.machine import StateMachine
+from reprise.cluster.reference.machine.kv_requests import MicroOperation
+from reprise.cluster.reference.machine.machine import StateMachine
 
 
 class Query(msgspec.Struct, frozen=True):

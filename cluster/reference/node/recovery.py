@@ -13,39 +13,38 @@ from typing import Any
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.old_fields import OldFields
-from cluster.reference.encryption.errors import KekNotConfigured
-from cluster.reference.encryption.key_state import KEYS_ROW
-from cluster.reference.machine.components import Components
-from cluster.reference.machine.machine import MachineConfig, StateMachine
-from cluster.reference.machine.snapshot_stream import restore_pairs
-from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.crash_points import NodeProbe
-from cluster.reference.node.journal import Journal, RecoveredLog
-from cluster.reference.node.key_guards import check_own_registrations
-from cluster.reference.node.peers import Peers, check_peers, save_peers
-from cluster.reference.node.skipped_entries import read_skipped
-from cluster.reference.node.snapshot_source import StoredSnapshots
-from cluster.reference.node.trace_events import reconfigured
-from cluster.reference.raft.config import RaftConfig, Restored
-from cluster.reference.raft.core import Raft
-from cluster.reference.raft.messages import SnapshotMeta
-from cluster.reference.storage.directories import make_directories
-from cluster.reference.storage.disk import Disk
-from cluster.reference.storage.memory_store import MemoryStore
-from cluster.reference.storage.snapshot_files import (
+from reprise.cluster.decoding import prepared
+from reprise.cluster.reference.encryption.errors import KekNotConfigured
+from reprise.cluster.reference.encryption.key_state import KEYS_ROW
+from reprise.cluster.reference.machine.components import Components
+from reprise.cluster.reference.machine.machine import MachineConfig, StateMachine
+from reprise.cluster.reference.machine.snapshot_stream import restore_pairs
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.reference.node.crash_points import NodeProbe
+from reprise.cluster.reference.node.journal import Journal, RecoveredLog
+from reprise.cluster.reference.node.key_guards import check_own_registrations
+from reprise.cluster.reference.node.peers import Peers, check_peers, save_peers
+from reprise.cluster.reference.node.skipped_entries import read_skipped
+from reprise.cluster.reference.node.snapshot_source import StoredSnapshots
+from reprise.cluster.reference.node.trace_events import reconfigured
+from reprise.cluster.reference.raft.config import RaftConfig, Restored
+from reprise.cluster.reference.raft.core import Raft
+from reprise.cluster.reference.raft.messages import SnapshotMeta
+from reprise.cluster.reference.storage.directories import make_directories
+from reprise.cluster.reference.storage.disk import Disk
+from reprise.cluster.reference.storage.memory_store import MemoryStore
+from reprise.cluster.reference.storage.snapshot_files import (
     SnapshotFiles,
     SnapshotMissing,
     SnapshotUnusable,
 )
-from cluster.reference.storage.store_directory import StoreDirectory
-from cluster.trace import Appended, Started
+from reprise.cluster.reference.storage.store_directory import StoreDirectory
+from reprise.cluster.trace import Appended, Started
 
 NO_SNAPSHOT = SnapshotMeta(index=0, term=0, voters=())
 
 
-class RecoveredGroup(msgspec.Struct, frozen=True, kw_only=True, metaclass=OldFields):
+class RecoveredGroup(msgspec.Struct, frozen=True, kw_only=True):
     """The parts of a replica after recovery."""
 
     journal: Journal

@@ -10,43 +10,43 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.reference.encryption.errors import SidecarError
-from cluster.reference.encryption.identity import full_node_id, node16
-from cluster.reference.encryption.key_state import (
+from reprise.cluster.decoding import prepared
+from reprise.cluster.reference.encryption.errors import SidecarError
+from reprise.cluster.reference.encryption.identity import full_node_id, node16
+from reprise.cluster.reference.encryption.key_state import (
     KEYS_ROW,
     PURPOSE_NAMES,
     InstalledKey,
     KeyState,
     decode_key_state,
 )
-from cluster.reference.encryption.node_keys import EPOCH_MAX, sidecar_of
-from cluster.reference.encryption.registry_rows import decode_row, registry_key
-from cluster.reference.encryption.sidecar import (
+from reprise.cluster.reference.encryption.node_keys import EPOCH_MAX, sidecar_of
+from reprise.cluster.reference.encryption.registry_rows import decode_row, registry_key
+from reprise.cluster.reference.encryption.sidecar import (
     SIDECAR_NAME,
     Sidecar,
     SidecarKey,
     encode_sidecar,
     utc_text,
 )
-from cluster.reference.encryption.sidecar_file import read_sidecar
-from cluster.reference.machine.entries import ENCRYPTION_OPCODES
-from cluster.reference.machine.row_keys import VERSION_PREFIX
-from cluster.reference.machine.versioned_rows import has_versions
-from cluster.reference.node.halted import SAME_EVERYWHERE, NodeHalted
-from cluster.reference.node.journal import Journal
-from cluster.reference.node.peers import Peers
-from cluster.reference.node.skipped_entries import (
+from reprise.cluster.reference.encryption.sidecar_file import read_sidecar
+from reprise.cluster.reference.machine.entries import ENCRYPTION_OPCODES
+from reprise.cluster.reference.machine.row_keys import VERSION_PREFIX
+from reprise.cluster.reference.machine.versioned_rows import has_versions
+from reprise.cluster.reference.node.halted import SAME_EVERYWHERE, NodeHalted
+from reprise.cluster.reference.node.journal import Journal
+from reprise.cluster.reference.node.peers import Peers
+from reprise.cluster.reference.node.skipped_entries import (
     SkippedEntry,
     encode_skipped,
     read_skipped,
     skipped_file,
 )
-from cluster.reference.probe import SilentProbe
-from cluster.reference.storage.directories import parent_of
-from cluster.reference.storage.disk import Disk
-from cluster.reference.storage.sim_disk import SimDisk
-from cluster.reference.storage.store_directory import StoreDirectory
+from reprise.cluster.reference.probe import SilentProbe
+from reprise.cluster.reference.storage.directories import parent_of
+from reprise.cluster.reference.storage.disk import Disk
+from reprise.cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.reference.storage.store_directory import StoreDirectory
 
 EPOCHS_LEFT_OUT: Final = 16
 """Starts of the node that may have used an epoch and ended before it was registered."""

@@ -14,9 +14,9 @@ from collections.abc import Callable, Generator, Sequence
 
 import msgspec
 
-from cluster.reference.encryption.payloads import Registration
-from cluster.reference.machine.components import Components
-from cluster.reference.machine.entries import (
+from reprise.cluster.reference.encryption.payloads import Registration
+from reprise.cluster.reference.machine.components import Components
+from reprise.cluster.reference.machine.entries import (
     OPCODE_BATCH,
     OPCODE_KV,
     encode_entry,
@@ -24,27 +24,27 @@ from cluster.reference.machine.entries import (
     is_raft_cutover,
     opcode_of,
 )
-from cluster.reference.machine.halt_check import HaltCheck, NotReady, RegistrationRefused
-from cluster.reference.machine.outcome import Outcome
-from cluster.reference.node.clock import no_wall_clock
-from cluster.reference.node.commit_stamps import CommitStamps
-from cluster.reference.node.compaction import Compaction
-from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.crash_points import NodeProbe
-from cluster.reference.node.forwarded_writes import ForwardedWrites
-from cluster.reference.node.group_state import GroupState
-from cluster.reference.node.halted import NodeHalted
-from cluster.reference.node.member_poll import MemberPoll, capability
-from cluster.reference.node.membership import PendingTransfer, save_configuration
-from cluster.reference.node.outbox import Outbox
-from cluster.reference.node.queries import Query
-from cluster.reference.node.recovery import RecoveredGroup, open_group
-from cluster.reference.node.snapshots import install_received, take_snapshot
-from cluster.reference.node.trace_events import TraceEmitter
-from cluster.reference.node.waiting_reads import WaitingReads
-from cluster.reference.node.writer_registration import WriterRegistration
-from cluster.reference.raft.core import Change, NotLeader, NotNow, TooManyInFlight
-from cluster.reference.raft.messages import (
+from reprise.cluster.reference.machine.halt_check import HaltCheck, NotReady, RegistrationRefused
+from reprise.cluster.reference.machine.outcome import Outcome
+from reprise.cluster.reference.node.clock import no_wall_clock
+from reprise.cluster.reference.node.commit_stamps import CommitStamps
+from reprise.cluster.reference.node.compaction import Compaction
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.reference.node.crash_points import NodeProbe
+from reprise.cluster.reference.node.forwarded_writes import ForwardedWrites
+from reprise.cluster.reference.node.group_state import GroupState
+from reprise.cluster.reference.node.halted import NodeHalted
+from reprise.cluster.reference.node.member_poll import MemberPoll, capability
+from reprise.cluster.reference.node.membership import PendingTransfer, save_configuration
+from reprise.cluster.reference.node.outbox import Outbox
+from reprise.cluster.reference.node.queries import Query
+from reprise.cluster.reference.node.recovery import RecoveredGroup, open_group
+from reprise.cluster.reference.node.snapshots import install_received, take_snapshot
+from reprise.cluster.reference.node.trace_events import TraceEmitter
+from reprise.cluster.reference.node.waiting_reads import WaitingReads
+from reprise.cluster.reference.node.writer_registration import WriterRegistration
+from reprise.cluster.reference.raft.core import Change, NotLeader, NotNow, TooManyInFlight
+from reprise.cluster.reference.raft.messages import (
     Capability,
     CapabilityRequest,
     Entry,
@@ -52,10 +52,10 @@ from cluster.reference.raft.messages import (
     Message,
     RegisterWriter,
 )
-from cluster.reference.raft.ready import Ready
-from cluster.reference.storage.disk import Disk
-from cluster.reference.storage.wal import LogFailed
-from cluster.requests import Reply, ok, refused, unknown
+from reprise.cluster.reference.raft.ready import Ready
+from reprise.cluster.reference.storage.disk import Disk
+from reprise.cluster.reference.storage.wal import LogFailed
+from reprise.cluster.requests import Reply, ok, refused, unknown
 
 __all__ = ["NodeHalted", "Outbox", "Replica"]
 

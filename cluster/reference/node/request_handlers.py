@@ -50,29 +50,29 @@ from typing import Any
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.reference.encryption.payloads import Registration
-from cluster.reference.machine.admin_gate import AdminNode, answer_admin
-from cluster.reference.machine.entries import encode_entry, encode_registration_payload
-from cluster.reference.machine.halt_check import RegistrationRefused
-from cluster.reference.machine.key_ranges import group_of
-from cluster.reference.machine.kv_requests import (
+from reprise.cluster.decoding import prepared
+from reprise.cluster.reference.encryption.payloads import Registration
+from reprise.cluster.reference.machine.admin_gate import AdminNode, answer_admin
+from reprise.cluster.reference.machine.entries import encode_entry, encode_registration_payload
+from reprise.cluster.reference.machine.halt_check import RegistrationRefused
+from reprise.cluster.reference.machine.key_ranges import group_of
+from reprise.cluster.reference.machine.kv_requests import (
     encode_kv,
     is_read_only,
     kv_request,
     micro_operations,
 )
-from cluster.reference.node.clock import TimestampSource
-from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.crash_points import UnknownCrashPoint, check_order
-from cluster.reference.node.key_requests import answer_key_request, keys_as_data
-from cluster.reference.node.member_poll import MemberPoll
-from cluster.reference.node.membership import configuration_as_data, parse_change
-from cluster.reference.node.queries import Query
-from cluster.reference.node.replica import Outbox, Replica
-from cluster.reference.raft.core import NotLeader, NotNow, TooManyInFlight
-from cluster.requests import CrashOrder, Reply, Request, ok, refused
-from cluster.trace import ReadAsked
+from reprise.cluster.reference.node.clock import TimestampSource
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.reference.node.crash_points import UnknownCrashPoint, check_order
+from reprise.cluster.reference.node.key_requests import answer_key_request, keys_as_data
+from reprise.cluster.reference.node.member_poll import MemberPoll
+from reprise.cluster.reference.node.membership import configuration_as_data, parse_change
+from reprise.cluster.reference.node.queries import Query
+from reprise.cluster.reference.node.replica import Outbox, Replica
+from reprise.cluster.reference.raft.core import NotLeader, NotNow, TooManyInFlight
+from reprise.cluster.requests import CrashOrder, Reply, Request, ok, refused
+from reprise.cluster.trace import ReadAsked
 
 _INVALID_ARGUMENTS = (KeyError, OverflowError, RecursionError, TypeError, ValueError, struct.error)
 """Exceptions that arguments of the wrong type, size or depth raise while a request is read. Nothing

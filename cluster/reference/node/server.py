@@ -18,10 +18,14 @@ from typing import Any, Protocol
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.reference.node.clock import NodeClock
-from cluster.reference.node.connections import ENTRANCES_MAX, IncomingConnection, PeerConnection
-from cluster.reference.node.frames import (
+from reprise.cluster.decoding import prepared
+from reprise.cluster.reference.node.clock import NodeClock
+from reprise.cluster.reference.node.connections import (
+    ENTRANCES_MAX,
+    IncomingConnection,
+    PeerConnection,
+)
+from reprise.cluster.reference.node.frames import (
     PROTOCOL_VERSION,
     FrameTooLarge,
     Hello,
@@ -29,9 +33,9 @@ from cluster.reference.node.frames import (
     ReplyFrame,
     frame,
 )
-from cluster.reference.node.process_config import ClockRate, LinkCuts, ProcessConfig
-from cluster.reference.raft.messages import Message
-from cluster.requests import Reply, Request, ok, refused, unknown
+from reprise.cluster.reference.node.process_config import ClockRate, LinkCuts, ProcessConfig
+from reprise.cluster.reference.raft.messages import Message
+from reprise.cluster.requests import Reply, Request, ok, refused, unknown
 
 _CLOSE_TIMEOUT_S = 0.5
 """How long a node that stops waits for its last replies to be sent."""

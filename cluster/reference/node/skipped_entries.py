@@ -9,8 +9,8 @@ from contextlib import closing
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.reference.storage.disk import Disk
+from reprise.cluster.decoding import prepared
+from reprise.cluster.reference.storage.disk import Disk
 
 
 class SkippedEntry(msgspec.Struct, frozen=True):

@@ -4,8 +4,8 @@ Adapts `SnapshotFiles` to `cluster.reference.raft.config.SnapshotSource`. The ne
 metadata stays in memory, so that a leader reads only snapshot content from the disk.
 """
 
-from cluster.reference.raft.messages import SnapshotMeta
-from cluster.reference.storage.snapshot_files import SnapshotFiles, SnapshotMissing
+from reprise.cluster.reference.raft.messages import SnapshotMeta
+from reprise.cluster.reference.storage.snapshot_files import SnapshotFiles, SnapshotMissing
 
 
 class StoredSnapshots:

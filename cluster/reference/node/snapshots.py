@@ -16,15 +16,15 @@ from contextlib import closing
 
 import msgspec
 
-from cluster.reference.machine.sealed_rows import has_keys_of
-from cluster.reference.machine.snapshot_stream import restore_pairs
-from cluster.reference.node.group_state import GroupState
-from cluster.reference.node.membership import save_configuration
-from cluster.reference.node.recovery import open_machine
-from cluster.reference.raft.messages import SnapshotMeta
-from cluster.reference.storage.snapshot_files import SnapshotUnusable
-from cluster.reference.storage.state_store import APPLIED_INDEX_KEY, StateStore, StoreFailed
-from cluster.trace import Installed, SnapshotTaken
+from reprise.cluster.reference.machine.sealed_rows import has_keys_of
+from reprise.cluster.reference.machine.snapshot_stream import restore_pairs
+from reprise.cluster.reference.node.group_state import GroupState
+from reprise.cluster.reference.node.membership import save_configuration
+from reprise.cluster.reference.node.recovery import open_machine
+from reprise.cluster.reference.raft.messages import SnapshotMeta
+from reprise.cluster.reference.storage.snapshot_files import SnapshotUnusable
+from reprise.cluster.reference.storage.state_store import APPLIED_INDEX_KEY, StateStore, StoreFailed
+from reprise.cluster.trace import Installed, SnapshotTaken
 
 CHUNK_BYTES = 256 * 1024
 

@@ -1,4 +1,4 @@
-"""Start a node manually: ``python -m cluster.reference.node.start_node --name n1 --nodes
+"""Start a node manually: ``python -m reprise.reference_node --name n1 --nodes
 n1=HOST:PORT,... --directory DIR``.
 
 Makes a configuration with production defaults from the arguments, writes it to ``DIR/config.json``,
@@ -14,8 +14,12 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.process_config import Address, ProcessConfig, read_process_config
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.reference.node.process_config import (
+    Address,
+    ProcessConfig,
+    read_process_config,
+)
 
 CLUSTER = "by-hand"
 PORT = 7000
@@ -24,7 +28,7 @@ PORT = 7000
 def main(arguments: Sequence[str] | None = None) -> None:
     """Write the configuration and start the node in this process."""
     parser = argparse.ArgumentParser(
-        prog="python -m cluster.reference.node.start_node",
+        prog="python -m reprise.reference_node",
         description="Start one node of a cluster.",
     )
     parser.add_argument("--name", required=True, help="name of this node")
@@ -57,7 +61,8 @@ def main(arguments: Sequence[str] | None = None) -> None:
     config = msgspec.structs.replace(config, rotate_on_start=options.rotate_on_start)
     file.write_bytes(msgspec.json.encode(config))
     os.execv(  # noqa: S606 - the running interpreter, no shell
-        sys.executable, [sys.executable, "-m", "cluster.reference.node.main", "--config", str(file)]
+        sys.executable,
+        [sys.executable, "-m", "reprise.cluster.reference.node.main", "--config", str(file)],
     )
 
 
@@ -92,7 +97,3 @@ def _config(
         data=str(file.parent / "data"),
         key_file="" if key_file is None else str(key_file.absolute()),
     )
-
-
-if __name__ == "__main__":
-    main()

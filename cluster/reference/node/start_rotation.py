@@ -9,11 +9,11 @@ import os
 from base64 import b64encode
 from typing import Final
 
-from cluster.reference.client import NodeConnection
-from cluster.reference.encryption.aes_gcm import KEY_BYTES, NONCE_BYTES
-from cluster.reference.encryption.key_wrapping import wrap_key
-from cluster.reference.node.process_config import ProcessConfig
-from cluster.requests import Request
+from reprise.cluster.reference.client import NodeConnection
+from reprise.cluster.reference.encryption.aes_gcm import KEY_BYTES, NONCE_BYTES
+from reprise.cluster.reference.encryption.key_wrapping import wrap_key
+from reprise.cluster.reference.node.process_config import ProcessConfig
+from reprise.cluster.requests import Request
 
 _PURPOSES: Final = ("storage", "raft")
 _RETRY_S: Final = 0.2

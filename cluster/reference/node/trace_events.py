@@ -8,16 +8,16 @@ import zlib
 from collections.abc import Sequence
 from typing import Any
 
-from cluster.reference.machine.outcome import Outcome
-from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.crash_points import NodeProbe
-from cluster.reference.node.queries import Query
-from cluster.reference.raft.configuration import Configuration
-from cluster.reference.raft.core import Raft
-from cluster.reference.raft.messages import AppendReply, Entry, VoteReply
-from cluster.reference.raft.peer import NOT_COUNTED, CommitCount
-from cluster.reference.raft.ready import Decision, Ready
-from cluster.trace import (
+from reprise.cluster.reference.machine.outcome import Outcome
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.reference.node.crash_points import NodeProbe
+from reprise.cluster.reference.node.queries import Query
+from reprise.cluster.reference.raft.configuration import Configuration
+from reprise.cluster.reference.raft.core import Raft
+from reprise.cluster.reference.raft.messages import AppendReply, Entry, VoteReply
+from reprise.cluster.reference.raft.peer import NOT_COUNTED, CommitCount
+from reprise.cluster.reference.raft.ready import Decision, Ready
+from reprise.cluster.trace import (
     Appended,
     Committed,
     FalseClaim,

@@ -10,7 +10,7 @@ import time
 
 import msgspec
 
-from cluster.trace import Event
+from reprise.cluster.trace import Event
 
 _TAIL_BYTES = 1 << 16
 

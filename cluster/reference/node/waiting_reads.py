@@ -4,12 +4,12 @@ it.
 
 from collections.abc import Sequence
 
-from cluster.reference.node.group_state import GroupState
-from cluster.reference.node.outbox import Outbox
-from cluster.reference.node.queries import Query
-from cluster.reference.node.trace_events import TraceEmitter
-from cluster.reference.raft.ready import ReadState
-from cluster.requests import ok, refused, unknown
+from reprise.cluster.reference.node.group_state import GroupState
+from reprise.cluster.reference.node.outbox import Outbox
+from reprise.cluster.reference.node.queries import Query
+from reprise.cluster.reference.node.trace_events import TraceEmitter
+from reprise.cluster.reference.raft.ready import ReadState
+from reprise.cluster.requests import ok, refused, unknown
 
 READ_TIMEOUT_NS = 10_000_000_000
 """Limit for a read: its request or reply between nodes may have been lost."""

@@ -8,13 +8,13 @@ succeeded.
 
 from typing import Final
 
-from cluster.reference.encryption.errors import LocalEpochRollback
-from cluster.reference.encryption.identity import node16
-from cluster.reference.encryption.node_keys import NodeKeys
-from cluster.reference.encryption.payloads import Registration
-from cluster.reference.encryption.registry_rows import decode_row, registry_key
-from cluster.reference.machine.machine import StateMachine
-from cluster.reference.raft.errors import NotNow
+from reprise.cluster.reference.encryption.errors import LocalEpochRollback
+from reprise.cluster.reference.encryption.identity import node16
+from reprise.cluster.reference.encryption.node_keys import NodeKeys
+from reprise.cluster.reference.encryption.payloads import Registration
+from reprise.cluster.reference.encryption.registry_rows import decode_row, registry_key
+from reprise.cluster.reference.machine.machine import StateMachine
+from reprise.cluster.reference.raft.errors import NotNow
 
 _PURPOSES: Final = ("storage", "raft")
 

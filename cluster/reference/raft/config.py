@@ -5,7 +5,7 @@ from typing import Protocol
 
 import msgspec
 
-from cluster.reference.raft.messages import Entry, HardState, SnapshotMeta
+from reprise.cluster.reference.raft.messages import Entry, HardState, SnapshotMeta
 
 
 class RaftConfig(msgspec.Struct, frozen=True, kw_only=True):

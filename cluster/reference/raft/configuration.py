@@ -16,8 +16,8 @@ other entry begins with that byte.
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.reference.raft.errors import ChangeRefused
+from reprise.cluster.decoding import prepared
+from reprise.cluster.reference.raft.errors import ChangeRefused
 
 _TAG = b"\x02"
 

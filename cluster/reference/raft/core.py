@@ -8,10 +8,10 @@ collects the work for each `Ready`.
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from cluster.reference.raft.config import RaftConfig, Restored, SnapshotSource
-from cluster.reference.raft.configuration import Change, Configuration, is_configuration
-from cluster.reference.raft.election import Election
-from cluster.reference.raft.errors import (
+from reprise.cluster.reference.raft.config import RaftConfig, Restored, SnapshotSource
+from reprise.cluster.reference.raft.configuration import Change, Configuration, is_configuration
+from reprise.cluster.reference.raft.election import Election
+from reprise.cluster.reference.raft.errors import (
     ChangeRefused,
     NotInLog,
     NotLeader,
@@ -20,9 +20,9 @@ from cluster.reference.raft.errors import (
     RaftMisused,
     TooManyInFlight,
 )
-from cluster.reference.raft.heartbeat import Heartbeats
-from cluster.reference.raft.membership import Membership
-from cluster.reference.raft.messages import (
+from reprise.cluster.reference.raft.heartbeat import Heartbeats
+from reprise.cluster.reference.raft.membership import Membership
+from reprise.cluster.reference.raft.messages import (
     Append,
     AppendReply,
     Entry,
@@ -39,12 +39,12 @@ from cluster.reference.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from cluster.reference.raft.progress import Progress
-from cluster.reference.raft.read_index import Reads
-from cluster.reference.raft.ready import Ready
-from cluster.reference.raft.replication import Replication
-from cluster.reference.raft.snapshot_transfer import SnapshotTransfer
-from cluster.reference.raft.transfer import LeadershipTransfer
+from reprise.cluster.reference.raft.progress import Progress
+from reprise.cluster.reference.raft.read_index import Reads
+from reprise.cluster.reference.raft.ready import Ready
+from reprise.cluster.reference.raft.replication import Replication
+from reprise.cluster.reference.raft.snapshot_transfer import SnapshotTransfer
+from reprise.cluster.reference.raft.transfer import LeadershipTransfer
 
 __all__ = [
     "COMMITTED_BYTES_MAX",

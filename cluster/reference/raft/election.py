@@ -11,10 +11,16 @@ with the candidate, or with itself as a voter, yet (thesis section 4.2.2). The c
 the votes of voters in its own configuration.
 """
 
-from cluster.reference.raft.messages import AppendReply, Entry, Message, VoteReply, VoteRequest
-from cluster.reference.raft.peer import LEADER_MESSAGES, Peer
-from cluster.reference.raft.quorum import election_result
-from cluster.trace import VoteDecided
+from reprise.cluster.reference.raft.messages import (
+    AppendReply,
+    Entry,
+    Message,
+    VoteReply,
+    VoteRequest,
+)
+from reprise.cluster.reference.raft.peer import LEADER_MESSAGES, Peer
+from reprise.cluster.reference.raft.quorum import election_result
+from reprise.cluster.trace import VoteDecided
 
 
 class Election(Peer):

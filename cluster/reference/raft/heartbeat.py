@@ -6,9 +6,9 @@ messages (`progress`). No message is sent for a commit index alone: followers le
 heartbeats and appends, and a read starts a round at once.
 """
 
-from cluster.reference.raft.messages import Heartbeat, HeartbeatReply
-from cluster.reference.raft.peer import Peer
-from cluster.reference.raft.quorum import agreed_value
+from reprise.cluster.reference.raft.messages import Heartbeat, HeartbeatReply
+from reprise.cluster.reference.raft.peer import Peer
+from reprise.cluster.reference.raft.quorum import agreed_value
 
 
 class Heartbeats(Peer):

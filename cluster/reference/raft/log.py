@@ -17,14 +17,14 @@ Source of the conflict hint: etcd-io/raft `findConflictByTerm`, an idea of the p
 
 from collections.abc import Sequence
 
-from cluster.reference.raft.configuration import (
+from reprise.cluster.reference.raft.configuration import (
     NOBODY,
     Configuration,
     decode_configuration,
     is_configuration,
 )
-from cluster.reference.raft.errors import NotInLog
-from cluster.reference.raft.messages import Entry
+from reprise.cluster.reference.raft.errors import NotInLog
+from reprise.cluster.reference.raft.messages import Entry
 
 NO_TERM = -1
 """Returned by `Log.term_at` for an index that is not in the log."""

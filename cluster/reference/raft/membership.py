@@ -13,16 +13,16 @@ longest matching log and becomes a follower; until then it leads without countin
 at voters that hear from their leader (section 4.2.3).
 """
 
-from cluster.reference.raft.configuration import (
+from reprise.cluster.reference.raft.configuration import (
     Change,
     Configuration,
     configuration_after,
     encode_configuration,
 )
-from cluster.reference.raft.errors import NotLeader, NotNow
-from cluster.reference.raft.messages import Entry, TimeoutNow
-from cluster.reference.raft.peer import Peer
-from cluster.reference.raft.progress import Progress
+from reprise.cluster.reference.raft.errors import NotLeader, NotNow
+from reprise.cluster.reference.raft.messages import Entry, TimeoutNow
+from reprise.cluster.reference.raft.peer import Peer
+from reprise.cluster.reference.raft.progress import Progress
 
 CAUGHT_UP_ENTRIES = 16
 """How many committed entries a learner may lack when it becomes a voter."""

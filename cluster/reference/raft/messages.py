@@ -8,7 +8,7 @@ etcd-io/raft (conflict hints, check quorum).
 
 import msgspec
 
-from cluster.reference.raft.configuration import Configuration
+from reprise.cluster.reference.raft.configuration import Configuration
 
 
 class Entry(msgspec.Struct, frozen=True, array_like=True, gc=False):

@@ -16,11 +16,11 @@ from typing import Any, Literal
 
 import msgspec
 
-from cluster.reference.raft.config import RaftConfig, Restored, SnapshotSource
-from cluster.reference.raft.configuration import Configuration
-from cluster.reference.raft.errors import RaftInvariantBroken
-from cluster.reference.raft.log import Log
-from cluster.reference.raft.messages import (
+from reprise.cluster.reference.raft.config import RaftConfig, Restored, SnapshotSource
+from reprise.cluster.reference.raft.configuration import Configuration
+from reprise.cluster.reference.raft.errors import RaftInvariantBroken
+from reprise.cluster.reference.raft.log import Log
+from reprise.cluster.reference.raft.messages import (
     Append,
     Heartbeat,
     Message,
@@ -28,9 +28,9 @@ from cluster.reference.raft.messages import (
     SnapshotMeta,
     TimeoutNow,
 )
-from cluster.reference.raft.progress import Progress
-from cluster.reference.raft.ready import Decision, ReadState, Ready
-from cluster.trace import Event
+from reprise.cluster.reference.raft.progress import Progress
+from reprise.cluster.reference.raft.ready import Decision, ReadState, Ready
+from reprise.cluster.trace import Event
 
 LEADER_MESSAGES = (Append, Heartbeat, SnapshotChunk, TimeoutNow)
 """The messages that only the leader of a term sends."""

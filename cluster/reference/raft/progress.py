@@ -17,7 +17,7 @@ message was lost.
 from collections import deque
 from typing import Literal
 
-from cluster.reference.raft.messages import SnapshotMeta
+from reprise.cluster.reference.raft.messages import SnapshotMeta
 
 State = Literal["probe", "replicate", "snapshot"]
 

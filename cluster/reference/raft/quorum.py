@@ -7,7 +7,7 @@ outgoing voters. Learners never count.
 from collections.abc import Iterable, Mapping, Sequence
 from typing import Literal
 
-from cluster.reference.raft.configuration import Configuration
+from reprise.cluster.reference.raft.configuration import Configuration
 
 VoteResult = Literal["won", "lost", "pending"]
 

@@ -10,11 +10,11 @@ The node must never reuse a `request` number, not even after a restart: a reply 
 process may still arrive, with an index that is too old for the new read.
 """
 
-from cluster.reference.raft.messages import ReadReply, ReadRequest
-from cluster.reference.raft.peer import Peer, ReadRound
-from cluster.reference.raft.quorum import agreed_value
-from cluster.reference.raft.ready import ReadState
-from cluster.trace import ReadConfirmed
+from reprise.cluster.reference.raft.messages import ReadReply, ReadRequest
+from reprise.cluster.reference.raft.peer import Peer, ReadRound
+from reprise.cluster.reference.raft.quorum import agreed_value
+from reprise.cluster.reference.raft.ready import ReadState
+from reprise.cluster.trace import ReadConfirmed
 
 READS_HELD_MAX = 4096
 """Limit for each queue of waiting reads; further reads are refused."""

@@ -20,8 +20,14 @@ from typing import Any, TypeAlias
 
 import msgspec
 
-from cluster.reference.raft.messages import Entry, HardState, Message, SnapshotChunk, SnapshotMeta
-from cluster.trace import Event
+from reprise.cluster.reference.raft.messages import (
+    Entry,
+    HardState,
+    Message,
+    SnapshotChunk,
+    SnapshotMeta,
+)
+from reprise.cluster.trace import Event
 
 Decision: TypeAlias = tuple[type[Event], dict[str, Any]]
 """A trace event of the consensus: its type and the fields that this type adds to all events."""

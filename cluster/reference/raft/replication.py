@@ -7,13 +7,13 @@ committed by counting replicas (Figure 8), and the leader's own copy counts once
 Follower: an append is accepted if the previous entry matches; the reply is sent after the fsync.
 """
 
-from cluster.reference.raft.errors import RaftInvariantBroken
-from cluster.reference.raft.log import NO_TERM
-from cluster.reference.raft.messages import Append, AppendReply, Entry
-from cluster.reference.raft.peer import CommitCount, Peer
-from cluster.reference.raft.progress import Progress
-from cluster.reference.raft.quorum import agreed_value
-from cluster.trace import MatchLost, Truncated
+from reprise.cluster.reference.raft.errors import RaftInvariantBroken
+from reprise.cluster.reference.raft.log import NO_TERM
+from reprise.cluster.reference.raft.messages import Append, AppendReply, Entry
+from reprise.cluster.reference.raft.peer import CommitCount, Peer
+from reprise.cluster.reference.raft.progress import Progress
+from reprise.cluster.reference.raft.quorum import agreed_value
+from reprise.cluster.trace import MatchLost, Truncated
 
 
 class Replication(Peer):

@@ -5,10 +5,10 @@ lost, repeated and reordered chunks only cost time. A first chunk restarts the s
 ends when the reply equals the total size; then log replication continues.
 """
 
-from cluster.reference.raft.errors import RaftInvariantBroken, RaftMisused
-from cluster.reference.raft.messages import SnapshotChunk, SnapshotMeta, SnapshotReply
-from cluster.reference.raft.peer import Incoming, Peer
-from cluster.reference.raft.progress import Progress
+from reprise.cluster.reference.raft.errors import RaftInvariantBroken, RaftMisused
+from reprise.cluster.reference.raft.messages import SnapshotChunk, SnapshotMeta, SnapshotReply
+from reprise.cluster.reference.raft.peer import Incoming, Peer
+from reprise.cluster.reference.raft.progress import Progress
 
 REFUSED = -1
 """The `SnapshotReply.next_offset` of a follower that could not install the snapshot."""

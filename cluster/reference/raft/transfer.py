@@ -6,10 +6,10 @@ leader. The leader steps down when it sees the new term. If it does not within a
 it continues to lead; a delayed request to campaign may still replace it later.
 """
 
-from cluster.reference.raft.errors import ChangeRefused, NotLeader, NotNow
-from cluster.reference.raft.messages import TimeoutNow
-from cluster.reference.raft.peer import Peer
-from cluster.reference.raft.progress import Progress
+from reprise.cluster.reference.raft.errors import ChangeRefused, NotLeader, NotNow
+from reprise.cluster.reference.raft.messages import TimeoutNow
+from reprise.cluster.reference.raft.peer import Peer
+from reprise.cluster.reference.raft.progress import Progress
 
 
 class LeadershipTransfer(Peer):

@@ -1,6 +1,6 @@
 """Durable creation of directories."""
 
-from cluster.reference.storage.disk import Disk
+from reprise.cluster.reference.storage.disk import Disk
 
 
 def parent_of(path: str) -> str:

@@ -9,9 +9,9 @@ from collections import deque
 from collections.abc import Iterator
 from dataclasses import dataclass
 
-from cluster.ledger import LedgerRecord
-from cluster.reference.storage.disk import Disk, File, Lines, Lock
-from cluster.reference.storage.unsynced import TrackedFile, Unsynced
+from reprise.cluster.ledger import LedgerRecord
+from reprise.cluster.reference.storage.disk import Disk, File, Lines, Lock
+from reprise.cluster.reference.storage.unsynced import TrackedFile, Unsynced
 
 _RECORDS_MAX = 1_000_000
 """Limit for the number of records; the oldest are dropped."""

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterable, Sequence
 
-from cluster.reference.probe import Probe
-from cluster.reference.storage.state_store import APPLIED_INDEX_KEY, StoreFailed
+from reprise.cluster.reference.probe import Probe
+from reprise.cluster.reference.storage.state_store import APPLIED_INDEX_KEY, StoreFailed
 
 
 class MemoryStore:

@@ -9,12 +9,12 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.mount_protocol import MARK, NO_DATA, POWER_OFF, UNSYNCED_FILE, UnsyncedWork
-from cluster.power_loss import Below
-from cluster.reference.storage.disk import Lines, Lock
-from cluster.reference.storage.real_disk import RealDisk
-from cluster.reference.storage.unsynced import Unsynced
+from reprise.cluster.decoding import prepared
+from reprise.cluster.mount_protocol import MARK, NO_DATA, POWER_OFF, UNSYNCED_FILE, UnsyncedWork
+from reprise.cluster.power_loss import Below
+from reprise.cluster.reference.storage.disk import Lines, Lock
+from reprise.cluster.reference.storage.real_disk import RealDisk
+from reprise.cluster.reference.storage.unsynced import Unsynced
 
 
 class MountedDisk(RealDisk):

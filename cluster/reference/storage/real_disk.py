@@ -14,10 +14,15 @@ import os
 from pathlib import Path
 from typing import NoReturn
 
-from cluster.power_loss import UNDO_DIRECTORY, Below
-from cluster.reference.storage.disk import DiskFault, DiskFull, File, Lines, Lock, LockHeld
-from cluster.reference.storage.undo_file import DirectoryChange, UndoFile, inodes_below, roll_back
-from cluster.reference.storage.unsynced import TrackedFile, Unsynced
+from reprise.cluster.power_loss import UNDO_DIRECTORY, Below
+from reprise.cluster.reference.storage.disk import DiskFault, DiskFull, File, Lines, Lock, LockHeld
+from reprise.cluster.reference.storage.undo_file import (
+    DirectoryChange,
+    UndoFile,
+    inodes_below,
+    roll_back,
+)
+from reprise.cluster.reference.storage.unsynced import TrackedFile, Unsynced
 
 
 class _RealFile:

@@ -18,12 +18,12 @@ from __future__ import annotations
 
 import errno
 
-from cluster.entry_writes import EntryWrites
-from cluster.power_loss import Below, Change, change_entries, left_unsynced
-from cluster.reference.storage.disk import DiskFault, DiskFull, Lines, Lock, LockHeld
-from cluster.reference.storage.sim_faults import DiskFaults
-from cluster.reference.storage.sim_tree import Directory, Inode, Node, copy_directory
-from cluster.reference.storage.unsynced import below_or_at, step_towards
+from reprise.cluster.entry_writes import EntryWrites
+from reprise.cluster.power_loss import Below, Change, change_entries, left_unsynced
+from reprise.cluster.reference.storage.disk import DiskFault, DiskFull, Lines, Lock, LockHeld
+from reprise.cluster.reference.storage.sim_faults import DiskFaults
+from reprise.cluster.reference.storage.sim_tree import Directory, Inode, Node, copy_directory
+from reprise.cluster.reference.storage.unsynced import below_or_at, step_towards
 
 _EMPTY = bytearray()
 

@@ -6,7 +6,7 @@
 import errno
 from dataclasses import dataclass
 
-from cluster.reference.storage.disk import DiskFault
+from reprise.cluster.reference.storage.disk import DiskFault
 
 
 @dataclass(slots=True)

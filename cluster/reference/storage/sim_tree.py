@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from cluster.power_loss import (
+from reprise.cluster.power_loss import (
     Below,
     Change,
     Undo,

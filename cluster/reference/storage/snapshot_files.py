@@ -25,9 +25,9 @@ from dataclasses import dataclass
 
 from crc32c import crc32c
 
-from cluster.reference.probe import Probe
-from cluster.reference.storage.directories import make_directories
-from cluster.reference.storage.disk import Disk, File
+from reprise.cluster.reference.probe import Probe
+from reprise.cluster.reference.storage.directories import make_directories
+from reprise.cluster.reference.storage.disk import Disk, File
 
 _TOKEN = struct.Struct(">4sBQI")
 _WORD = struct.Struct(">I")

@@ -29,10 +29,14 @@ from typing import Any, NoReturn
 
 import apsw
 
-from cluster.reference.probe import Probe
-from cluster.reference.storage.disk import Disk
-from cluster.reference.storage.state_store import APPLIED_INDEX_KEY, StoreFailed, StoreRefused
-from cluster.reference.storage.vfs import (
+from reprise.cluster.reference.probe import Probe
+from reprise.cluster.reference.storage.disk import Disk
+from reprise.cluster.reference.storage.state_store import (
+    APPLIED_INDEX_KEY,
+    StoreFailed,
+    StoreRefused,
+)
+from reprise.cluster.reference.storage.vfs import (
     PAGE_BYTES,
     RESERVED_BYTES,
     VFS_NAME,

@@ -7,11 +7,11 @@ either the live directory or the backup is a complete store, and `open` uses tha
 
 from collections.abc import Iterable
 
-from cluster.reference.probe import Probe
-from cluster.reference.storage.directories import make_directories, parent_of
-from cluster.reference.storage.disk import Disk
-from cluster.reference.storage.sqlite_store import SqliteStore
-from cluster.reference.storage.state_store import StoreFailed, StoreRefused
+from reprise.cluster.reference.probe import Probe
+from reprise.cluster.reference.storage.directories import make_directories, parent_of
+from reprise.cluster.reference.storage.disk import Disk
+from reprise.cluster.reference.storage.sqlite_store import SqliteStore
+from reprise.cluster.reference.storage.state_store import StoreFailed, StoreRefused
 
 
 class StoreDirectory:

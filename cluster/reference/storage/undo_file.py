@@ -25,7 +25,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from cluster.power_loss import (
+from reprise.cluster.power_loss import (
     UNDO_DIRECTORY,
     Below,
     Change,

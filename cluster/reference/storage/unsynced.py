@@ -4,7 +4,7 @@
 speed.
 """
 
-from cluster.reference.storage.disk import Lines
+from reprise.cluster.reference.storage.disk import Lines
 
 
 def below_or_at(at: str, path: str) -> bool:

@@ -34,8 +34,8 @@ from functools import cache
 import apsw
 from crc32c import crc32c
 
-from cluster.power_loss import SECTOR_BYTES
-from cluster.reference.storage.disk import Disk, File
+from reprise.cluster.power_loss import SECTOR_BYTES
+from reprise.cluster.reference.storage.disk import Disk, File
 
 PAGE_BYTES = 4096
 RESERVED_BYTES = 8

@@ -27,10 +27,10 @@ from collections.abc import Sequence
 from contextlib import closing
 from typing import NoReturn
 
-from cluster.reference.probe import Probe
-from cluster.reference.storage.directories import make_directories
-from cluster.reference.storage.disk import Disk, File
-from cluster.reference.storage.wal_frames import (
+from reprise.cluster.reference.probe import Probe
+from reprise.cluster.reference.storage.directories import make_directories
+from reprise.cluster.reference.storage.disk import Disk, File
+from reprise.cluster.reference.storage.wal_frames import (
     SEGMENT_HEADER_BYTES,
     Record,
     decode_segment_header,

@@ -9,7 +9,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from cluster.systems.compose.deployment import Container
+from reprise.cluster.systems.compose.deployment import Container
 
 _Keys = Mapping[str, Any]
 

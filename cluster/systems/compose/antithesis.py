@@ -13,7 +13,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.systems.compose.deployment import Deployment, Templates
+from reprise.cluster.systems.compose.deployment import Deployment, Templates
 
 FOLDER: Final = "/opt/antithesis/test/v1"
 OUTPUT_VARIABLE, OUTPUT_FOLDER, OUTPUT_FILE = "ANTITHESIS_OUTPUT_DIR", "/.antithesis", "sdk.jsonl"

@@ -9,11 +9,11 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from cluster.node_names import OWN
-from cluster.systems.compose.deployment import Container, Deployment
-from cluster.systems.compose.logins import login_of, server_of
-from cluster.systems.compose.programs import likely_database, likely_protocol
-from cluster.systems.compose.settings import (
+from reprise.cluster.node_names import OWN
+from reprise.cluster.systems.compose.deployment import Container, Deployment
+from reprise.cluster.systems.compose.logins import login_of, server_of
+from reprise.cluster.systems.compose.programs import likely_database, likely_protocol
+from reprise.cluster.systems.compose.settings import (
     AS_IN_TOML,
     check_settings,
     groups_of,
@@ -22,16 +22,16 @@ from cluster.systems.compose.settings import (
     settings_of,
     stores_among,
 )
-from cluster.systems.described import (
+from reprise.cluster.systems.described import (
     DescribedService,
     ServiceDescription,
     fields_of,
     protocol_named,
     system_defaults,
 )
-from cluster.systems.protocols import PROTOCOLS
-from cluster.systems.protocols.protocol import LOGIN, Protocol
-from cluster.systems.system import Node, Service, System
+from reprise.cluster.systems.protocols import PROTOCOLS
+from reprise.cluster.systems.protocols.protocol import LOGIN, Protocol
+from reprise.cluster.systems.system import Node, Service, System
 
 _Clients = Mapping[str, Callable[[Node], Any]]
 

@@ -7,8 +7,8 @@ from typing import Any, Literal
 
 import msgspec
 
-from cluster.masking.mask import Secrets
-from cluster.systems.compose.restarts import RestartPolicy
+from reprise.cluster.masking.mask import Secrets
+from reprise.cluster.systems.compose.restarts import RestartPolicy
 
 BUILT = "built for "
 """How the name begins of an image that the file builds."""

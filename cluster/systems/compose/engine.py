@@ -23,14 +23,19 @@ from hashlib import sha256
 from pathlib import Path
 from typing import IO
 
-from cluster.command_name import CALLED
-from cluster.long_waits import named_wait
-from cluster.systems.compose.host_files import BuildContext, versions_in
-from cluster.systems.compose.keys import Keys, builder_of, builder_of_image, passed_over
-from cluster.systems.compose.left_out import LEAVE_OUT, how_to_leave_out
-from cluster.systems.compose.recipes import SERVICE, further_folders, options_of, with_images
-from cluster.systems.compose.surroundings import Surroundings
-from cluster.systems.compose.versions import completed, restore_types
+from reprise.cluster.command_name import CALLED
+from reprise.cluster.long_waits import named_wait
+from reprise.cluster.systems.compose.host_files import BuildContext, versions_in
+from reprise.cluster.systems.compose.keys import Keys, builder_of, builder_of_image, passed_over
+from reprise.cluster.systems.compose.left_out import LEAVE_OUT, how_to_leave_out
+from reprise.cluster.systems.compose.recipes import (
+    SERVICE,
+    further_folders,
+    options_of,
+    with_images,
+)
+from reprise.cluster.systems.compose.surroundings import Surroundings
+from reprise.cluster.systems.compose.versions import completed, restore_types
 
 ANSWER_S = 120
 """How long Docker or Compose may take to answer."""
@@ -114,7 +119,7 @@ def compose_command() -> list[str]:
 
 def resolved(around: Surroundings) -> Keys:
     """Return a compose file with its variables, anchors and other files filled in."""
-    from cluster.systems.compose.printed_yaml import read_printed  # noqa: PLC0415 - loads PyYAML
+    from reprise.cluster.systems.compose.printed_yaml import read_printed  # noqa: PLC0415 - loads PyYAML
 
     files = [f"--file={file}" for file in around.merged]
     try:

@@ -13,9 +13,9 @@ from contextlib import suppress
 from hashlib import sha256
 from pathlib import Path
 
-from cluster.systems.compose.dockerignore import DockerIgnore
-from cluster.systems.compose.keys import Keys
-from cluster.systems.compose.surroundings import text_of
+from reprise.cluster.systems.compose.dockerignore import DockerIgnore
+from reprise.cluster.systems.compose.keys import Keys
+from reprise.cluster.systems.compose.surroundings import text_of
 
 _OF_TOOLS = (".git", ".venv", "__pycache__")
 """Folders whose files are neither read nor kept with a run."""

@@ -12,7 +12,7 @@ from contextlib import suppress
 from hashlib import sha256
 from typing import Any, Final
 
-from cluster.systems.compose.engine import NoDocker, inspected
+from reprise.cluster.systems.compose.engine import NoDocker, inspected
 
 _SETTINGS: Final = (
     *("Cmd", "Entrypoint", "Env", "ExposedPorts", "Healthcheck", "OnBuild", "Shell"),

@@ -6,8 +6,13 @@ import re
 from collections.abc import Iterator, Mapping
 from typing import Any
 
-from cluster.systems.compose.addresses import fixed_addresses, is_used, networks_of, shared_network
-from cluster.systems.compose.left_out import how_to_leave_out
+from reprise.cluster.systems.compose.addresses import (
+    fixed_addresses,
+    is_used,
+    networks_of,
+    shared_network,
+)
+from reprise.cluster.systems.compose.left_out import how_to_leave_out
 
 Keys = Mapping[str, Any]
 SETTINGS = "x-reprise"

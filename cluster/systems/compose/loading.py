@@ -15,21 +15,21 @@ from typing import Any
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.systems.compose.deployment import Deployment
-from cluster.systems.compose.engine import NoDocker, images_of, resolved
-from cluster.systems.compose.left_out import left_out, without_left_out
-from cluster.systems.compose.logins import password_files
-from cluster.systems.compose.privacy import (
+from reprise.cluster.decoding import prepared
+from reprise.cluster.systems.compose.deployment import Deployment
+from reprise.cluster.systems.compose.engine import NoDocker, images_of, resolved
+from reprise.cluster.systems.compose.left_out import left_out, without_left_out
+from reprise.cluster.systems.compose.logins import password_files
+from reprise.cluster.systems.compose.privacy import (
     private_overrides,
     refuse_secrets_in_settings,
     sorted_out,
 )
-from cluster.systems.compose.reader import check, deployment_of
-from cluster.systems.compose.settings import check_settings
-from cluster.systems.compose.surroundings import CHOOSE_SERVICES, PROJECT_NAME, Surroundings
-from cluster.systems.compose.used_files import used_files
-from cluster.user_cache import cache_folder
+from reprise.cluster.systems.compose.reader import check, deployment_of
+from reprise.cluster.systems.compose.settings import check_settings
+from reprise.cluster.systems.compose.surroundings import CHOOSE_SERVICES, PROJECT_NAME, Surroundings
+from reprise.cluster.systems.compose.used_files import used_files
+from reprise.cluster.user_cache import cache_folder
 
 _REMEMBERED_MAX = 100
 _READS_OTHER_FILES = re.compile(r"\b(env_file|extends|include|label_file)\b|\\\n")

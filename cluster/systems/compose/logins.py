@@ -7,11 +7,11 @@ from collections.abc import Iterable
 from functools import partial
 from pathlib import Path, PurePosixPath
 
-from cluster.systems.compose.deployment import Container
-from cluster.systems.compose.surroundings import text_of
-from cluster.systems.protocols import PROTOCOLS
-from cluster.systems.protocols.protocol import LOGIN
-from cluster.systems.protocols.server import Server
+from reprise.cluster.systems.compose.deployment import Container
+from reprise.cluster.systems.compose.surroundings import text_of
+from reprise.cluster.systems.protocols import PROTOCOLS
+from reprise.cluster.systems.protocols.protocol import LOGIN
+from reprise.cluster.systems.protocols.server import Server
 
 
 def server_of(container: Container) -> Server:

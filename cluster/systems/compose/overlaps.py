@@ -10,7 +10,7 @@ from collections.abc import Iterator, Mapping
 
 from msgspec.structs import replace
 
-from cluster.systems.compose.deployment import Container, Mount
+from reprise.cluster.systems.compose.deployment import Container, Mount
 
 _Keepers = Mapping[str, tuple[str, Mount]]
 """Path on the host that may be written -> the node whose disk has it, and its mount there."""

@@ -7,14 +7,14 @@ import re
 from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 
-from cluster.masking.mask import Secrets, is_ordinary
-from cluster.masking.recognition import is_harmless, is_key, passwords_of, passwords_of_file
-from cluster.masking.variables import is_public
-from cluster.systems.compose.deployment import Container, Taken
-from cluster.systems.compose.keys import SETTINGS, Keys
-from cluster.systems.compose.logins import login_of
-from cluster.systems.compose.settings import KEEP_VARIABLES
-from cluster.systems.compose.surroundings import (
+from reprise.cluster.masking.mask import Secrets, is_ordinary
+from reprise.cluster.masking.recognition import is_harmless, is_key, passwords_of, passwords_of_file
+from reprise.cluster.masking.variables import is_public
+from reprise.cluster.systems.compose.deployment import Container, Taken
+from reprise.cluster.systems.compose.keys import SETTINGS, Keys
+from reprise.cluster.systems.compose.logins import login_of
+from reprise.cluster.systems.compose.settings import KEEP_VARIABLES
+from reprise.cluster.systems.compose.surroundings import (
     CHOOSE_SERVICES,
     PROJECT_NAME,
     Surroundings,

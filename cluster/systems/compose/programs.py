@@ -8,8 +8,8 @@ from collections.abc import Mapping, Sequence
 from itertools import pairwise
 from typing import Final, NamedTuple
 
-from cluster.systems.compose.deployment import BUILT, Container
-from cluster.systems.protocols import PROTOCOLS
+from reprise.cluster.systems.compose.deployment import BUILT, Container
+from reprise.cluster.systems.protocols import PROTOCOLS
 
 _SHELLS: Final = frozenset({"sh", "ash", "bash", "dash"})
 _LAUNCHERS: Final = _SHELLS | {"exec", "env", "tini", "dumb-init", "python", "node", "java", "ruby"}

@@ -15,11 +15,11 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from cluster.long_waits import WAIT_S_MAX
-from cluster.systems.attributes import NODES_MAX
-from cluster.systems.compose.addresses import networks_of, shared_network, with_addresses
-from cluster.systems.compose.deployment import BUILT, Container, Deployment, Health, Mount
-from cluster.systems.compose.keys import (
+from reprise.cluster.long_waits import WAIT_S_MAX
+from reprise.cluster.systems.attributes import NODES_MAX
+from reprise.cluster.systems.compose.addresses import networks_of, shared_network, with_addresses
+from reprise.cluster.systems.compose.deployment import BUILT, Container, Deployment, Health, Mount
+from reprise.cluster.systems.compose.keys import (
     SETTINGS,
     Keys,
     builder_of,
@@ -27,9 +27,9 @@ from cluster.systems.compose.keys import (
     passed_over,
     refuse_what_cannot_run,
 )
-from cluster.systems.compose.left_out import how_to_leave_out
-from cluster.systems.compose.overlaps import with_overlaps
-from cluster.systems.compose.restarts import restart_policy
+from reprise.cluster.systems.compose.left_out import how_to_leave_out
+from reprise.cluster.systems.compose.overlaps import with_overlaps
+from reprise.cluster.systems.compose.restarts import restart_policy
 
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 _UNITS_S = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}

@@ -5,8 +5,8 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Mapping
 
-from cluster.systems.compose.keys import Keys, extra_hosts_of
-from cluster.systems.compose.surroundings import filled_in
+from reprise.cluster.systems.compose.keys import Keys, extra_hosts_of
+from reprise.cluster.systems.compose.surroundings import filled_in
 
 _GAP = r"(?:[ \t]|\\\r?\n)+"
 _FROM = rf"^[ \t]*FROM{_GAP}(?:--\S+{_GAP})*"

@@ -13,11 +13,11 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from cluster.systems.compose.deployment import BUILT, Deployment, Taken
-from cluster.systems.compose.engine import NoDocker, inspected
-from cluster.systems.compose.loading import load_deployment
-from cluster.systems.compose.privacy import sorted_out
-from cluster.systems.compose.surroundings import (
+from reprise.cluster.systems.compose.deployment import BUILT, Deployment, Taken
+from reprise.cluster.systems.compose.engine import NoDocker, inspected
+from reprise.cluster.systems.compose.loading import load_deployment
+from reprise.cluster.systems.compose.privacy import sorted_out
+from reprise.cluster.systems.compose.surroundings import (
     DOT_ENV,
     PROJECT_NAME,
     Surroundings,

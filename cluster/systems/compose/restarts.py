@@ -8,7 +8,7 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.rules import Rules
+from reprise.cluster.rules import Rules
 
 _FIRST_DELAY_NS: Final = 100_000_000
 _DELAY_MAX_NS: Final = 60_000_000_000

@@ -8,13 +8,13 @@ import re
 from collections.abc import Collection, Mapping
 from typing import Any
 
-from cluster.node_names import OWN
-from cluster.systems.attributes import TAKEN, check_values
-from cluster.systems.compose.deployment import Container, Deployment
-from cluster.systems.compose.left_out import LEAVE_OUT
-from cluster.systems.compose.programs import code_of, program_of
-from cluster.systems.described import OF_REPLICAS
-from cluster.systems.protocols.protocol import LOGIN
+from reprise.cluster.node_names import OWN
+from reprise.cluster.systems.attributes import TAKEN, check_values
+from reprise.cluster.systems.compose.deployment import Container, Deployment
+from reprise.cluster.systems.compose.left_out import LEAVE_OUT
+from reprise.cluster.systems.compose.programs import code_of, program_of
+from reprise.cluster.systems.described import OF_REPLICAS
+from reprise.cluster.systems.protocols.protocol import LOGIN
 
 KEEP_VARIABLES = "keep_variables"
 AS_IN_TOML = (

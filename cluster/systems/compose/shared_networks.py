@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
 
-from cluster.systems.compose.deployment import Container
-from cluster.systems.compose.settings import is_reached
+from reprise.cluster.systems.compose.deployment import Container
+from reprise.cluster.systems.compose.settings import is_reached
 
 Link = tuple[str, str]
 

@@ -14,8 +14,8 @@ from pathlib import Path
 from typing import Any
 from zlib import crc32
 
-from cluster.systems.compose.bounds import check_bounds
-from cluster.systems.compose.keys import SETTINGS
+from reprise.cluster.systems.compose.bounds import check_bounds
+from reprise.cluster.systems.compose.keys import SETTINGS
 
 DOT_ENV = ".env"
 PROJECT_NAME = "COMPOSE_PROJECT_NAME"

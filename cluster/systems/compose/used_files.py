@@ -7,12 +7,12 @@ import re
 from collections.abc import Iterable, Sequence
 from pathlib import Path
 
-from cluster.systems.compose.host_files import BuildContext, paths_in
-from cluster.systems.compose.keys import Keys
-from cluster.systems.compose.left_out import LEAVE_OUT
-from cluster.systems.compose.privacy import secret_files
-from cluster.systems.compose.recipes import further_folders
-from cluster.systems.compose.surroundings import DOT_ENV, Surroundings, text_of
+from reprise.cluster.systems.compose.host_files import BuildContext, paths_in
+from reprise.cluster.systems.compose.keys import Keys
+from reprise.cluster.systems.compose.left_out import LEAVE_OUT
+from reprise.cluster.systems.compose.privacy import secret_files
+from reprise.cluster.systems.compose.recipes import further_folders
+from reprise.cluster.systems.compose.surroundings import DOT_ENV, Surroundings, text_of
 
 _WORD = re.compile(r"(?<![\w./-])[\w.][\w./-]*")
 _COMMENT = re.compile(r"(?:^|\s)#.*")

@@ -11,8 +11,8 @@ from functools import reduce
 from pathlib import Path
 from typing import Any
 
-from cluster.systems.compose.keys import SETTINGS, Keys
-from cluster.systems.compose.surroundings import Surroundings, filled_in
+from reprise.cluster.systems.compose.keys import SETTINGS, Keys
+from reprise.cluster.systems.compose.surroundings import Surroundings, filled_in
 
 _SWITCHES = ("job", "spare", "leave_out", "may_exit", "assertions")
 

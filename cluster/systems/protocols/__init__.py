@@ -3,12 +3,12 @@
 from collections.abc import Mapping
 from typing import Final
 
-from cluster.systems.protocols.brokers import Nats, RabbitMQ
-from cluster.systems.protocols.coordination import Etcd, ZooKeeper
-from cluster.systems.protocols.mongodb import MongoDB
-from cluster.systems.protocols.protocol import Maelstrom, Protocol
-from cluster.systems.protocols.redis import Redis
-from cluster.systems.protocols.sql import MariaDB, MySQL, PostgreSQL
+from reprise.cluster.systems.protocols.brokers import Nats, RabbitMQ
+from reprise.cluster.systems.protocols.coordination import Etcd, ZooKeeper
+from reprise.cluster.systems.protocols.mongodb import MongoDB
+from reprise.cluster.systems.protocols.protocol import Maelstrom, Protocol
+from reprise.cluster.systems.protocols.redis import Redis
+from reprise.cluster.systems.protocols.sql import MariaDB, MySQL, PostgreSQL
 
 PROTOCOLS: Final[Mapping[str, type[Protocol]]] = {
     "maelstrom": Maelstrom,

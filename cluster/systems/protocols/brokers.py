@@ -6,11 +6,11 @@ import asyncio
 from contextlib import aclosing
 from typing import Final
 
-from cluster.systems import nats, rabbitmq
-from cluster.systems.protocols.ports import PortSettings
-from cluster.systems.protocols.protocol import Protocol
-from cluster.systems.protocols.server import Server
-from cluster.systems.system import Node
+from reprise.cluster.systems import nats, rabbitmq
+from reprise.cluster.systems.protocols.ports import PortSettings
+from reprise.cluster.systems.protocols.protocol import Protocol
+from reprise.cluster.systems.protocols.server import Server
+from reprise.cluster.systems.system import Node
 
 _QUEUE_KEPT_S: Final = 2.0
 """RabbitMQ registers a new quorum queue on its disk up to a second later."""

@@ -5,11 +5,11 @@ from __future__ import annotations
 import asyncio
 from contextlib import aclosing, closing
 
-from cluster.systems import etcd, zookeeper
-from cluster.systems.protocols.ports import PortSettings
-from cluster.systems.protocols.protocol import ConnectsLater, Protocol
-from cluster.systems.protocols.server import Server
-from cluster.systems.system import Node
+from reprise.cluster.systems import etcd, zookeeper
+from reprise.cluster.systems.protocols.ports import PortSettings
+from reprise.cluster.systems.protocols.protocol import ConnectsLater, Protocol
+from reprise.cluster.systems.protocols.server import Server
+from reprise.cluster.systems.system import Node
 
 _ROOT = "/reprise"
 

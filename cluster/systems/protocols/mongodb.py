@@ -12,12 +12,12 @@ from functools import lru_cache
 from typing import Final
 from uuid import uuid4
 
-from cluster.systems import mongodb
-from cluster.systems.protocols.ports import PortSettings
-from cluster.systems.protocols.protocol import Protocol
-from cluster.systems.protocols.server import Server
-from cluster.systems.replies import decoding
-from cluster.systems.system import Node
+from reprise.cluster.systems import mongodb
+from reprise.cluster.systems.protocols.ports import PortSettings
+from reprise.cluster.systems.protocols.protocol import Protocol
+from reprise.cluster.systems.protocols.server import Server
+from reprise.cluster.systems.replies import decoding
+from reprise.cluster.systems.system import Node
 
 _ELECTION_S: Final = 60
 _salted = lru_cache(maxsize=16)(hashlib.pbkdf2_hmac)

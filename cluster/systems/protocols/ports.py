@@ -6,7 +6,7 @@ import re
 from itertools import takewhile
 from typing import Final, NamedTuple
 
-from cluster.systems.protocols.server import Server
+from reprise.cluster.systems.protocols.server import Server
 
 _PORT: Final = re.compile(r"(?:[^,]*:)?([1-9]\d{0,4})/?;?(?:,.*)?")
 """A number, or the end of the first address in a list."""

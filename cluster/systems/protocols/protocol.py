@@ -10,12 +10,12 @@ from contextlib import aclosing
 from dataclasses import dataclass, field
 from typing import Any, ClassVar, Final
 
-from cluster.systems import maelstrom
-from cluster.systems.protocols.ports import PortSettings
-from cluster.systems.protocols.server import Server
-from cluster.systems.shipped import ANSWER_S
-from cluster.systems.system import Node, System
-from cluster.weakness import Weakness
+from reprise.cluster.systems import maelstrom
+from reprise.cluster.systems.protocols.ports import PortSettings
+from reprise.cluster.systems.protocols.server import Server
+from reprise.cluster.systems.shipped import ANSWER_S
+from reprise.cluster.systems.system import Node, System
+from reprise.cluster.weakness import Weakness
 
 LOGIN: Final = ("user", "password", "database")
 

@@ -8,14 +8,14 @@ from contextlib import aclosing
 from dataclasses import dataclass, replace
 from typing import Final
 
-from cluster.systems import redis
-from cluster.systems.protocols.ports import PortSettings, port_in
-from cluster.systems.protocols.protocol import ConnectsLater, Protocol
-from cluster.systems.protocols.server import Server, split
-from cluster.systems.redis_client import KeyValueClient
-from cluster.systems.redis_commands import KEY, redis_client_with
-from cluster.systems.system import Node
-from cluster.weakness import Weakness
+from reprise.cluster.systems import redis
+from reprise.cluster.systems.protocols.ports import PortSettings, port_in
+from reprise.cluster.systems.protocols.protocol import ConnectsLater, Protocol
+from reprise.cluster.systems.protocols.server import Server, split
+from reprise.cluster.systems.redis_client import KeyValueClient
+from reprise.cluster.systems.redis_commands import KEY, redis_client_with
+from reprise.cluster.systems.system import Node
+from reprise.cluster.weakness import Weakness
 
 _PROGRAM: Final = r"(?<![\w-])(redis|valkey)-server\b"
 _FLAGS: Final = ("REDIS_ARGS", "REDIS_EXTRA_FLAGS", "VALKEY_EXTRA_FLAGS")

@@ -6,11 +6,11 @@ import asyncio
 from contextlib import aclosing, closing
 from typing import Any, Final
 
-from cluster.systems import mariadb, mysql, postgresql
-from cluster.systems.protocols.ports import PortSettings
-from cluster.systems.protocols.protocol import ConnectsLater, Protocol
-from cluster.systems.protocols.server import Server
-from cluster.systems.system import Node
+from reprise.cluster.systems import mariadb, mysql, postgresql
+from reprise.cluster.systems.protocols.ports import PortSettings
+from reprise.cluster.systems.protocols.protocol import ConnectsLater, Protocol
+from reprise.cluster.systems.protocols.server import Server
+from reprise.cluster.systems.system import Node
 
 _REMOVE_BLANK_LOCKS: Final = """
 for file in "$1/postmaster.pid" "$1"/.s.PGSQL.*.lock; do

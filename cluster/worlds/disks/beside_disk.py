@@ -8,7 +8,7 @@ from __future__ import annotations
 from collections.abc import Callable, Container, Iterable
 from pathlib import Path
 
-from cluster.worlds.disks.written_files import WrittenFiles, folder_contents
+from reprise.cluster.worlds.disks.written_files import WrittenFiles, folder_contents
 
 
 class FilesBesideDisk:

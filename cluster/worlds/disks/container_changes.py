@@ -8,8 +8,8 @@ from __future__ import annotations
 
 import msgspec
 
-from cluster.worlds.disks.crash_images.losses import Image
-from cluster.worlds.disks.file_roles import SAMPLE_BYTES, is_diagnostic, is_named_as_scratch
+from reprise.cluster.worlds.disks.crash_images.losses import Image
+from reprise.cluster.worlds.disks.file_roles import SAMPLE_BYTES, is_diagnostic, is_named_as_scratch
 
 
 class Changes(msgspec.Struct, frozen=True):

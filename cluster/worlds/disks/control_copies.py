@@ -7,10 +7,10 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Protocol
 
-from cluster.worlds.disks.directory_tree import DirectoryTree
-from cluster.worlds.disks.written_files import OURS
-from cluster.worlds.file_tree import files_below
-from cluster.worlds.linux.sparse_files import copy_file
+from reprise.cluster.worlds.disks.directory_tree import DirectoryTree
+from reprise.cluster.worlds.disks.written_files import OURS
+from reprise.cluster.worlds.file_tree import files_below
+from reprise.cluster.worlds.linux.sparse_files import copy_file
 
 
 class Copies(Protocol):

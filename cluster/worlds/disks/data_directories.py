@@ -8,9 +8,9 @@ from collections.abc import Mapping
 from pathlib import Path
 from typing import Any
 
-from cluster.worlds.damage import Damager
-from cluster.worlds.disks.directory_tree import DirectoryTree, swap_directories
-from cluster.worlds.world import FileDamage
+from reprise.cluster.worlds.damage import Damager
+from reprise.cluster.worlds.disks.directory_tree import DirectoryTree, swap_directories
+from reprise.cluster.worlds.world import FileDamage
 
 
 class DataDirectories:

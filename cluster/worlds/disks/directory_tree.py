@@ -13,10 +13,10 @@ import stat
 from pathlib import Path
 from urllib.parse import quote
 
-from cluster.power_loss import UNDO_DIRECTORY
-from cluster.worlds.file_tree import entries_below, files_below, is_folder
-from cluster.worlds.images.node_files import FILLED
-from cluster.worlds.linux.sparse_files import copy_file
+from reprise.cluster.power_loss import UNDO_DIRECTORY
+from reprise.cluster.worlds.file_tree import entries_below, files_below, is_folder
+from reprise.cluster.worlds.images.node_files import FILLED
+from reprise.cluster.worlds.linux.sparse_files import copy_file
 
 _TEMPORARY = ".reprise-swap"
 

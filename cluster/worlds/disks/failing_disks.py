@@ -3,7 +3,7 @@
 from collections.abc import Collection
 from typing import Final
 
-from cluster.trace import Fault
+from reprise.cluster.trace import Fault
 
 DISK_ERRORS: Final = ("disk-eio", "disk-full", "disk-small")
 """The actions of the faults that make calls fail."""

@@ -5,7 +5,7 @@ from fnmatch import fnmatchcase
 from glob import escape
 from typing import Final
 
-from cluster.ledger import legible
+from reprise.cluster.ledger import legible
 
 ONLY: Final = "="
 """Before a kind, it means no other files. As a pattern ``*.json`` also matches ``index.json``."""

@@ -19,9 +19,9 @@ import struct
 from pathlib import Path
 from typing import Literal, Self
 
-from cluster.worlds.errors import WorldMissing
-from cluster.worlds.linux.cleanup import start_ticks
-from cluster.worlds.linux.programs import LocalRunner, missing_programs
+from reprise.cluster.worlds.errors import WorldMissing
+from reprise.cluster.worlds.linux.cleanup import start_ticks
+from reprise.cluster.worlds.linux.programs import LocalRunner, missing_programs
 
 FileSystem = Literal["ext4", "xfs"]
 

@@ -11,9 +11,9 @@ import mmap
 import os
 from collections.abc import Callable, Iterator
 
-from cluster.power_loss import PAGE_BYTES
-from cluster.worlds.disks.mounted.spans import Span, whole_pages
-from cluster.worlds.disks.mounted.sparse_file import data_spans
+from reprise.cluster.power_loss import PAGE_BYTES
+from reprise.cluster.worlds.disks.mounted.spans import Span, whole_pages
+from reprise.cluster.worlds.disks.mounted.sparse_file import data_spans
 
 _CHUNK_BYTES = 16 * PAGE_BYTES
 _ZEROS = bytes(_CHUNK_BYTES)

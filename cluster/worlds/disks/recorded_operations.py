@@ -6,9 +6,9 @@ from typing import Final, Literal
 
 import msgspec
 
-from cluster.ledger import legible
-from cluster.power_loss import PAGE_BYTES
-from cluster.worlds.disks.extended_attributes import Extended
+from reprise.cluster.ledger import legible
+from reprise.cluster.power_loss import PAGE_BYTES
+from reprise.cluster.worlds.disks.extended_attributes import Extended
 
 Kind = Literal[
     "create",

@@ -13,14 +13,14 @@ from contextlib import suppress
 from pathlib import Path
 from zlib import crc32
 
-from cluster.ledger import legible
-from cluster.masking.in_force import masked
-from cluster.worlds.disks.file_roles import (
+from reprise.cluster.ledger import legible
+from reprise.cluster.masking.in_force import masked
+from reprise.cluster.worlds.disks.file_roles import (
     SAMPLE_BYTES,
     is_diagnostic,
     is_named_as_no_data,
 )
-from cluster.worlds.file_tree import files_below
+from reprise.cluster.worlds.file_tree import files_below
 
 _OUTPUTS = ("node.log", "assertions.jsonl")
 IN_FOLDER = "{folder}/"

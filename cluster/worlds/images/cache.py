@@ -20,15 +20,15 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.long_waits import named_wait
-from cluster.systems.compose.deployment import Container
-from cluster.systems.compose.engine import IMAGE_S, output_of
-from cluster.user_cache import cache_folder
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.images.installed import installed_parts
-from cluster.worlds.linux.archives import unpack
-from cluster.worlds.waits import lock_within
+from reprise.cluster.decoding import prepared
+from reprise.cluster.long_waits import named_wait
+from reprise.cluster.systems.compose.deployment import Container
+from reprise.cluster.systems.compose.engine import IMAGE_S, output_of
+from reprise.cluster.user_cache import cache_folder
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.images.installed import installed_parts
+from reprise.cluster.worlds.linux.archives import unpack
+from reprise.cluster.worlds.waits import lock_within
 
 BYTES_MAX = 10_000_000_000
 """Above this size the images go that were not used for the longest time."""

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import os
 
-from cluster.systems.compose.antithesis import FOLDER, HELPER, with_commands
-from cluster.systems.compose.deployment import Container, Deployment
-from cluster.worlds.images.cache import images_for
-from cluster.worlds.images.given_files import GivenFiles
+from reprise.cluster.systems.compose.antithesis import FOLDER, HELPER, with_commands
+from reprise.cluster.systems.compose.deployment import Container, Deployment
+from reprise.cluster.worlds.images.cache import images_for
+from reprise.cluster.worlds.images.given_files import GivenFiles
 
 
 def with_test_commands(deployment: Deployment) -> Deployment:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import os
 
-from cluster.systems.compose.deployment import Container
-from cluster.worlds.linux.entering import without_links
+from reprise.cluster.systems.compose.deployment import Container
+from reprise.cluster.worlds.linux.entering import without_links
 
 
 class GivenFiles:

@@ -18,19 +18,19 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from cluster.ledger import legible
-from cluster.systems.compose.antithesis import OUTPUT_FILE, OUTPUT_FOLDER, OUTPUT_VARIABLE
-from cluster.systems.compose.deployment import Container, Mount, hosts_file
-from cluster.systems.compose.host_files import is_stored
-from cluster.worlds.assertion_writes import MOUNTED_FILE
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.file_tree import entries_below, files_below
-from cluster.worlds.images.cache import Image
-from cluster.worlds.images.resolver import RESOLV_CONF
-from cluster.worlds.linux.entering import below, without_links
+from reprise.cluster.ledger import legible
+from reprise.cluster.systems.compose.antithesis import OUTPUT_FILE, OUTPUT_FOLDER, OUTPUT_VARIABLE
+from reprise.cluster.systems.compose.deployment import Container, Mount, hosts_file
+from reprise.cluster.systems.compose.host_files import is_stored
+from reprise.cluster.worlds.assertion_writes import MOUNTED_FILE
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.file_tree import entries_below, files_below
+from reprise.cluster.worlds.images.cache import Image
+from reprise.cluster.worlds.images.resolver import RESOLV_CONF
+from reprise.cluster.worlds.linux.entering import below, without_links
 
 if TYPE_CHECKING:
-    from cluster.worlds.linux.entering import Entry
+    from reprise.cluster.worlds.linux.entering import Entry
 
 FILLED = ".dockerenv"
 """Programs tell by this file that they are in a container. It is the last that a disk is filled

@@ -14,7 +14,7 @@ from contextlib import contextmanager, suppress
 from ipaddress import ip_address
 from typing import Final
 
-from cluster.systems.compose.deployment import Container
+from reprise.cluster.systems.compose.deployment import Container
 
 ADDRESS: Final = "127.0.0.11"
 RESOLV_CONF: Final = f"nameserver {ADDRESS}\noptions ndots:0\n"

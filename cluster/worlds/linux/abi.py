@@ -5,7 +5,7 @@ from __future__ import annotations
 import ctypes
 import signal
 
-from cluster.worlds.linux import entering
+from reprise.cluster.worlds.linux import entering
 
 libc = ctypes.PyDLL(None)
 """Without errno, types of arguments or a release of the GIL: each would add to every stop of a

@@ -10,7 +10,7 @@ import tarfile
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.errors import WorldFailed
 
 _KEPT_MODE = 0o755
 """No set-user-id, and nobody else may write."""

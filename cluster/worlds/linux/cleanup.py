@@ -17,8 +17,8 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.worlds.errors import WorldFailed
+from reprise.cluster.decoding import prepared
+from reprise.cluster.worlds.errors import WorldFailed
 
 
 class _Process(msgspec.Struct, frozen=True):

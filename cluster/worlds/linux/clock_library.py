@@ -16,9 +16,9 @@ import time
 from hashlib import blake2b
 from pathlib import Path
 
-from cluster.worlds.errors import WorldUnavailable
-from cluster.worlds.linux.machine_speed import slowness
-from cluster.worlds.waits import TOOL_S, run_within
+from reprise.cluster.worlds.errors import WorldUnavailable
+from reprise.cluster.worlds.linux.machine_speed import slowness
+from reprise.cluster.worlds.waits import TOOL_S, run_within
 
 SOURCE = Path(__file__).with_suffix(".c")
 _COMPILERS = ("cc", "gcc", "clang")

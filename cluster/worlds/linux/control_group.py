@@ -9,11 +9,11 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.limits import group_files
-from cluster.worlds.linux.programs import LocalRunner, Runner
-from cluster.worlds.linux.repair_journal import Change, ChangeLog
-from cluster.worlds.world import Limits
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.linux.limits import group_files
+from reprise.cluster.worlds.linux.programs import LocalRunner, Runner
+from reprise.cluster.worlds.linux.repair_journal import Change, ChangeLog
+from reprise.cluster.worlds.world import Limits
 
 _ROOT = Path("/sys/fs/cgroup")
 

@@ -14,7 +14,7 @@ import subprocess
 import sys
 from functools import cache
 
-from cluster.worlds.linux.programs import module_path
+from reprise.cluster.worlds.linux.programs import module_path
 
 _END_S = 5.0
 CONTAINERS = "containers"
@@ -28,7 +28,7 @@ class Guard:
         """With `containers` it also removes those, and their networks."""
         options = [CONTAINERS] if containers else []
         self._process = subprocess.Popen(
-            [sys.executable, "-P", "-m", "cluster.worlds.guard_process", *options],
+            [sys.executable, "-P", "-m", "reprise.cluster.worlds.guard_process", *options],
             stdin=subprocess.PIPE,
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,

@@ -10,10 +10,10 @@ import resource
 import subprocess
 from pathlib import Path
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.repair_journal import Change, ChangeLog
-from cluster.worlds.waits import TOOL_S, run_within
-from cluster.worlds.world import Limits
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.linux.repair_journal import Change, ChangeLog
+from reprise.cluster.worlds.waits import TOOL_S, run_within
+from reprise.cluster.worlds.world import Limits
 
 _PERIOD_US = 100_000
 _NO_LIMIT = {1: "-1", 2: "max"}

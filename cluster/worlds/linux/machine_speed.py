@@ -9,7 +9,7 @@ from contextlib import suppress
 from functools import cache
 from pathlib import Path
 
-from cluster.long_waits import is_simulated
+from reprise.cluster.long_waits import is_simulated
 
 _USUAL_WORK_S = 0.004
 """Default timeouts suit a processor that needs this long for `_work`. A 2 GHz Xeon needs half."""

@@ -14,8 +14,8 @@ from functools import cache
 from pathlib import Path
 from typing import Protocol
 
-from cluster.python_path import module_path as module_path  # noqa: PLC0414 - exported here too
-from cluster.worlds.errors import WorldFailed
+from reprise.cluster.python_path import module_path as module_path  # noqa: PLC0414 - exported here too
+from reprise.cluster.worlds.errors import WorldFailed
 
 _SYSTEM_FOLDERS = ("/usr/local/sbin", "/usr/sbin", "/sbin")
 _OWN_NAMESPACE = "/proc/self/ns/net"

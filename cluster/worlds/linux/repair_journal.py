@@ -18,11 +18,11 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.cleanup import runtime_directory, start_ticks
-from cluster.worlds.linux.programs import LocalRunner, missing_programs, works_apart
-from cluster.worlds.waits import TOOL_S, lock_within
+from reprise.cluster.decoding import prepared
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.linux.cleanup import runtime_directory, start_ticks
+from reprise.cluster.worlds.linux.programs import LocalRunner, missing_programs, works_apart
+from reprise.cluster.worlds.waits import TOOL_S, lock_within
 
 ROOT_QDISC = "7e57:"
 """The handle of every root queue that we add to a device; queues with other handles are

@@ -13,9 +13,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from cluster.worlds.linux import entering
-from cluster.worlds.linux.cleanup import outer_user
-from cluster.worlds.linux.repair_journal import Change, ChangeLog
+from reprise.cluster.worlds.linux import entering
+from reprise.cluster.worlds.linux.cleanup import outer_user
+from reprise.cluster.worlds.linux.repair_journal import Change, ChangeLog
 
 _TEMPORARY = Path("/tmp")  # noqa: S108 - TMPDIR may be as deep as the store
 _NEW_MOUNTS, _NEW_FOLDERS, _RECURSIVE_SLAVE = 0x20000, 0x200, 0x84000

@@ -10,7 +10,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from cluster.worlds.linux.call_numbers import NAMES
+from reprise.cluster.worlds.linux.call_numbers import NAMES
 
 _OF_ARM = {22: "epoll_pwait", 63: "read", 65: "readv", 72: "pselect6", 73: "ppoll"}
 _OF_ARM |= {202: "accept", 207: "recvfrom", 212: "recvmsg", 242: "accept4", 441: "epoll_pwait2"}

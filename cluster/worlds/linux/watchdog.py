@@ -17,8 +17,8 @@ from contextvars import ContextVar
 from math import inf
 from types import FrameType
 
-from cluster.long_waits import LAST_RESORTS, is_simulated
-from cluster.worlds.errors import WorldFailed
+from reprise.cluster.long_waits import LAST_RESORTS, is_simulated
+from reprise.cluster.worlds.errors import WorldFailed
 
 TICK_S = 0.25
 _SUSPENDED_S = 5.0

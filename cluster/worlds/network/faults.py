@@ -12,17 +12,17 @@ from contextlib import ExitStack, suppress
 
 import msgspec
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.programs import LocalRunner, missing_programs
-from cluster.worlds.linux.repair_journal import Change, ChangeLog
-from cluster.worlds.network.link_plan import Equipment, LinkPlan, only_loss
-from cluster.worlds.network.links import Drops
-from cluster.worlds.network.links_rates import has_netem, is_held, queue_drops, shape
-from cluster.worlds.network.node_queues import NodeQueues
-from cluster.worlds.network.node_tables import NodeTables
-from cluster.worlds.network.packet_queue_daemon import Counts
-from cluster.worlds.network.silence import Silence
-from cluster.worlds.world import LinkFault
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.linux.programs import LocalRunner, missing_programs
+from reprise.cluster.worlds.linux.repair_journal import Change, ChangeLog
+from reprise.cluster.worlds.network.link_plan import Equipment, LinkPlan, only_loss
+from reprise.cluster.worlds.network.links import Drops
+from reprise.cluster.worlds.network.links_rates import has_netem, is_held, queue_drops, shape
+from reprise.cluster.worlds.network.node_queues import NodeQueues
+from reprise.cluster.worlds.network.node_tables import NodeTables
+from reprise.cluster.worlds.network.packet_queue_daemon import Counts
+from reprise.cluster.worlds.network.silence import Silence
+from reprise.cluster.worlds.world import LinkFault
 
 __all__ = ["HostNetwork", "NodeInterface", "is_held", "only_loss"]
 

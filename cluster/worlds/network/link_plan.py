@@ -16,10 +16,10 @@ from collections.abc import Mapping
 import msgspec
 from msgspec.structs import replace
 
-from cluster.worlds.network.links import Link, Matrix
-from cluster.worlds.network.links_rates import is_held, overtakable, uses_netem
-from cluster.worlds.network.packet_queue_fates import OTHER_ADDRESSES, AddressLink, Receiver
-from cluster.worlds.world import LinkFault
+from reprise.cluster.worlds.network.links import Link, Matrix
+from reprise.cluster.worlds.network.links_rates import is_held, overtakable, uses_netem
+from reprise.cluster.worlds.network.packet_queue_fates import OTHER_ADDRESSES, AddressLink, Receiver
+from reprise.cluster.worlds.world import LinkFault
 
 
 class Equipment(msgspec.Struct, frozen=True, kw_only=True):

@@ -16,11 +16,11 @@ from collections.abc import Mapping
 
 import msgspec
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.programs import Runner
-from cluster.worlds.linux.repair_journal import ROOT_QDISC
-from cluster.worlds.network.packet_queue_fates import QUEUE_PACKETS
-from cluster.worlds.world import LinkFault
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.linux.programs import Runner
+from reprise.cluster.worlds.linux.repair_journal import ROOT_QDISC
+from reprise.cluster.worlds.network.packet_queue_fates import QUEUE_PACKETS
+from reprise.cluster.worlds.world import LinkFault
 
 _FULL_SPEED_BPS = 32_000_000_000
 _BURST_BYTES = 16_384

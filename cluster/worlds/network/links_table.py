@@ -6,9 +6,9 @@ and replacing are not counted.
 
 from __future__ import annotations
 
-from cluster.worlds.linux.programs import Runner
-from cluster.worlds.linux.repair_journal import Change
-from cluster.worlds.network.links import Drops, Family, Matrix, read_drops, render
+from reprise.cluster.worlds.linux.programs import Runner
+from reprise.cluster.worlds.linux.repair_journal import Change
+from reprise.cluster.worlds.network.links import Drops, Family, Matrix, read_drops, render
 
 
 class LinksTable:

@@ -10,13 +10,13 @@ from collections.abc import Mapping
 
 from msgspec.structs import astuple
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.programs import LocalRunner
-from cluster.worlds.linux.repair_journal import ChangeLog
-from cluster.worlds.network.link_plan import LinkPlan
-from cluster.worlds.network.node_tables import in_parallel
-from cluster.worlds.network.packet_queue import PacketQueue, report_gap
-from cluster.worlds.network.packet_queue_daemon import Counts
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.linux.programs import LocalRunner
+from reprise.cluster.worlds.linux.repair_journal import ChangeLog
+from reprise.cluster.worlds.network.link_plan import LinkPlan
+from reprise.cluster.worlds.network.node_tables import in_parallel
+from reprise.cluster.worlds.network.packet_queue import PacketQueue, report_gap
+from reprise.cluster.worlds.network.packet_queue_daemon import Counts
 
 
 class NodeQueues:

@@ -14,10 +14,10 @@ from collections.abc import Callable, Iterable, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from typing import TypeVar
 
-from cluster.worlds.linux.programs import LocalRunner
-from cluster.worlds.linux.repair_journal import ChangeLog
-from cluster.worlds.network.links import Drops, Matrix
-from cluster.worlds.network.links_table import LinksTable
+from reprise.cluster.worlds.linux.programs import LocalRunner
+from reprise.cluster.worlds.linux.repair_journal import ChangeLog
+from reprise.cluster.worlds.network.links import Drops, Matrix
+from reprise.cluster.worlds.network.links_table import LinksTable
 
 _Result = TypeVar("_Result")
 

@@ -17,16 +17,16 @@ from zlib import crc32
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.python_path import module_path
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.programs import LocalRunner, elevation, in_namespace
-from cluster.worlds.linux.repair_journal import Change, ChangeLog
-from cluster.worlds.network.packet_queue_daemon import Counts, Order
-from cluster.worlds.network.packet_queue_duplicates import DOUBLE_MARK
-from cluster.worlds.network.packet_queue_fates import OTHER_ADDRESSES, AddressLink, Receiver
-from cluster.worlds.waits import TOOL_S
-from cluster.worlds.world import LinkFault
+from reprise.cluster.decoding import prepared
+from reprise.cluster.python_path import module_path
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.linux.programs import LocalRunner, elevation, in_namespace
+from reprise.cluster.worlds.linux.repair_journal import Change, ChangeLog
+from reprise.cluster.worlds.network.packet_queue_daemon import Counts, Order
+from reprise.cluster.worlds.network.packet_queue_duplicates import DOUBLE_MARK
+from reprise.cluster.worlds.network.packet_queue_fates import OTHER_ADDRESSES, AddressLink, Receiver
+from reprise.cluster.worlds.waits import TOOL_S
+from reprise.cluster.worlds.world import LinkFault
 
 __all__ = ["REPORTED_GAPS", "AddressLink", "Hook", "PacketQueue", "render_rules", "report_gap"]
 
@@ -141,7 +141,7 @@ class PacketQueue:
             sys.executable,
             "-P",
             "-m",
-            "cluster.worlds.network.packet_queue_daemon",
+            "reprise.cluster.worlds.network.packet_queue_daemon",
             str(self._number),
             str(self._seed),
         ]

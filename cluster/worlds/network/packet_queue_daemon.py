@@ -1,6 +1,6 @@
 """The daemon that delays, drops and duplicates packets.
 
-Start it with CAP_NET_ADMIN: ``python -m cluster.worlds.network.packet_queue_daemon QUEUE SEED``. It
+Start this module with ``python -m``, with CAP_NET_ADMIN and the arguments ``QUEUE SEED``. It
 binds a netfilter queue, lets `packet_queue_fates` decide what happens to each packet, and accepts
 delayed packets when they are due. Orders are lines of JSON on standard input, each answered with a
 line of counts. At the end of input the daemon releases all held packets and exits. If it is killed,
@@ -18,16 +18,16 @@ from collections.abc import Sequence
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.worlds.network.packet_queue_duplicates import DOUBLE_MARK, send_duplicate
-from cluster.worlds.network.packet_queue_fates import (
+from reprise.cluster.decoding import prepared
+from reprise.cluster.worlds.network.packet_queue_duplicates import DOUBLE_MARK, send_duplicate
+from reprise.cluster.worlds.network.packet_queue_fates import (
     AddressLink,
     DelayQueue,
     Receiver,
     Wire,
     fate_of,
 )
-from cluster.worlds.network.packet_queue_netlink import (
+from reprise.cluster.worlds.network.packet_queue_netlink import (
     NETLINK_NETFILTER,
     QueuedPacket,
     addresses_of,
@@ -35,7 +35,7 @@ from cluster.worlds.network.packet_queue_netlink import (
     read_packets,
     verdict,
 )
-from cluster.worlds.world import LinkFault
+from reprise.cluster.worlds.world import LinkFault
 
 __all__ = ["DOUBLE_MARK", "RECEIVE_BYTES", "Counts", "Order", "main", "open_queue"]
 

@@ -9,7 +9,7 @@ import struct
 from ipaddress import IPv4Address, IPv6Address
 from pathlib import Path
 
-from cluster.worlds.network.packet_queue_netlink import QueuedPacket
+from reprise.cluster.worlds.network.packet_queue_netlink import QueuedPacket
 
 DOUBLE_MARK = 0x7E57
 """The mark of duplicates, which the rules do not queue again."""

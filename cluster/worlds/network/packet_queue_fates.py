@@ -17,7 +17,7 @@ from typing import Generic, TypeVar
 
 import msgspec
 
-from cluster.worlds.world import LinkFault
+from reprise.cluster.worlds.world import LinkFault
 
 Item = TypeVar("Item")
 AddressLink = tuple[str, str]

@@ -12,9 +12,14 @@ from collections.abc import Sequence
 from contextlib import suppress
 from functools import cache
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.programs import LocalRunner, missing_programs, not_installed, works_apart
-from cluster.worlds.network.links import render_removal
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.linux.programs import (
+    LocalRunner,
+    missing_programs,
+    not_installed,
+    works_apart,
+)
+from reprise.cluster.worlds.network.links import render_removal
 
 _TABLE = "reprise_power"
 _RULES = """

@@ -8,7 +8,7 @@ from concurrent.futures import CancelledError, wait
 from contextlib import ExitStack
 from typing import Any, TypeVar
 
-from cluster.worlds.real_time.timeline import WallTimeline
+from reprise.cluster.worlds.real_time.timeline import WallTimeline
 
 Result = TypeVar("Result")
 _LOOK_S = 0.1

@@ -13,7 +13,7 @@ from collections.abc import AsyncIterator, Callable, Collection
 from contextlib import asynccontextmanager, suppress
 from typing import Any
 
-from cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.errors import WorldFailed
 
 NODES_END_S = 60.0
 """How long nodes may take to end; even a killed process can hang in the kernel."""

@@ -10,8 +10,8 @@ from contextlib import contextmanager
 
 from msgspec.structs import force_setattr
 
-from cluster.trace import Fault
-from cluster.worlds.real_time.timeline import WallTimeline
+from reprise.cluster.trace import Fault
+from reprise.cluster.worlds.real_time.timeline import WallTimeline
 
 
 class FaultTimeline(WallTimeline):

@@ -14,7 +14,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from math import inf
 from typing import Any
 
-from cluster.long_waits import is_simulated
+from reprise.cluster.long_waits import is_simulated
 
 _REPEAT_S = 0.2
 """How often the signal is sent again, which is the only way to end a blocking call."""

@@ -12,7 +12,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Self
 
-from cluster.worlds.log_times import LOG, TIMES, LogMarks
+from reprise.cluster.worlds.log_times import LOG, TIMES, LogMarks
 
 _INTERVAL_S = 0.005
 

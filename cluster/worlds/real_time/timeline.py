@@ -12,10 +12,10 @@ from collections import deque
 from collections.abc import Callable, Coroutine
 from typing import Any, Generic, TypeVar
 
-from cluster.worlds.linux.guard import guard_until_exit
-from cluster.worlds.linux.watchdog import Watchdog
-from cluster.worlds.real_time.event_loop import RunLoop
-from cluster.worlds.real_time.interrupts import Interrupts
+from reprise.cluster.worlds.linux.guard import guard_until_exit
+from reprise.cluster.worlds.linux.watchdog import Watchdog
+from reprise.cluster.worlds.real_time.event_loop import RunLoop
+from reprise.cluster.worlds.real_time.interrupts import Interrupts
 
 Item = TypeVar("Item")
 

@@ -12,9 +12,9 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from typing import Any
 
-from cluster.masking.in_force import masked, masked_head
-from cluster.trace import Asserted, AssertionsUnread
-from cluster.worlds.assertion_writes import Write
+from reprise.cluster.masking.in_force import masked, masked_head
+from reprise.cluster.trace import Asserted, AssertionsUnread
+from reprise.cluster.worlds.assertion_writes import Write
 
 _SHOWN_MAX = 300
 _KEY = "antithesis_assert"

@@ -13,14 +13,14 @@ from collections.abc import Awaitable, Callable
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.node_names import OWN
-from cluster.trace import Restored
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.file_tree import files_below
-from cluster.worlds.system.hooks import hook_timeout_s, start_timeout_s, try_hook
-from cluster.worlds.system.node import NodeSlot
-from cluster.worlds.system.preparation import prepare
-from cluster.worlds.system.recovery import Recovery
+from reprise.cluster.node_names import OWN
+from reprise.cluster.trace import Restored
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.file_tree import files_below
+from reprise.cluster.worlds.system.hooks import hook_timeout_s, start_timeout_s, try_hook
+from reprise.cluster.worlds.system.node import NodeSlot
+from reprise.cluster.worlds.system.preparation import prepare
+from reprise.cluster.worlds.system.recovery import Recovery
 
 _AGAIN_S = 0.5
 

@@ -9,8 +9,8 @@ from queue import SimpleQueue
 from threading import Thread
 from typing import Any
 
-from cluster.masking.in_force import mask_error
-from cluster.systems.missing_library import with_remedy
+from reprise.cluster.masking.in_force import mask_error
+from reprise.cluster.systems.missing_library import with_remedy
 
 
 class ProcessExit(Exception):

@@ -7,9 +7,9 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from cluster.worlds.assertion_writes import MOUNTED_FILE, Write, take_record
-from cluster.worlds.disks.mounted.power_disk import PowerDisk
-from cluster.worlds.errors import WorldFailed, WorldMissing
+from reprise.cluster.worlds.assertion_writes import MOUNTED_FILE, Write, take_record
+from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
+from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
 
 
 class ClientAssertions:

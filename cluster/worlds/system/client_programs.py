@@ -31,14 +31,14 @@ from pathlib import Path
 from typing import Any
 from weakref import WeakKeyDictionary
 
-from cluster.masking.in_force import masked_head
-from cluster.systems.client_errors import BrokenClientProgram
-from cluster.systems.replies import BadReply
-from cluster.systems.system import Fail, Node, Service, System
-from cluster.worlds.assertion_writes import VARIABLE
-from cluster.worlds.system.calls import CallThread, call
-from cluster.worlds.system.error_output import ErrorOutput
-from cluster.worlds.system.programs import note_command
+from reprise.cluster.masking.in_force import masked_head
+from reprise.cluster.systems.client_errors import BrokenClientProgram
+from reprise.cluster.systems.replies import BadReply
+from reprise.cluster.systems.system import Fail, Node, Service, System
+from reprise.cluster.worlds.assertion_writes import VARIABLE
+from reprise.cluster.worlds.system.calls import CallThread, call
+from reprise.cluster.worlds.system.error_output import ErrorOutput
+from reprise.cluster.worlds.system.programs import note_command
 
 _SHOWN_BYTES = 2000
 _SHOWN_LINES = 3

@@ -16,8 +16,8 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any
 
-from cluster.masking.in_force import masked
-from cluster.requests import (
+from reprise.cluster.masking.in_force import masked
+from reprise.cluster.requests import (
     BAD_REPLY,
     FAILED_ASSERT,
     MISSING,
@@ -29,13 +29,13 @@ from cluster.requests import (
     refused,
     unknown,
 )
-from cluster.systems.client_errors import is_explained
-from cluster.systems.replies import BadReply, check_result
-from cluster.systems.system import Fail, Missing, Node, Service, System
-from cluster.systems.user_code import is_user_code
-from cluster.worlds.system.calls import CallThread, ProcessExit, call
-from cluster.worlds.system.client_programs import open_client
-from cluster.worlds.system.hooks import watched
+from reprise.cluster.systems.client_errors import is_explained
+from reprise.cluster.systems.replies import BadReply, check_result
+from reprise.cluster.systems.system import Fail, Missing, Node, Service, System
+from reprise.cluster.systems.user_code import is_user_code
+from reprise.cluster.worlds.system.calls import CallThread, ProcessExit, call
+from reprise.cluster.worlds.system.client_programs import open_client
+from reprise.cluster.worlds.system.hooks import watched
 
 _DEFECTS = (AttributeError, ImportError, NameError, NotImplementedError, TypeError)
 """Exceptions that say that the client is wrong, if its own code raised them."""

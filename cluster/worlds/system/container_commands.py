@@ -11,13 +11,13 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 from typing import NamedTuple
 
-from cluster.long_waits import named_wait
-from cluster.systems.compose.antithesis import OUTPUT_FILE, OUTPUT_VARIABLE
-from cluster.worlds.assertion_writes import VARIABLE
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.log_excerpt import quoted_log
-from cluster.worlds.log_tail import error_in
-from cluster.worlds.system.node import NodeSlot
+from reprise.cluster.long_waits import named_wait
+from reprise.cluster.systems.compose.antithesis import OUTPUT_FILE, OUTPUT_VARIABLE
+from reprise.cluster.worlds.assertion_writes import VARIABLE
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.log_excerpt import quoted_log
+from reprise.cluster.worlds.log_tail import error_in
+from reprise.cluster.worlds.system.node import NodeSlot
 
 LOG = "commands.log"
 """Beside the log of a node, which is searched for errors that a command may well survive."""

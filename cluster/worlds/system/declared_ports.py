@@ -11,10 +11,10 @@ from collections.abc import Callable
 from contextlib import closing
 from typing import Final
 
-from cluster.systems.compose.programs import is_database
-from cluster.systems.services import has_client
-from cluster.worlds.system.node import NodeSlot
-from cluster.worlds.system.port_history import Answer
+from reprise.cluster.systems.compose.programs import is_database
+from reprise.cluster.systems.services import has_client
+from reprise.cluster.worlds.system.node import NodeSlot
+from reprise.cluster.worlds.system.port_history import Answer
 
 NO_REPLY: Final = "accepts connections, but no longer replies"
 _LEARN_S, _CHECK_S = 2.0, 4.0

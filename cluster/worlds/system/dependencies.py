@@ -6,22 +6,22 @@ import asyncio
 import time
 from collections.abc import Awaitable, Callable, Mapping
 
-from cluster.long_waits import named_wait
-from cluster.rules import NEWEST_RULES, Rules
-from cluster.systems.compose.deployment import containers_of
-from cluster.systems.compose.left_out import how_to_leave_out
-from cluster.systems.refused_logins import LOGIN_REFUSED
-from cluster.systems.services import has_client
-from cluster.systems.system import System
-from cluster.worlds.errors import WorldFailed, how_to_wait_longer
-from cluster.worlds.linux.entering import has_many_users
-from cluster.worlds.linux.machine_speed import slowness
-from cluster.worlds.log_excerpt import quoted_log
-from cluster.worlds.platforms import CONTROL_INSTEAD
-from cluster.worlds.system import readiness
-from cluster.worlds.system.hooks import start_timeout_s
-from cluster.worlds.system.node import NodeSlot
-from cluster.worlds.system.processes import RESTART_DELAY_S
+from reprise.cluster.long_waits import named_wait
+from reprise.cluster.rules import NEWEST_RULES, Rules
+from reprise.cluster.systems.compose.deployment import containers_of
+from reprise.cluster.systems.compose.left_out import how_to_leave_out
+from reprise.cluster.systems.refused_logins import LOGIN_REFUSED
+from reprise.cluster.systems.services import has_client
+from reprise.cluster.systems.system import System
+from reprise.cluster.worlds.errors import WorldFailed, how_to_wait_longer
+from reprise.cluster.worlds.linux.entering import has_many_users
+from reprise.cluster.worlds.linux.machine_speed import slowness
+from reprise.cluster.worlds.log_excerpt import quoted_log
+from reprise.cluster.worlds.platforms import CONTROL_INSTEAD
+from reprise.cluster.worlds.system import readiness
+from reprise.cluster.worlds.system.hooks import start_timeout_s
+from reprise.cluster.worlds.system.node import NodeSlot
+from reprise.cluster.worlds.system.processes import RESTART_DELAY_S
 
 FIRST_START_S = 120.0
 """The least time for each wait, unless the system states one: entrypoints create databases."""

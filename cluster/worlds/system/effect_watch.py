@@ -8,11 +8,11 @@ from collections.abc import Collection, Mapping, Sequence
 from itertools import pairwise
 from typing import Protocol, runtime_checkable
 
-from cluster.effects import DiskCounts, Effects
-from cluster.trace import Event, Fault
-from cluster.worlds.disks.failing_disks import DISK_ERRORS, FailingDisks
-from cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
-from cluster.worlds.system.node import NodeSlot
+from reprise.cluster.effects import DiskCounts, Effects
+from reprise.cluster.trace import Event, Fault
+from reprise.cluster.worlds.disks.failing_disks import DISK_ERRORS, FailingDisks
+from reprise.cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
+from reprise.cluster.worlds.system.node import NodeSlot
 
 
 @runtime_checkable

@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from cluster.systems.last_words import is_about_outage, uncaught_in
-from cluster.telling_line import telling_line
+from reprise.cluster.systems.last_words import is_about_outage, uncaught_in
+from reprise.cluster.telling_line import telling_line
 
 REACTION_NS: Final = 1_000_000_000
 """How long a program may take to notice that a process is dead. A shorter stall breaks no

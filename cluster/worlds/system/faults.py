@@ -13,27 +13,27 @@ from typing import Any, cast
 
 import msgspec
 
-from cluster.node_names import OWN, service_of
-from cluster.old_disks import MUST_CATCH_UP, MUST_REFUSE, OLD_DISK, WIPED_DISK
-from cluster.rules import Rules
-from cluster.systems.compose.deployment import containers_of
-from cluster.systems.compose.shared_networks import SharedNetworks
-from cluster.systems.dependency import Dependency
-from cluster.systems.shipped import Shipped
-from cluster.systems.system import System, configuration_of
-from cluster.trace import LIMIT_LIFTED
-from cluster.worlds.damage import DamageImpossible, require_stopped
-from cluster.worlds.disks.beside_disk import FilesBesideDisk
-from cluster.worlds.disks.control_copies import Copies
-from cluster.worlds.disks.data_directories import DataDirectories
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.message_points import Message, MessageWatch
-from cluster.worlds.real_time.event_loop import is_set_within
-from cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
-from cluster.worlds.system.leadership import Leadership
-from cluster.worlds.system.preparation import prepare
-from cluster.worlds.system.processes import NodeProcesses
-from cluster.worlds.world import (
+from reprise.cluster.node_names import OWN, service_of
+from reprise.cluster.old_disks import MUST_CATCH_UP, MUST_REFUSE, OLD_DISK, WIPED_DISK
+from reprise.cluster.rules import Rules
+from reprise.cluster.systems.compose.deployment import containers_of
+from reprise.cluster.systems.compose.shared_networks import SharedNetworks
+from reprise.cluster.systems.dependency import Dependency
+from reprise.cluster.systems.shipped import Shipped
+from reprise.cluster.systems.system import System, configuration_of
+from reprise.cluster.trace import LIMIT_LIFTED
+from reprise.cluster.worlds.damage import DamageImpossible, require_stopped
+from reprise.cluster.worlds.disks.beside_disk import FilesBesideDisk
+from reprise.cluster.worlds.disks.control_copies import Copies
+from reprise.cluster.worlds.disks.data_directories import DataDirectories
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.message_points import Message, MessageWatch
+from reprise.cluster.worlds.real_time.event_loop import is_set_within
+from reprise.cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
+from reprise.cluster.worlds.system.leadership import Leadership
+from reprise.cluster.worlds.system.preparation import prepare
+from reprise.cluster.worlds.system.processes import NodeProcesses
+from reprise.cluster.worlds.world import (
     STRIKE_TIMEOUT_S,
     DiskCrash,
     DiskFault,

@@ -12,13 +12,13 @@ from contextlib import closing, contextmanager, nullcontext
 from functools import partial
 from typing import Any
 
-from cluster.long_waits import named_wait
-from cluster.node_names import OWN
-from cluster.systems.system import Node, System
-from cluster.worlds.errors import WorldFailed, how_to_wait_longer
-from cluster.worlds.linux.machine_speed import slowness
-from cluster.worlds.linux.watchdog import WATCHDOG
-from cluster.worlds.system.calls import CallThread, call
+from reprise.cluster.long_waits import named_wait
+from reprise.cluster.node_names import OWN
+from reprise.cluster.systems.system import Node, System
+from reprise.cluster.worlds.errors import WorldFailed, how_to_wait_longer
+from reprise.cluster.worlds.linux.machine_speed import slowness
+from reprise.cluster.worlds.linux.watchdog import WATCHDOG
+from reprise.cluster.worlds.system.calls import CallThread, call
 
 STARTS = 5
 """A hook may take as long as so many starts: a `setup` may form a cluster, node by node."""

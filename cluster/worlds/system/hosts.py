@@ -6,13 +6,13 @@ from collections.abc import Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol, runtime_checkable
 
-from cluster.node_names import OWN
-from cluster.worlds.assertion_writes import Write
-from cluster.worlds.disks.control_copies import Copies
-from cluster.worlds.disks.mounted.messages import LostWork
-from cluster.worlds.disks.mounted.power_disk import PowerDisk
-from cluster.worlds.linux.process_tree import ProcessFacts
-from cluster.worlds.world import DiskCrash, DiskFault, Limits
+from reprise.cluster.node_names import OWN
+from reprise.cluster.worlds.assertion_writes import Write
+from reprise.cluster.worlds.disks.control_copies import Copies
+from reprise.cluster.worlds.disks.mounted.messages import LostWork
+from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
+from reprise.cluster.worlds.linux.process_tree import ProcessFacts
+from reprise.cluster.worlds.world import DiskCrash, DiskFault, Limits
 
 
 class SystemHost(Protocol):

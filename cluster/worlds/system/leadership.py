@@ -8,12 +8,12 @@ import asyncio
 import time
 from collections.abc import Callable, Collection, Iterable, Sequence
 
-from cluster.long_waits import named_wait
-from cluster.systems.services import tells_leader
-from cluster.systems.system import System
-from cluster.trace import RoleChanged
-from cluster.worlds.system.hooks import HookTimeout, ask_hook
-from cluster.worlds.system.node import NodeSlot, role_of
+from reprise.cluster.long_waits import named_wait
+from reprise.cluster.systems.services import tells_leader
+from reprise.cluster.systems.system import System
+from reprise.cluster.trace import RoleChanged
+from reprise.cluster.worlds.system.hooks import HookTimeout, ask_hook
+from reprise.cluster.worlds.system.node import NodeSlot, role_of
 
 _TIMEOUT_S = 0.5
 _INTERVAL_S = 0.5

@@ -7,10 +7,10 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import BinaryIO, NamedTuple
 
-from cluster.backtraces import UNCAUGHT, Crash, announces_uncaught, crashes_by_row
-from cluster.masking.in_force import masked
-from cluster.systems.log_errors import LOG_ERRORS
-from cluster.telling_line import announced_error
+from reprise.cluster.backtraces import UNCAUGHT, Crash, announces_uncaught, crashes_by_row
+from reprise.cluster.masking.in_force import masked
+from reprise.cluster.systems.log_errors import LOG_ERRORS
+from reprise.cluster.telling_line import announced_error
 
 BLOCK_BYTES = 1 << 20
 _OVERLAP_BYTES = 2048

@@ -14,15 +14,15 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
-from cluster.rules import Rules
-from cluster.systems.system import System
-from cluster.trace import Stopped
-from cluster.worlds.real_time.event_loop import is_set_within
-from cluster.worlds.system.faults import HostFaults
-from cluster.worlds.system.hooks import try_hook
-from cluster.worlds.system.hosts import SystemHosts
-from cluster.worlds.system.node import NodeSlot
-from cluster.worlds.system.preparation import prepare
+from reprise.cluster.rules import Rules
+from reprise.cluster.systems.system import System
+from reprise.cluster.trace import Stopped
+from reprise.cluster.worlds.real_time.event_loop import is_set_within
+from reprise.cluster.worlds.system.faults import HostFaults
+from reprise.cluster.worlds.system.hooks import try_hook
+from reprise.cluster.worlds.system.hosts import SystemHosts
+from reprise.cluster.worlds.system.node import NodeSlot
+from reprise.cluster.worlds.system.preparation import prepare
 
 _AGAIN_S = 0.2
 

@@ -11,19 +11,19 @@ from typing import BinaryIO
 
 import msgspec
 
-from cluster.backtraces import Crash, counted_crashes
-from cluster.ledger import legible
-from cluster.masking.in_force import masked
-from cluster.systems.compose.deployment import Container
-from cluster.systems.last_words import is_about_outage
-from cluster.systems.services import has_client
-from cluster.systems.system import Node, Service
-from cluster.trace import Asserted, Backtrace, Event, Logged, RoleChanged, Started, Stopped
-from cluster.worlds.message_points import MessagePoint
-from cluster.worlds.system import assertions
-from cluster.worlds.system.hosts import SystemHost
-from cluster.worlds.system.log_search import find_matches, first_of_each_error, skip_to
-from cluster.worlds.system.port_history import PortHistory
+from reprise.cluster.backtraces import Crash, counted_crashes
+from reprise.cluster.ledger import legible
+from reprise.cluster.masking.in_force import masked
+from reprise.cluster.systems.compose.deployment import Container
+from reprise.cluster.systems.last_words import is_about_outage
+from reprise.cluster.systems.services import has_client
+from reprise.cluster.systems.system import Node, Service
+from reprise.cluster.trace import Asserted, Backtrace, Event, Logged, RoleChanged, Started, Stopped
+from reprise.cluster.worlds.message_points import MessagePoint
+from reprise.cluster.worlds.system import assertions
+from reprise.cluster.worlds.system.hosts import SystemHost
+from reprise.cluster.worlds.system.log_search import find_matches, first_of_each_error, skip_to
+from reprise.cluster.worlds.system.port_history import PortHistory
 
 MATCHES_MAX = 20
 """Lines that are reported of each part of a log; those that a fault excuses hide no later ones."""

@@ -7,9 +7,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import suppress
 from typing import NamedTuple
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.programs import LocalRunner
-from cluster.worlds.look import Connection, NodeView
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.linux.programs import LocalRunner
+from reprise.cluster.worlds.look import Connection, NodeView
 
 _SOCKET = re.compile(r"^(\S+) +\d+ +\d+ +(\S+):(\d+) +(\S+):(\S+)(.*(?:\n\s.*)?)", re.MULTILINE)
 _MS_NS = 1_000_000

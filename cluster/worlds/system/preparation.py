@@ -6,19 +6,19 @@ from collections.abc import Callable, Sequence
 from functools import partial
 from typing import Protocol, runtime_checkable
 
-from cluster.masking.mask import Secrets
-from cluster.node_names import by_service
-from cluster.systems.compose.deployment import containers_of
-from cluster.systems.secrets_around import secrets_of_start
-from cluster.systems.services import make_services, variables_for_commands
-from cluster.systems.system import Node, System
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.machine_speed import slowness
-from cluster.worlds.system.calls import CallThread
-from cluster.worlds.system.hooks import run_hook
-from cluster.worlds.system.hosts import SystemHosts
-from cluster.worlds.system.node import NodeSlot
-from cluster.worlds.system.programs import note_command
+from reprise.cluster.masking.mask import Secrets
+from reprise.cluster.node_names import by_service
+from reprise.cluster.systems.compose.deployment import containers_of
+from reprise.cluster.systems.secrets_around import secrets_of_start
+from reprise.cluster.systems.services import make_services, variables_for_commands
+from reprise.cluster.systems.system import Node, System
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.linux.machine_speed import slowness
+from reprise.cluster.worlds.system.calls import CallThread
+from reprise.cluster.worlds.system.hooks import run_hook
+from reprise.cluster.worlds.system.hosts import SystemHosts
+from reprise.cluster.worlds.system.node import NodeSlot
+from reprise.cluster.worlds.system.programs import note_command
 
 PREPARE_TIMEOUT_S = 120.0
 

@@ -16,29 +16,29 @@ from typing import Any, Protocol, cast, runtime_checkable
 
 import msgspec
 
-from cluster.backtraces import Crash
-from cluster.masking.in_force import masked
-from cluster.masking.mask import Secrets
-from cluster.node_names import OWN
-from cluster.rules import Rules
-from cluster.systems.secrets_around import secrets_of_start
-from cluster.systems.services import services_of
-from cluster.systems.system import Node, Service, System
-from cluster.trace import Event, Fault, Stopped, VersionStarted, WorkLost, ZerosLeft
-from cluster.worlds.assertion_writes import VARIABLE
-from cluster.worlds.errors import UNKNOWN_EXIT, unknown_exit
-from cluster.worlds.linux.left_running import LEFT_RUNNING
-from cluster.worlds.linux.process_tree import ProcessFacts, renumbered, without_folders
-from cluster.worlds.log_tail import log_tail
-from cluster.worlds.real_time.fault_times import FaultTimeline
-from cluster.worlds.system import readiness
-from cluster.worlds.system.calls import CallThread
-from cluster.worlds.system.effect_watch import EffectWatch
-from cluster.worlds.system.hooks import run_hook
-from cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
-from cluster.worlds.system.node import NodeSlot, backtrace_of, started
-from cluster.worlds.system.programs import note_command, start_of
-from cluster.worlds.world import Child
+from reprise.cluster.backtraces import Crash
+from reprise.cluster.masking.in_force import masked
+from reprise.cluster.masking.mask import Secrets
+from reprise.cluster.node_names import OWN
+from reprise.cluster.rules import Rules
+from reprise.cluster.systems.secrets_around import secrets_of_start
+from reprise.cluster.systems.services import services_of
+from reprise.cluster.systems.system import Node, Service, System
+from reprise.cluster.trace import Event, Fault, Stopped, VersionStarted, WorkLost, ZerosLeft
+from reprise.cluster.worlds.assertion_writes import VARIABLE
+from reprise.cluster.worlds.errors import UNKNOWN_EXIT, unknown_exit
+from reprise.cluster.worlds.linux.left_running import LEFT_RUNNING
+from reprise.cluster.worlds.linux.process_tree import ProcessFacts, renumbered, without_folders
+from reprise.cluster.worlds.log_tail import log_tail
+from reprise.cluster.worlds.real_time.fault_times import FaultTimeline
+from reprise.cluster.worlds.system import readiness
+from reprise.cluster.worlds.system.calls import CallThread
+from reprise.cluster.worlds.system.effect_watch import EffectWatch
+from reprise.cluster.worlds.system.hooks import run_hook
+from reprise.cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
+from reprise.cluster.worlds.system.node import NodeSlot, backtrace_of, started
+from reprise.cluster.worlds.system.programs import note_command, start_of
+from reprise.cluster.worlds.world import Child
 
 _COMMAND_MAX = 80
 SIGNALLED = 128

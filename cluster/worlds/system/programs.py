@@ -12,12 +12,12 @@ from pathlib import Path
 from typing import NamedTuple
 from weakref import WeakKeyDictionary
 
-from cluster.systems.services import services_of
-from cluster.systems.system import Node, Service, System
-from cluster.worlds.errors import SystemMistake, WorldFailed, WorldMissing
-from cluster.worlds.linux import programs
-from cluster.worlds.system.hooks import plain_hook
-from cluster.worlds.waits import run_within
+from reprise.cluster.systems.services import services_of
+from reprise.cluster.systems.system import Node, Service, System
+from reprise.cluster.worlds.errors import SystemMistake, WorldFailed, WorldMissing
+from reprise.cluster.worlds.linux import programs
+from reprise.cluster.worlds.system.hooks import plain_hook
+from reprise.cluster.worlds.waits import run_within
 
 _VERSION_S = 30.0
 _SHELLS = ("sh", "bash")

@@ -6,19 +6,19 @@ import asyncio
 import time
 from collections.abc import Callable, Iterable, Sequence
 
-from cluster.long_waits import named_wait
-from cluster.systems.refused_logins import LOGIN_REFUSED
-from cluster.systems.services import has_client, is_worker
-from cluster.systems.system import Service, System
-from cluster.trace import Event, Fault
-from cluster.worlds.errors import SystemMistake, WorldFailed, how_to_wait_longer
-from cluster.worlds.linux.left_running import LEFT_RUNNING
-from cluster.worlds.linux.machine_speed import overload, slowness
-from cluster.worlds.log_excerpt import log_excerpt, quoted_log
-from cluster.worlds.log_tail import log_tail
-from cluster.worlds.system.declared_ports import NO_REPLY, why_silent
-from cluster.worlds.system.hooks import ask_hook, start_timeout_s, try_hook
-from cluster.worlds.system.node import NodeSlot
+from reprise.cluster.long_waits import named_wait
+from reprise.cluster.systems.refused_logins import LOGIN_REFUSED
+from reprise.cluster.systems.services import has_client, is_worker
+from reprise.cluster.systems.system import Service, System
+from reprise.cluster.trace import Event, Fault
+from reprise.cluster.worlds.errors import SystemMistake, WorldFailed, how_to_wait_longer
+from reprise.cluster.worlds.linux.left_running import LEFT_RUNNING
+from reprise.cluster.worlds.linux.machine_speed import overload, slowness
+from reprise.cluster.worlds.log_excerpt import log_excerpt, quoted_log
+from reprise.cluster.worlds.log_tail import log_tail
+from reprise.cluster.worlds.system.declared_ports import NO_REPLY, why_silent
+from reprise.cluster.worlds.system.hooks import ask_hook, start_timeout_s, try_hook
+from reprise.cluster.worlds.system.node import NodeSlot
 
 SERVE_S = 0.5
 """How long a node that was crashed during its recovery serves before the next fault."""

@@ -14,19 +14,19 @@ from typing import IO, Any
 import msgspec
 from msgspec.structs import replace
 
-from cluster.ledger import legible
-from cluster.masking.in_force import masked
-from cluster.systems.system import System
-from cluster.worlds.disks.container_changes import Changes, not_rebuilt
-from cluster.worlds.disks.crash_images.image_files import differences, read_image
-from cluster.worlds.disks.crash_images.losses import CrashState, Image, image_of
-from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
-from cluster.worlds.disks.mounted.power_disk import PowerDisk
-from cluster.worlds.disks.mounted.stream import Cut, Streamed, read_stream
-from cluster.worlds.disks.mounted.writeback import Writeback
-from cluster.worlds.disks.written_files import IN_FOLDER, WrittenFiles
-from cluster.worlds.system.node import NodeSlot
-from cluster.worlds.system.world import SystemWorld
+from reprise.cluster.ledger import legible
+from reprise.cluster.masking.in_force import masked
+from reprise.cluster.systems.system import System
+from reprise.cluster.worlds.disks.container_changes import Changes, not_rebuilt
+from reprise.cluster.worlds.disks.crash_images.image_files import differences, read_image
+from reprise.cluster.worlds.disks.crash_images.losses import CrashState, Image, image_of
+from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
+from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
+from reprise.cluster.worlds.disks.mounted.stream import Cut, Streamed, read_stream
+from reprise.cluster.worlds.disks.mounted.writeback import Writeback
+from reprise.cluster.worlds.disks.written_files import IN_FOLDER, WrittenFiles
+from reprise.cluster.worlds.system.node import NodeSlot
+from reprise.cluster.worlds.system.world import SystemWorld
 
 
 class Setup(msgspec.Struct, frozen=True):

@@ -15,26 +15,26 @@ from math import inf
 from pathlib import Path
 from typing import Final, Protocol
 
-from cluster.backtraces import Crash
-from cluster.rules import Rules
-from cluster.systems.caught_at_top import mark_caught
-from cluster.systems.compose.deployment import Container
-from cluster.systems.dependency import Dependency
-from cluster.systems.last_words import failure_after_outage
-from cluster.systems.services import has_client
-from cluster.systems.system import Service, System
-from cluster.trace import Event, ExitExcused, Fault, Repaired, Stopped
-from cluster.worlds.images.cache import images_for
-from cluster.worlds.log_tail import failure_in, log_tail
-from cluster.worlds.system import readiness
-from cluster.worlds.system.excuses import REACTION_NS, Outage, still_excuse
-from cluster.worlds.system.hooks import try_hook
-from cluster.worlds.system.hosts import SystemHosts
-from cluster.worlds.system.members import Members
-from cluster.worlds.system.node import NodeSlot
-from cluster.worlds.system.processes import SIGNALLED
-from cluster.worlds.system.scripts import source_of_script
-from cluster.worlds.world import DiskCrash, DiskFault
+from reprise.cluster.backtraces import Crash
+from reprise.cluster.rules import Rules
+from reprise.cluster.systems.caught_at_top import mark_caught
+from reprise.cluster.systems.compose.deployment import Container
+from reprise.cluster.systems.dependency import Dependency
+from reprise.cluster.systems.last_words import failure_after_outage
+from reprise.cluster.systems.services import has_client
+from reprise.cluster.systems.system import Service, System
+from reprise.cluster.trace import Event, ExitExcused, Fault, Repaired, Stopped
+from reprise.cluster.worlds.images.cache import images_for
+from reprise.cluster.worlds.log_tail import failure_in, log_tail
+from reprise.cluster.worlds.system import readiness
+from reprise.cluster.worlds.system.excuses import REACTION_NS, Outage, still_excuse
+from reprise.cluster.worlds.system.hooks import try_hook
+from reprise.cluster.worlds.system.hosts import SystemHosts
+from reprise.cluster.worlds.system.members import Members
+from reprise.cluster.worlds.system.node import NodeSlot
+from reprise.cluster.worlds.system.processes import SIGNALLED
+from reprise.cluster.worlds.system.scripts import source_of_script
+from reprise.cluster.worlds.world import DiskCrash, DiskFault
 
 REPAIRS_MAX: Final = 3
 """How often in a row a node is repaired in vain."""

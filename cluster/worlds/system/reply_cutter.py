@@ -13,8 +13,8 @@ import struct
 from collections.abc import Awaitable, Callable, Sequence
 from contextlib import suppress
 
-from cluster.systems.system import Node
-from cluster.worlds.linux.programs import LocalRunner, works_apart
+from reprise.cluster.systems.system import Node
+from reprise.cluster.worlds.linux.programs import LocalRunner, works_apart
 
 _READ_BYTES = 1 << 16
 

@@ -15,20 +15,20 @@ from uuid import UUID
 import msgspec
 from msgspec.structs import replace
 
-from cluster.masking.mask import Secrets
-from cluster.trace import Backtrace, Event, Logged, Started
-from cluster.worlds.disks.crash_images.image_files import write_image
-from cluster.worlds.disks.crash_images.losses import Image
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.file_tree import entries_below
-from cluster.worlds.images.node_files import FILLED, NodeFiles
-from cluster.worlds.masked_folder import RunSecrets
-from cluster.worlds.run_settings import RunSettings
-from cluster.worlds.system.client_programs import keep_assertions, keep_errors
-from cluster.worlds.system.effect_watch import EffectWatch
-from cluster.worlds.system.node import Incarnation, NodeSlot
-from cluster.worlds.system.recovery import ExitRules
-from cluster.worlds.system.world import SystemWorld
+from reprise.cluster.masking.mask import Secrets
+from reprise.cluster.trace import Backtrace, Event, Logged, Started
+from reprise.cluster.worlds.disks.crash_images.image_files import write_image
+from reprise.cluster.worlds.disks.crash_images.losses import Image
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.file_tree import entries_below
+from reprise.cluster.worlds.images.node_files import FILLED, NodeFiles
+from reprise.cluster.worlds.masked_folder import RunSecrets
+from reprise.cluster.worlds.run_settings import RunSettings
+from reprise.cluster.worlds.system.client_programs import keep_assertions, keep_errors
+from reprise.cluster.worlds.system.effect_watch import EffectWatch
+from reprise.cluster.worlds.system.node import Incarnation, NodeSlot
+from reprise.cluster.worlds.system.recovery import ExitRules
+from reprise.cluster.worlds.system.world import SystemWorld
 
 Membership = Literal["member", "changing", "out"]
 """A node that is joining or leaving is started, but need not serve. One that is out stays down."""

@@ -5,8 +5,8 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
-from cluster.systems.compose.deployment import Container
-from cluster.worlds.images.given_files import GivenFiles
+from reprise.cluster.systems.compose.deployment import Container
+from reprise.cluster.worlds.images.given_files import GivenFiles
 
 _BYTES_MAX: Final = 1 << 20
 

@@ -17,55 +17,60 @@ from typing import Any, BinaryIO
 
 import msgspec
 
-from cluster.ledger import LedgerPart, LedgerRecord, creates_match
-from cluster.long_waits import named_wait
-from cluster.masking.in_force import mask_error, masked
-from cluster.masking.mask import Secrets
-from cluster.node_names import OWN, by_service, first_service, service_of
-from cluster.requests import CrashOrder
-from cluster.rules import NEWEST_RULES, Rules
-from cluster.systems.client_methods import methods_of
-from cluster.systems.compose.deployment import containers_of
-from cluster.systems.dependency import Dependency
-from cluster.systems.secrets_around import secrets_of_system
-from cluster.systems.services import client_nodes, methods_of_stores, services_of, stores_of
-from cluster.systems.system import System, changes_members, has_backups
-from cluster.trace import Fault, Stopped
-from cluster.worlds.assertion_writes import Write
-from cluster.worlds.errors import SETUP_TIMED_OUT, WorldFailed, how_to_wait_longer, unknown_exit
-from cluster.worlds.linux.machine_speed import load_per_core, processor_slowness
-from cluster.worlds.look import Look
-from cluster.worlds.masked_folder import RunSecrets
-from cluster.worlds.real_time.event_loop import ending_nodes
-from cluster.worlds.run_settings import RunSettings
-from cluster.worlds.run_signals import RunSignals
-from cluster.worlds.system import readiness
-from cluster.worlds.system.abilities import abilities
-from cluster.worlds.system.assertions import events_of
-from cluster.worlds.system.backups import Backups
-from cluster.worlds.system.calls import CallThread, call
-from cluster.worlds.system.client_assertions import ClientAssertions
-from cluster.worlds.system.client_programs import (
+from reprise.cluster.ledger import LedgerPart, LedgerRecord, creates_match
+from reprise.cluster.long_waits import named_wait
+from reprise.cluster.masking.in_force import mask_error, masked
+from reprise.cluster.masking.mask import Secrets
+from reprise.cluster.node_names import OWN, by_service, first_service, service_of
+from reprise.cluster.requests import CrashOrder
+from reprise.cluster.rules import NEWEST_RULES, Rules
+from reprise.cluster.systems.client_methods import methods_of
+from reprise.cluster.systems.compose.deployment import containers_of
+from reprise.cluster.systems.dependency import Dependency
+from reprise.cluster.systems.secrets_around import secrets_of_system
+from reprise.cluster.systems.services import client_nodes, methods_of_stores, services_of, stores_of
+from reprise.cluster.systems.system import System, changes_members, has_backups
+from reprise.cluster.trace import Fault, Stopped
+from reprise.cluster.worlds.assertion_writes import Write
+from reprise.cluster.worlds.errors import (
+    SETUP_TIMED_OUT,
+    WorldFailed,
+    how_to_wait_longer,
+    unknown_exit,
+)
+from reprise.cluster.worlds.linux.machine_speed import load_per_core, processor_slowness
+from reprise.cluster.worlds.look import Look
+from reprise.cluster.worlds.masked_folder import RunSecrets
+from reprise.cluster.worlds.real_time.event_loop import ending_nodes
+from reprise.cluster.worlds.run_settings import RunSettings
+from reprise.cluster.worlds.run_signals import RunSignals
+from reprise.cluster.worlds.system import readiness
+from reprise.cluster.worlds.system.abilities import abilities
+from reprise.cluster.worlds.system.assertions import events_of
+from reprise.cluster.worlds.system.backups import Backups
+from reprise.cluster.worlds.system.calls import CallThread, call
+from reprise.cluster.worlds.system.client_assertions import ClientAssertions
+from reprise.cluster.worlds.system.client_programs import (
     end_clients,
     keep_assertions,
     keep_errors,
     open_client,
 )
-from cluster.worlds.system.connection import SystemConnection
-from cluster.worlds.system.container_commands import ContainerCommands
-from cluster.worlds.system.declared_ports import PortWatch
-from cluster.worlds.system.dependencies import FirstStart, first_start_s
-from cluster.worlds.system.hooks import HookTimeout, run_hook, start_timeout_s, watched
-from cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
-from cluster.worlds.system.leadership import Leadership
-from cluster.worlds.system.library_logs import library_logs_in
-from cluster.worlds.system.node import LOG_READ_BYTES, NodeSlot, matches
-from cluster.worlds.system.open_connections import views_of
-from cluster.worlds.system.port_history import PortHistory
-from cluster.worlds.system.preparation import make_slots, prepare
-from cluster.worlds.system.processes import notice_exit
-from cluster.worlds.system.programs import program_versions, service_versions
-from cluster.worlds.system.recovery import ExitRules
+from reprise.cluster.worlds.system.connection import SystemConnection
+from reprise.cluster.worlds.system.container_commands import ContainerCommands
+from reprise.cluster.worlds.system.declared_ports import PortWatch
+from reprise.cluster.worlds.system.dependencies import FirstStart, first_start_s
+from reprise.cluster.worlds.system.hooks import HookTimeout, run_hook, start_timeout_s, watched
+from reprise.cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
+from reprise.cluster.worlds.system.leadership import Leadership
+from reprise.cluster.worlds.system.library_logs import library_logs_in
+from reprise.cluster.worlds.system.node import LOG_READ_BYTES, NodeSlot, matches
+from reprise.cluster.worlds.system.open_connections import views_of
+from reprise.cluster.worlds.system.port_history import PortHistory
+from reprise.cluster.worlds.system.preparation import make_slots, prepare
+from reprise.cluster.worlds.system.processes import notice_exit
+from reprise.cluster.worlds.system.programs import program_versions, service_versions
+from reprise.cluster.worlds.system.recovery import ExitRules
 
 
 class SystemWorld(Backups):

@@ -10,13 +10,17 @@ from __future__ import annotations
 from collections.abc import Callable, Sequence
 from functools import partial
 
-from commands.campaign.bisect.clone import Clone
-from commands.campaign.bisect.hunks import Edits, smaller_cures
-from commands.campaign.bisect.reverts import Reverts
-from commands.campaign.bisect.rules import clean_runs_for_a_step, confidence_in, is_worth_a_guess
-from commands.campaign.run.cutting_off import OutOfTime
-from harness.records.bisection import Bisection, Cure, End, Mark, Runs, TestedCommit
-from harness.records.changes import Hunk
+from reprise.commands.campaign.bisect.clone import Clone
+from reprise.commands.campaign.bisect.hunks import Edits, smaller_cures
+from reprise.commands.campaign.bisect.reverts import Reverts
+from reprise.commands.campaign.bisect.rules import (
+    clean_runs_for_a_step,
+    confidence_in,
+    is_worth_a_guess,
+)
+from reprise.commands.campaign.run.cutting_off import OutOfTime
+from reprise.harness.records.bisection import Bisection, Cure, End, Mark, Runs, TestedCommit
+from reprise.harness.records.changes import Hunk
 
 TestCommit = Callable[[str, int | None], TestedCommit]
 """Builds a commit and runs it until it has so many clean runs; with None, to measure the rate."""

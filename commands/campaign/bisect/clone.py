@@ -14,10 +14,10 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from cluster.worlds.waits import GIT_S
-from commands.campaign.run.swept_folder import swept_folder
-from harness.errors import RunFailed, UserMistake
-from harness.records.bisection import Mark
+from reprise.cluster.worlds.waits import GIT_S
+from reprise.commands.campaign.run.swept_folder import swept_folder
+from reprise.harness.errors import RunFailed, UserMistake
+from reprise.harness.records.bisection import Mark
 
 _PREFIX: Final = "reprise-bisect-"
 _CLONE: Final = "clone"

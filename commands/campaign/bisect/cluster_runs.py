@@ -24,8 +24,8 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from cluster.decoding import prepared
-from commands.campaign.bisect.commit_runs import (
+from reprise.cluster.decoding import prepared
+from reprise.commands.campaign.bisect.commit_runs import (
     Question,
     Seed,
     count_seed,
@@ -34,18 +34,18 @@ from commands.campaign.bisect.commit_runs import (
     try_seed,
     write_answer,
 )
-from commands.campaign.bisect.rules import mark_of
-from commands.campaign.run.executor import Inline, Processes
-from commands.campaign.run.outcome import Finished
-from commands.campaign.subjects.catalogue import subject_of_run
-from commands.campaign.subjects.known_names import known_in
-from harness.checkers.signature import Cause
-from harness.errors import RunFailed
-from harness.records.bisection import Runs
-from harness.records.shrunk import smallest_run
-from harness.run_result import RunResult
-from harness.scenario import Scenario, dump_scenario, load_scenario
-from harness.store import RunFolder, open_run
+from reprise.commands.campaign.bisect.rules import mark_of
+from reprise.commands.campaign.run.executor import Inline, Processes
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.subjects.catalogue import subject_of_run
+from reprise.commands.campaign.subjects.known_names import known_in
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.errors import RunFailed
+from reprise.harness.records.bisection import Runs
+from reprise.harness.records.shrunk import smallest_run
+from reprise.harness.run_result import RunResult
+from reprise.harness.scenario import Scenario, dump_scenario, load_scenario
+from reprise.harness.store import RunFolder, open_run
 
 _RUNS_BEFORE_WORKERS: Final = 12
 _Execute = Callable[[Path, Scenario], Finished]
@@ -158,7 +158,8 @@ def _in_todays_harness(
 
 def _import_from_commit(request: ClusterRequest) -> None:
     """Let the package of the reference cluster be that of the commit."""
-    name, file = request.code.replace("/", "."), Path(request.root, request.code, "__init__.py")
+    name = f"reprise.{request.code.replace('/', '.')}"
+    file = Path(request.root, request.code, "__init__.py")
     if name in sys.modules:
         assert sys.modules[name].__file__ == str(file), "today's nodes must not be loaded before"
         return
@@ -176,15 +177,18 @@ def _in_own_harness(
     request: ClusterRequest, folder: Path, _reproducer: Path, scenario: Scenario
 ) -> Finished:
     """Call the commit's command line, but not its script, which would build an environment."""
-    if not Path(request.root, "commands/cli/__main__.py").is_file():  # today's would stand in
+    main = Path(request.root, "commands/cli/__main__.py")
+    if not main.is_file():
         raise RunFailed("it has no commands/cli")
+    # Before this release's own, wherever the commit has its packages.
+    python_path = os.pathsep.join([f"{request.root}/src", request.root])
     with tempfile.TemporaryDirectory(dir=folder) as store:
         file = Path(store, "scenario.toml")
         file.write_text(dump_scenario(scenario), encoding="utf-8")
         words = ["run", "--scenario", str(file), "--store", store]
         done = subprocess.run(
-            [sys.executable, "-P", "-m", "commands.cli", *words, "--quiet"],
-            env={**os.environ, "PYTHONPATH": request.root, "TMPDIR": store},
+            [sys.executable, "-P", str(main), *words, "--quiet"],
+            env={**os.environ, "PYTHONPATH": python_path, "TMPDIR": store},
             stdin=subprocess.DEVNULL,
             capture_output=True,
             text=True,

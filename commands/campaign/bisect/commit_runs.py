@@ -18,35 +18,38 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.systems.secrets_around import kept_variables
-from cluster.worlds.hosts.namespaces.opened_files import SWITCH
-from cluster.worlds.hosts.ssh.addresses import SshAccess
-from commands.campaign.bisect.rules import is_rate_measured, mark_of, similar_cause
-from commands.campaign.judge.goals import Fix, Goals
-from commands.campaign.judge.run_record import record_of
-from commands.campaign.judge.verdict import judge
-from commands.campaign.project.copies import copy_in
-from commands.campaign.project.systems import load_system
-from commands.campaign.repeating.exact_repeats import likeliest_to_fail, results_of_reproducer
-from commands.campaign.repeating.interface import Job
-from commands.campaign.repeating.neighbours import Deciding, deciding_run
-from commands.campaign.run.cutting_off import give_up_at
-from commands.campaign.run.executor import Threads
-from commands.campaign.run.outcome import Finished
-from commands.campaign.run.progress import no_progress
-from commands.campaign.subjects.known_names import known_in
-from commands.campaign.subjects.single_run import isolate, prepare
-from commands.campaign.systems.repeats import Failure, Repeater
-from commands.campaign.systems.simulation import simulate_system
-from harness.errors import HarnessError, RunStuck
-from harness.records.bisection import Runs
-from harness.records.failure_cause import Cause, causes_of, fails_for
-from harness.records.fix_evidence import UNPROVEN, Lack, has_decided, missing_evidence
-from harness.records.project import Project
-from harness.run_result import RunResult
-from harness.scenario import Scenario
-from harness.store import open_run, write_atomically
+from reprise.cluster.decoding import prepared
+from reprise.cluster.systems.secrets_around import kept_variables
+from reprise.cluster.worlds.hosts.namespaces.opened_files import SWITCH
+from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
+from reprise.commands.campaign.bisect.rules import is_rate_measured, mark_of, similar_cause
+from reprise.commands.campaign.judge.goals import Fix, Goals
+from reprise.commands.campaign.judge.run_record import record_of
+from reprise.commands.campaign.judge.verdict import judge
+from reprise.commands.campaign.project.copies import copy_in
+from reprise.commands.campaign.project.systems import load_system
+from reprise.commands.campaign.repeating.exact_repeats import (
+    likeliest_to_fail,
+    results_of_reproducer,
+)
+from reprise.commands.campaign.repeating.interface import Job
+from reprise.commands.campaign.repeating.neighbours import Deciding, deciding_run
+from reprise.commands.campaign.run.cutting_off import give_up_at
+from reprise.commands.campaign.run.executor import Threads
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.run.progress import no_progress
+from reprise.commands.campaign.subjects.known_names import known_in
+from reprise.commands.campaign.subjects.single_run import isolate, prepare
+from reprise.commands.campaign.systems.repeats import Failure, Repeater
+from reprise.commands.campaign.systems.simulation import simulate_system
+from reprise.harness.errors import HarnessError, RunStuck
+from reprise.harness.records.bisection import Runs
+from reprise.harness.records.failure_cause import Cause, causes_of, fails_for
+from reprise.harness.records.fix_evidence import UNPROVEN, Lack, has_decided, missing_evidence
+from reprise.harness.records.project import Project
+from reprise.harness.run_result import RunResult
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import open_run, write_atomically
 
 _SEEDS_MAX: Final = 10_000
 ANSWER_FILE: Final = "runs.json"

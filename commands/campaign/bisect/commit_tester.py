@@ -16,18 +16,18 @@ from typing import Final
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.masking.mask import STARS, Secrets
-from cluster.python_path import hidden_python_path
-from cluster.systems.secrets_around import secrets_around
-from cluster.worlds.masked_folder import masking
-from commands.campaign.bisect.clone import Clone, own_environment
-from commands.campaign.bisect.commit_runs import ANSWER_FILE, Question, list_kept_variables
-from commands.campaign.bisect.rules import mark_of
-from commands.campaign.bisect.todays_files import TodaysFiles
-from commands.campaign.run.cutting_off import OutOfTime
-from harness.errors import UserMistake
-from harness.records.bisection import Runs, TestedCommit
+from reprise.cluster.decoding import prepared
+from reprise.cluster.masking.mask import STARS, Secrets
+from reprise.cluster.python_path import hidden_python_path
+from reprise.cluster.systems.secrets_around import secrets_around
+from reprise.cluster.worlds.masked_folder import masking
+from reprise.commands.campaign.bisect.clone import Clone, own_environment
+from reprise.commands.campaign.bisect.commit_runs import ANSWER_FILE, Question, list_kept_variables
+from reprise.commands.campaign.bisect.rules import mark_of
+from reprise.commands.campaign.bisect.todays_files import TodaysFiles
+from reprise.commands.campaign.run.cutting_off import OutOfTime
+from reprise.harness.errors import UserMistake
+from reprise.harness.records.bisection import Runs, TestedCommit
 
 _CUT_OFFS_MAX: Final = 2
 _CLEANUP_S: Final = 20.0
@@ -133,7 +133,9 @@ class CommitTester(msgspec.Struct, kw_only=True):
         file = self._answer.with_name("request.json")
         file.write_bytes(msgspec.json.encode(request))
         code = f"from {work.__module__} import {work.__name__} as work; work({str(file)!r})"
-        restore = "from cluster.python_path import restore_python_path; restore_python_path()"
+        restore = (
+            "from reprise.cluster.python_path import restore_python_path; restore_python_path()"
+        )
         with hidden_python_path():
             return self._call([sys.executable, "-P", "-c", f"{restore}; {code}"], log)
 

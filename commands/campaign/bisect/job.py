@@ -10,10 +10,11 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from cluster.masking.written import keys_among, passwords_written_in, with_stand_ins
-from cluster.worlds.hosts.ssh.addresses import SshAccess
-from commands.campaign.bisect.bisection import bisect, cure_of
-from commands.campaign.bisect.clone import (
+from reprise.cluster.masking.written import keys_among, passwords_written_in, with_stand_ins
+from reprise.cluster.python_path import ROOT
+from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
+from reprise.commands.campaign.bisect.bisection import bisect, cure_of
+from reprise.commands.campaign.bisect.clone import (
     Clone,
     cloned,
     commit_range,
@@ -21,31 +22,30 @@ from commands.campaign.bisect.clone import (
     top_of,
     tracked_files,
 )
-from commands.campaign.bisect.cluster_runs import ClusterRequest, run_cluster_commit
-from commands.campaign.bisect.commit_runs import Request, run_commit
-from commands.campaign.bisect.commit_tester import CommitTester, SystemTester
-from commands.campaign.bisect.reverts import Reverts
-from commands.campaign.bisect.todays_files import TodaysFiles, todays_files
-from commands.campaign.extras import require_encryption
-from commands.campaign.project.commits import commit_of_checkout
-from commands.campaign.project.copies import ProgramCopy
-from commands.campaign.project.masked_copies import is_closed
-from commands.campaign.project.private_files import has_private_name
-from commands.campaign.project.references import script_of
-from commands.campaign.run.places import Say, ignore
-from commands.campaign.subjects.catalogue import subject_of_run
-from commands.campaign.subjects.known_names import known_in
-from commands.campaign.systems.repeats import folder_for_repeats
-from harness.errors import UserMistake
-from harness.manual import HOME
-from harness.records.bisection import Bisection, Runs, TestedCommit
-from harness.records.changes import Hunk
-from harness.records.explanation import add_to_explanation, read_explanation
-from harness.records.failure_cause import Cause
-from harness.records.project import Project, read_project
-from harness.records.shrunk import smallest_run
-from harness.scenario import load_scenario
-from harness.store import RunFolder
+from reprise.commands.campaign.bisect.cluster_runs import ClusterRequest, run_cluster_commit
+from reprise.commands.campaign.bisect.commit_runs import Request, run_commit
+from reprise.commands.campaign.bisect.commit_tester import CommitTester, SystemTester
+from reprise.commands.campaign.bisect.reverts import Reverts
+from reprise.commands.campaign.bisect.todays_files import TodaysFiles, todays_files
+from reprise.commands.campaign.extras import require_encryption
+from reprise.commands.campaign.project.commits import commit_of_checkout
+from reprise.commands.campaign.project.copies import ProgramCopy
+from reprise.commands.campaign.project.masked_copies import is_closed
+from reprise.commands.campaign.project.private_files import has_private_name
+from reprise.commands.campaign.project.references import script_of
+from reprise.commands.campaign.run.places import Say, ignore
+from reprise.commands.campaign.subjects.catalogue import subject_of_run
+from reprise.commands.campaign.subjects.known_names import known_in
+from reprise.commands.campaign.systems.repeats import folder_for_repeats
+from reprise.harness.errors import UserMistake
+from reprise.harness.records.bisection import Bisection, Runs, TestedCommit
+from reprise.harness.records.changes import Hunk
+from reprise.harness.records.explanation import add_to_explanation, read_explanation
+from reprise.harness.records.failure_cause import Cause
+from reprise.harness.records.project import Project, read_project
+from reprise.harness.records.shrunk import smallest_run
+from reprise.harness.scenario import load_scenario
+from reprise.harness.store import RunFolder
 
 _LINE_MAX: Final = 200
 
@@ -203,12 +203,12 @@ def _check_cluster_run(run: RunFolder, cause: Cause, build: str) -> None:
 
 def _find_checkout(code: str) -> tuple[Path, Path]:
     """Return the top of the repository that has Reprise itself, and the path between the two."""
-    if not commit_of_checkout().id or not (top := top_of(HOME)):
+    if not commit_of_checkout().id or not (top := top_of(ROOT)):
         raise UserMistake(
             f"bisect tests the commits of {code}, but this Reprise is no git checkout; "
             "clone its repository, and run ./reprise bisect there"
         )
-    return top, HOME.resolve().relative_to(top)
+    return top, ROOT.resolve().relative_to(top)
 
 
 def _find_project(run: RunFolder, here: Path) -> tuple[Project, Path, Path]:

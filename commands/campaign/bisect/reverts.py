@@ -7,9 +7,9 @@ from itertools import groupby
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from commands.campaign.bisect.clone import git_bytes
-from commands.campaign.bisect.hunks import Edit, Edits, edits_in, lines_of, reverted
-from harness.records.changes import Hunk, hunk_between
+from reprise.commands.campaign.bisect.clone import git_bytes
+from reprise.commands.campaign.bisect.hunks import Edit, Edits, edits_in, lines_of, reverted
+from reprise.harness.records.changes import Hunk, hunk_between
 
 _OF_FILES: Final = ("100644", "100755")
 """The modes of what has lines."""

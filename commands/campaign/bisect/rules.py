@@ -9,10 +9,10 @@ from __future__ import annotations
 from collections.abc import Collection, Sequence
 from typing import Final
 
-from harness.records.bisection import Mark, Runs, TestedCommit
-from harness.records.confidence import CONFIDENCE, chance_of_missing, clean_runs_needed
-from harness.records.failure_cause import Cause
-from harness.records.shrunk import FailureRate
+from reprise.harness.records.bisection import Mark, Runs, TestedCommit
+from reprise.harness.records.confidence import CONFIDENCE, chance_of_missing, clean_runs_needed
+from reprise.harness.records.failure_cause import Cause
+from reprise.harness.records.shrunk import FailureRate
 
 RATE_HITS: Final = 8
 FEWER_HITS: Final = 5

@@ -13,7 +13,7 @@ from collections.abc import Collection, Iterable, Iterator, Mapping
 from pathlib import PurePosixPath
 from typing import NamedTuple
 
-from harness.records.project import Project
+from reprise.harness.records.project import Project
 
 
 class TodaysFiles(NamedTuple):

@@ -11,9 +11,9 @@ import platform
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from cluster.command_name import CALLED
-from cluster.systems.compose.engine import inspected, output_of
-from harness.manual import HOME
+from reprise.cluster.command_name import CALLED
+from reprise.cluster.python_path import ROOT
+from reprise.cluster.systems.compose.engine import inspected, output_of
 
 IN_COMPOSE: Final = "REPRISE_IN_COMPOSE"
 """The variable that the image of the service sets."""
@@ -64,13 +64,13 @@ def _compose_service() -> Caller:
     [own] = json.loads(output_of(["docker", "container", "inspect", platform.node()]))
     sources = {mount["Destination"]: mount["Source"] for mount in own["Mounts"]}
     is_first = own["Config"]["Labels"].get("com.docker.compose.version", "").startswith("1.")
-    owner = HOME.stat()
+    owner = ROOT.stat()
     return Caller(
         f"{'docker-compose' if is_first else 'docker compose'} run --rm chaos",
         owner.st_uid,
         owner.st_gid,
-        HOME,
-        Path(sources[str(HOME)]),
+        ROOT,
+        Path(sources[str(ROOT)]),
         "put your files there",
         _variables_beyond(own["Image"]),
     )

@@ -16,11 +16,17 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from cluster.systems.compose.engine import IMAGE_S, NO_PULL, build_from, inspected, output_of
-from cluster.systems.compose.image_content import content_hash
-from cluster.worlds.hosts.docker.base import CHANGES, OFFICIAL, bootstrap, bootstrap_tag
-from cluster.worlds.hosts.docker.wheels import IMAGE
-from commands.campaign.control.own_files import library_files, program_files
+from reprise.cluster.systems.compose.engine import (
+    IMAGE_S,
+    NO_PULL,
+    build_from,
+    inspected,
+    output_of,
+)
+from reprise.cluster.systems.compose.image_content import content_hash
+from reprise.cluster.worlds.hosts.docker.base import CHANGES, OFFICIAL, bootstrap, bootstrap_tag
+from reprise.cluster.worlds.hosts.docker.wheels import IMAGE
+from reprise.commands.campaign.control.own_files import library_files, program_files
 
 Say = Callable[[str], None]
 

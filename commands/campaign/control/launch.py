@@ -19,14 +19,15 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.command_name import CONTROL_COMMAND, CONTROL_MANUAL
-from cluster.masking.written import with_stand_ins
-from cluster.systems.compose.engine import output_of
-from cluster.worlds.control_container import FOLDERS, NO_SHARING, VOLUME
-from cluster.worlds.errors import WorldMissing
-from commands.campaign.control.caller import find_caller
-from commands.campaign.control.image import Say, control_base, control_image
-from commands.campaign.control.request import (
+from reprise.cluster.command_name import CONTROL_COMMAND, CONTROL_MANUAL
+from reprise.cluster.masking.written import with_stand_ins
+from reprise.cluster.python_path import ROOT
+from reprise.cluster.systems.compose.engine import output_of
+from reprise.cluster.worlds.control_container import FOLDERS, NO_SHARING, VOLUME
+from reprise.cluster.worlds.errors import WorldMissing
+from reprise.commands.campaign.control.caller import find_caller
+from reprise.commands.campaign.control.image import Say, control_base, control_image
+from reprise.commands.campaign.control.request import (
     INVALID,
     LABEL,
     SOCKET,
@@ -38,11 +39,10 @@ from commands.campaign.control.request import (
     shared_folders,
     sharing_mount,
 )
-from commands.campaign.run.sign_of_life import shown_otherwise
-from harness.errors import RunFailed, UserMistake
-from harness.manual import HOME
+from reprise.commands.campaign.run.sign_of_life import shown_otherwise
+from reprise.harness.errors import RunFailed, UserMistake
 
-_SUPERVISOR: Final = ("-P", "-m", "commands.campaign.control.supervisor")
+_SUPERVISOR: Final = ("-P", "-m", "reprise.commands.campaign.control.supervisor")
 _NO_SHARED_MOUNT: Final = re.compile(r"path .* is not a shared[ a-z]* mount")
 _OF_DOCKER: Final = (1, 125, 126, 127)
 """Exit codes of ``docker run`` itself."""
@@ -98,7 +98,7 @@ def run_in_container(
         CONTROL_COMMAND: with_stand_ins(
             f"{caller.command} {shlex.join(options)}".strip(), "command"
         ),
-        CONTROL_MANUAL: str(caller.engine_path(HOME)),
+        CONTROL_MANUAL: str(caller.engine_path(ROOT)),
         NO_SHARING: obstacle,
         FOLDERS: json.dumps(folders),
         VOLUME: volume_path,

@@ -7,13 +7,11 @@ from __future__ import annotations
 
 import importlib.metadata
 import tomllib
-from pathlib import Path
 from typing import Any, Final
 
-from harness.version import VERSION
+from reprise.cluster.python_path import IN_CHECKOUT, ROOT
+from reprise.harness.version import VERSION
 
-_ROOT: Final = Path(__file__).parents[3]
-_IS_CHECKOUT: Final = (_ROOT / "reprise").is_file()
 _NAME: Final = "reprise-harness"
 _NOT_SOURCE: Final = frozenset({"__pycache__", "store", ".venv"})
 """What somebody who tries the examples leaves among them."""
@@ -21,13 +19,11 @@ _NOT_SOURCE: Final = frozenset({"__pycache__", "store", ".venv"})
 
 def program_files() -> dict[str, bytes]:
     """Return the content of each file by its path below ``site-packages``."""
-    if _IS_CHECKOUT:
+    if IN_CHECKOUT:
         included = _configuration()["tool"]["hatch"]["build"]["targets"]["wheel"]["force-include"]
-        places = {target: _ROOT / source for source, target in included.items()}
+        places = {target: ROOT / source for source, target in included.items()}
     else:
-        site = _ROOT.parents[1]
-        tops = [site / "reprise", site / "reprise.pth", *site.glob("reprise_*.py")]
-        places = {top.name: top for top in tops}
+        places = {"reprise": ROOT}
     return {
         (target / file.relative_to(place)).as_posix(): file.read_bytes()
         for target, place in places.items()
@@ -38,13 +34,13 @@ def program_files() -> dict[str, bytes]:
 
 def library_files() -> dict[str, bytes]:
     """Return the files that tell pip what Reprise depends on, and a checkout's versions."""
-    if _IS_CHECKOUT:
+    if IN_CHECKOUT:
         project = _configuration()["project"]
         extras = project["optional-dependencies"]
         required = project["dependencies"] + [
             _for_extra(requirement, extra) for extra in extras for requirement in extras[extra]
         ]
-        constraints = (_ROOT / "requirements-dev.lock").read_bytes()
+        constraints = (ROOT / "requirements-dev.lock").read_bytes()
     else:
         extras = importlib.metadata.metadata(_NAME).get_all("Provides-Extra", [])
         required = importlib.metadata.requires(_NAME)
@@ -65,4 +61,4 @@ def _for_extra(requirement: str, extra: str) -> str:
 
 
 def _configuration() -> dict[str, Any]:
-    return tomllib.loads((_ROOT / "pyproject.toml").read_text("utf-8"))
+    return tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))

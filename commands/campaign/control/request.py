@@ -14,8 +14,8 @@ from typing import Final
 
 import msgspec
 
-from cluster.worlds.control_container import STATE
-from harness.errors import UserMistake
+from reprise.cluster.worlds.control_container import STATE
+from reprise.harness.errors import UserMistake
 
 LABEL: Final = "reprise.control"
 """Its value is the id of the user."""

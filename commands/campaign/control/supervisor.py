@@ -16,15 +16,25 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from cluster.command_name import CONTROL_COMMAND
-from cluster.systems.missing_library import CONTROL_FILE
-from cluster.worlds.control_container import STATE
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.orphans import adopt_orphans, kill_children, reap_orphans, wait_for
-from cluster.worlds.linux.programs import LocalRunner
-from commands.campaign.control.ownership import writing_for
-from commands.campaign.control.request import INVALID, VOLUME_IN_USE, Request, kept_variables
-from commands.campaign.run.cleanup import clean_up_killed_runs
+from reprise.cluster.command_name import CONTROL_COMMAND
+from reprise.cluster.systems.missing_library import CONTROL_FILE
+from reprise.cluster.worlds.control_container import STATE
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.linux.orphans import (
+    adopt_orphans,
+    kill_children,
+    reap_orphans,
+    wait_for,
+)
+from reprise.cluster.worlds.linux.programs import LocalRunner
+from reprise.commands.campaign.control.ownership import writing_for
+from reprise.commands.campaign.control.request import (
+    INVALID,
+    VOLUME_IN_USE,
+    Request,
+    kept_variables,
+)
+from reprise.commands.campaign.run.cleanup import clean_up_killed_runs
 
 _REPRISE: Final = "import sys, reprise_command; sys.exit(reprise_command.main())"
 _ABANDONED_S: Final = 60

@@ -15,28 +15,27 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.old_fields import OldFields
-from cluster.worlds.hosts.ssh.addresses import SshAccess
-from commands.campaign.cross_world.similarity import main_events, similarity_of
-from commands.campaign.project.copies import ProgramCopy, choose_copy
-from commands.campaign.run.cutting_off import OutOfTime
-from commands.campaign.run.places import Say
-from commands.campaign.run.replay import chosen_cause
-from commands.campaign.search.attempt import Attempt, finish
-from commands.campaign.subjects.catalogue import subject_of
-from commands.campaign.subjects.single_run import prepare, run_seed
-from harness.errors import RunStuck, UserMistake
-from harness.records.failure_cause import Cause, causes_of, fails_for
-from harness.run_result import Summary
-from harness.scenario import Known, Scenario, load_scenario
-from harness.store import RunFolder, Store, open_run
+from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
+from reprise.commands.campaign.cross_world.similarity import main_events, similarity_of
+from reprise.commands.campaign.project.copies import ProgramCopy, choose_copy
+from reprise.commands.campaign.run.cutting_off import OutOfTime
+from reprise.commands.campaign.run.places import Say
+from reprise.commands.campaign.run.replay import chosen_cause
+from reprise.commands.campaign.search.attempt import Attempt, finish
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.commands.campaign.subjects.single_run import prepare, run_seed
+from reprise.harness.errors import RunStuck, UserMistake
+from reprise.harness.records.failure_cause import Cause, causes_of, fails_for
+from reprise.harness.run_result import Summary
+from reprise.harness.scenario import Known, Scenario, load_scenario
+from reprise.harness.store import RunFolder, Store, open_run
 
 
 class NothingToReproduce(UserMistake):
     """The run has no failure to look for in another world."""
 
 
-class FailureToReproduce(msgspec.Struct, metaclass=OldFields, frozen=True, kw_only=True):
+class FailureToReproduce(msgspec.Struct, frozen=True, kw_only=True):
     """A failure to reproduce in another world: its scenario there, the cause that must appear
     again, and the events of the first run.
     """

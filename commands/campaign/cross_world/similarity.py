@@ -10,10 +10,18 @@ from __future__ import annotations
 from collections.abc import Sequence
 from difflib import SequenceMatcher
 
-from cluster.crash_points import point_phrase
-from cluster.trace import Event, Halted, HitPoint, Installed, RoleChanged, SnapshotTaken, Stopped
-from harness.history.faults import nemesis_invocations
-from harness.history.operation import NEMESIS, Operation
+from reprise.cluster.crash_points import point_phrase
+from reprise.cluster.trace import (
+    Event,
+    Halted,
+    HitPoint,
+    Installed,
+    RoleChanged,
+    SnapshotTaken,
+    Stopped,
+)
+from reprise.harness.history.faults import nemesis_invocations
+from reprise.harness.history.operation import NEMESIS, Operation
 
 _PREPARED = "transfer"
 """The fault with which a converted run begins; the original run does not have it."""

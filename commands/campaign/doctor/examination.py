@@ -6,9 +6,9 @@ from collections.abc import Mapping
 from functools import partial
 from typing import Final
 
-from cluster.worlds.platforms import CONTROL_INSTEAD, linux_obstacle
-from commands.campaign.doctor import parts, ways_in
-from commands.campaign.doctor.probe_process import Outcome, Probe, run_probes
+from reprise.cluster.worlds.platforms import CONTROL_INSTEAD, linux_obstacle
+from reprise.commands.campaign.doctor import parts, ways_in
+from reprise.commands.campaign.doctor.probe_process import Outcome, Probe, run_probes
 
 MAIN_JOB: Final = "main job"
 """The row that sums up the probes ``sim`` and ``local``, and decides the exit code."""

@@ -10,27 +10,27 @@ from contextlib import closing
 from pathlib import Path
 from typing import Final
 
-from cluster.command_name import CALLED, IN_CONTROL_CONTAINER
-from cluster.systems.catalogue import SHIPPED
-from cluster.systems.missing_library import install_command
-from cluster.worlds.disks.loop_disk import require_loop_disks
-from cluster.worlds.disks.mounted.power_disk import PowerDisk, require_mount
-from cluster.worlds.errors import WorldFailed, WorldMissing
-from cluster.worlds.hosts.docker.base import OFFICIAL
-from cluster.worlds.hosts.docker.daemon import (
+from reprise.cluster.command_name import CALLED, IN_CONTROL_CONTAINER
+from reprise.cluster.systems.catalogue import SHIPPED
+from reprise.cluster.systems.missing_library import install_command
+from reprise.cluster.worlds.disks.loop_disk import require_loop_disks
+from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk, require_mount
+from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
+from reprise.cluster.worlds.hosts.docker.base import OFFICIAL
+from reprise.cluster.worlds.hosts.docker.daemon import (
     connect,
     daemon_socket,
     require_daemon_here,
     require_host,
 )
-from cluster.worlds.hosts.namespaces.unprivileged import try_isolation
-from cluster.worlds.hosts.ssh.agent_pool import examine
-from cluster.worlds.reference.docker.image import present_image
-from cluster.worlds.system.programs import which
-from commands.campaign.control.launch import engine_facts
-from commands.campaign.extras import CLIENTS
-from commands.campaign.run.places import reach_from_environment
-from harness.fetching import is_installed
+from reprise.cluster.worlds.hosts.namespaces.unprivileged import try_isolation
+from reprise.cluster.worlds.hosts.ssh.agent_pool import examine
+from reprise.cluster.worlds.reference.docker.image import present_image
+from reprise.cluster.worlds.system.programs import which
+from reprise.commands.campaign.control.launch import engine_facts
+from reprise.commands.campaign.extras import CLIENTS
+from reprise.commands.campaign.run.places import reach_from_environment
+from reprise.harness.fetching import is_installed
 
 
 def docker(_folder: Path) -> str:
@@ -111,7 +111,7 @@ def mounted_disks(folder: Path) -> str:
             try_isolation()
         except WorldMissing:
             raise missing from None
-        from cluster.worlds.linux import abi  # noqa: PLC0415 - needs Linux
+        from reprise.cluster.worlds.linux import abi  # noqa: PLC0415 - needs Linux
 
         abi.stand_for(0, 0)
         abi.call("unshare", abi.NEW_MOUNTS)

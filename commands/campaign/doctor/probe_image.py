@@ -17,7 +17,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from cluster.systems.compose.engine import output_of
+from reprise.cluster.systems.compose.engine import output_of
 
 _SERVER = Path(__file__).with_name("server.py")
 _PYTHON = os.path.realpath(sys.executable)

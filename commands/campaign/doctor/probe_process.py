@@ -19,13 +19,13 @@ from typing import Final
 
 import msgspec
 
-from cluster.worlds.errors import WorldFailed, WorldMissing
-from cluster.worlds.linux.machine_speed import slowness
-from cluster.worlds.linux.orphans import adopt_orphans, children, kill_children
-from cluster.worlds.platforms import linux_obstacle
-from commands.campaign.run.cleanup import clean_up_killed_runs
-from commands.campaign.run.world_errors import remedies_for
-from harness.errors import HarnessError
+from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
+from reprise.cluster.worlds.linux.machine_speed import slowness
+from reprise.cluster.worlds.linux.orphans import adopt_orphans, children, kill_children
+from reprise.cluster.worlds.platforms import linux_obstacle
+from reprise.commands.campaign.run.cleanup import clean_up_killed_runs
+from reprise.commands.campaign.run.world_errors import remedies_for
+from reprise.harness.errors import HarnessError
 
 GRACE_S = 10.0
 """How long a worker may take to undo its work after SIGTERM."""

@@ -5,7 +5,7 @@ import sys
 from pathlib import Path
 from typing import Any
 
-from cluster.systems.system import Node, System
+from reprise.cluster.systems.system import Node, System
 
 
 class Client:

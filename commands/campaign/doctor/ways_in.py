@@ -16,19 +16,19 @@ from typing import Any, Final
 
 import tomli_w
 
-from cluster.python_path import module_path
-from cluster.systems.compose.engine import NO_PULL, compose_command
-from cluster.worlds.errors import WorldFailed, WorldMissing
-from cluster.worlds.hosts.namespaces.unprivileged import require_isolation
-from cluster.worlds.linux.machine_speed import slowdown
-from cluster.worlds.linux.programs import missing_programs, not_installed
-from cluster.worlds.network.silence import why_not_silent
-from cluster.worlds.platforms import require_simulator
-from cluster.worlds.system.reply_cutter import why_no_redirection
-from commands.campaign.doctor.probe_image import COMMAND, probe_image
-from commands.campaign.doctor.probe_process import GRACE_S
-from commands.campaign.doctor.system import ProbeSystem
-from commands.campaign.run.world_errors import BEFORE_REMEDY
+from reprise.cluster.python_path import module_path
+from reprise.cluster.systems.compose.engine import NO_PULL, compose_command
+from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
+from reprise.cluster.worlds.hosts.namespaces.unprivileged import require_isolation
+from reprise.cluster.worlds.linux.machine_speed import slowdown
+from reprise.cluster.worlds.linux.programs import missing_programs, not_installed
+from reprise.cluster.worlds.network.silence import why_not_silent
+from reprise.cluster.worlds.platforms import require_simulator
+from reprise.cluster.worlds.system.reply_cutter import why_no_redirection
+from reprise.commands.campaign.doctor.probe_image import COMMAND, probe_image
+from reprise.commands.campaign.doctor.probe_process import GRACE_S
+from reprise.commands.campaign.doctor.system import ProbeSystem
+from reprise.commands.campaign.run.world_errors import BEFORE_REMEDY
 
 _POWER_LOSS: Final = {
     "f": "power-loss",
@@ -60,7 +60,7 @@ def server_in_real_time(folder: Path) -> str:
 def server_in_simulation(folder: Path) -> str:
     """Run a system in the world ``sim``."""
     _require_simulation()
-    from cluster.worlds.hosts.simulator.clock_page import why_runs_may_differ  # noqa: PLC0415 - needs Linux
+    from reprise.cluster.worlds.hosts.simulator.clock_page import why_runs_may_differ  # noqa: PLC0415 - needs Linux
 
     _run_server(folder, "system.py", "sim")
     return "; ".join(filter(None, ["--system FILE --world sim", why_runs_may_differ()]))
@@ -100,7 +100,7 @@ def library(folder: Path) -> str:
 
 def _require_simulation() -> None:
     require_simulator()
-    from cluster.worlds.hosts.simulator.simulator import try_simulator  # noqa: PLC0415 - needs Linux
+    from reprise.cluster.worlds.hosts.simulator.simulator import try_simulator  # noqa: PLC0415 - needs Linux
 
     try_simulator()
 
@@ -160,7 +160,7 @@ def _results_of(folder: Path, *arguments: str) -> dict[str, Any]:
             sys.executable,
             "-P",
             "-m",
-            "commands.cli",
+            "reprise.commands.cli",
             *arguments,
             "--store=store",
             "--json",

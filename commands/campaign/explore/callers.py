@@ -9,7 +9,7 @@ from functools import cached_property
 
 import msgspec
 
-from cluster.worlds.disks.recorded_operations import SYNCS, Recording, Stack
+from reprise.cluster.worlds.disks.recorded_operations import SYNCS, Recording, Stack
 
 _IO_VERB = re.compile(
     r"[fpx]?(writev?|(data)?sync|flush|truncate|allocate|open)|resize|len|rename|remove|unlink"

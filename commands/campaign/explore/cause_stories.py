@@ -6,16 +6,16 @@ import errno
 import re
 from collections.abc import Hashable, Sequence
 
-from cluster.ledger import legible
-from cluster.masking.in_force import masked
-from cluster.worlds.disks.crash_images.losses import CrashState, image_of, needs_zeros
-from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
-from cluster.worlds.disks.file_kinds import file_kind
-from cluster.worlds.disks.recorded_operations import SHIFTS, SYNCS, UNSEEN, Operation
-from commands.campaign.explore.callers import Callers, function_of
-from commands.campaign.explore.causes import Reduced
-from commands.campaign.explore.symptom import Symptom
-from harness.records.crash_causes import (
+from reprise.cluster.ledger import legible
+from reprise.cluster.masking.in_force import masked
+from reprise.cluster.worlds.disks.crash_images.losses import CrashState, image_of, needs_zeros
+from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
+from reprise.cluster.worlds.disks.file_kinds import file_kind
+from reprise.cluster.worlds.disks.recorded_operations import SHIFTS, SYNCS, UNSEEN, Operation
+from reprise.commands.campaign.explore.callers import Callers, function_of
+from reprise.commands.campaign.explore.causes import Reduced
+from reprise.commands.campaign.explore.symptom import Symptom
+from reprise.harness.records.crash_causes import (
     NO_RECOVERY,
     NOT_ATOMIC,
     NOT_HANDLED,

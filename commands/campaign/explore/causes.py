@@ -13,12 +13,12 @@ from itertools import takewhile
 import msgspec
 from msgspec.structs import replace
 
-from cluster.worlds.disks.crash_images.crash_states import crash_points
-from cluster.worlds.disks.crash_images.losses import CrashState, image_of, needs_zeros
-from commands.campaign.explore.checked_states import CheckedStates
-from commands.campaign.explore.symptom import Symptom
-from commands.campaign.shrink.descent import descend
-from harness.list_shrinking import shorter_lists
+from reprise.cluster.worlds.disks.crash_images.crash_states import crash_points
+from reprise.cluster.worlds.disks.crash_images.losses import CrashState, image_of, needs_zeros
+from reprise.commands.campaign.explore.checked_states import CheckedStates
+from reprise.commands.campaign.explore.symptom import Symptom
+from reprise.commands.campaign.shrink.descent import descend
+from reprise.harness.list_shrinking import shorter_lists
 
 _IMPLIED_MAX = 16
 """How many of the operations that are lost with another are tried in its place."""

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Iterator
 
-from cluster.worlds.disks.crash_images.crash_states import Candidate, kills_among
-from cluster.worlds.disks.crash_images.losses import CrashState, image_of
-from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
-from commands.campaign.explore.symptom import Symptom
+from reprise.cluster.worlds.disks.crash_images.crash_states import Candidate, kills_among
+from reprise.cluster.worlds.disks.crash_images.losses import CrashState, image_of
+from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
+from reprise.commands.campaign.explore.symptom import Symptom
 
 Check = Callable[[Iterator[CrashState]], Iterator[tuple[CrashState, Symptom | None]]]
 """Yields each state with what is wrong with it, or None, in any order."""

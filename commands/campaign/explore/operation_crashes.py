@@ -17,40 +17,40 @@ from typing import Any
 
 import msgspec
 
-from cluster.ledger import legible
-from cluster.systems.secrets_around import secrets_of_system
-from cluster.systems.system import System
-from cluster.worlds.disks.crash_images.crash_states import (
+from reprise.cluster.ledger import legible
+from reprise.cluster.systems.secrets_around import secrets_of_system
+from reprise.cluster.systems.system import System
+from reprise.cluster.worlds.disks.crash_images.crash_states import (
     all_or_nothing,
     crash_points,
     further_states,
     partial_losses,
 )
-from cluster.worlds.disks.crash_images.image_files import opened_disk, write_image
-from cluster.worlds.disks.crash_images.losses import CrashState, image_of
-from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
-from cluster.worlds.disks.mounted.power_disk import NameRule
-from cluster.worlds.disks.recorded_operations import UNSEEN, Recording
-from cluster.worlds.disks.recording.source_lines import SourceLines
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
-from cluster.worlds.masked_folder import OF_A_RUN, masking
-from cluster.worlds.real_time.blocking_work import BlockingWork
-from cluster.worlds.system.client_programs import end_clients
-from cluster.worlds.world import DiskCrash
-from commands.campaign.explore.callers import Callers
-from commands.campaign.explore.cause_stories import Stories
-from commands.campaign.explore.causes import find_causes
-from commands.campaign.explore.checked_states import CheckedStates
-from commands.campaign.explore.single_node import Recorded, SingleNode
-from commands.campaign.explore.symptom import Symptom
-from commands.campaign.judge.goals import Goal, Goals
-from commands.campaign.judge.run_record import CRASH_STATE, RunRecord
-from commands.campaign.judge.verdict import judge
-from harness.checkers.checker import Valid
-from harness.checkers.run.disk_control import not_on_disks
-from harness.checkers.run.disk_differences import refusals_in_words
-from harness.records.crash_causes import CrashCause
+from reprise.cluster.worlds.disks.crash_images.image_files import opened_disk, write_image
+from reprise.cluster.worlds.disks.crash_images.losses import CrashState, image_of
+from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
+from reprise.cluster.worlds.disks.mounted.power_disk import NameRule
+from reprise.cluster.worlds.disks.recorded_operations import UNSEEN, Recording
+from reprise.cluster.worlds.disks.recording.source_lines import SourceLines
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
+from reprise.cluster.worlds.masked_folder import OF_A_RUN, masking
+from reprise.cluster.worlds.real_time.blocking_work import BlockingWork
+from reprise.cluster.worlds.system.client_programs import end_clients
+from reprise.cluster.worlds.world import DiskCrash
+from reprise.commands.campaign.explore.callers import Callers
+from reprise.commands.campaign.explore.cause_stories import Stories
+from reprise.commands.campaign.explore.causes import find_causes
+from reprise.commands.campaign.explore.checked_states import CheckedStates
+from reprise.commands.campaign.explore.single_node import Recorded, SingleNode
+from reprise.commands.campaign.explore.symptom import Symptom
+from reprise.commands.campaign.judge.goals import Goal, Goals
+from reprise.commands.campaign.judge.run_record import CRASH_STATE, RunRecord
+from reprise.commands.campaign.judge.verdict import judge
+from reprise.harness.checkers.checker import Valid
+from reprise.harness.checkers.run.disk_control import not_on_disks
+from reprise.harness.checkers.run.disk_differences import refusals_in_words
+from reprise.harness.records.crash_causes import CrashCause
 
 KINDS = ("write", "fsync", "rename")
 """Operations at which a node of a running cluster is crashed, and that results count."""

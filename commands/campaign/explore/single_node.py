@@ -12,29 +12,29 @@ from typing import Any
 
 import msgspec
 
-from cluster.backtraces import Crash
-from cluster.systems.secrets_around import secrets_of_start
-from cluster.systems.services import variables_for_commands
-from cluster.systems.system import Node, System
-from cluster.telling_line import is_error, rough_line, without_particulars
-from cluster.worlds.disks.crash_images.image_files import write_image
-from cluster.worlds.disks.crash_images.losses import Image
-from cluster.worlds.disks.recorded_operations import Recording
-from cluster.worlds.disks.recording.outside import OutsideRecorder, with_outputs
-from cluster.worlds.disks.recording.stacks import python_environment
-from cluster.worlds.errors import WorldFailed, WorldMissing, how_to_wait_longer
-from cluster.worlds.hosts.namespaces.host import IsolatedHost
-from cluster.worlds.log_excerpt import log_excerpt
-from cluster.worlds.log_tail import failure_in, log_tail
-from cluster.worlds.masked_folder import RunSecrets
-from cluster.worlds.system.calls import CallThread, call
-from cluster.worlds.system.client_programs import open_client
-from cluster.worlds.system.hooks import HookTimeout, ask_hook, run_hook, start_timeout_s
-from cluster.worlds.system.programs import find_program, start_of
-from cluster.worlds.system.readiness import LoginWatch
-from commands.campaign.explore.symptom import Symptom, shortened
-from harness.checkers.signature import signed_error
-from harness.errors import UserMistake
+from reprise.cluster.backtraces import Crash
+from reprise.cluster.systems.secrets_around import secrets_of_start
+from reprise.cluster.systems.services import variables_for_commands
+from reprise.cluster.systems.system import Node, System
+from reprise.cluster.telling_line import is_error, rough_line, without_particulars
+from reprise.cluster.worlds.disks.crash_images.image_files import write_image
+from reprise.cluster.worlds.disks.crash_images.losses import Image
+from reprise.cluster.worlds.disks.recorded_operations import Recording
+from reprise.cluster.worlds.disks.recording.outside import OutsideRecorder, with_outputs
+from reprise.cluster.worlds.disks.recording.stacks import python_environment
+from reprise.cluster.worlds.errors import WorldFailed, WorldMissing, how_to_wait_longer
+from reprise.cluster.worlds.hosts.namespaces.host import IsolatedHost
+from reprise.cluster.worlds.log_excerpt import log_excerpt
+from reprise.cluster.worlds.log_tail import failure_in, log_tail
+from reprise.cluster.worlds.masked_folder import RunSecrets
+from reprise.cluster.worlds.system.calls import CallThread, call
+from reprise.cluster.worlds.system.client_programs import open_client
+from reprise.cluster.worlds.system.hooks import HookTimeout, ask_hook, run_hook, start_timeout_s
+from reprise.cluster.worlds.system.programs import find_program, start_of
+from reprise.cluster.worlds.system.readiness import LoginWatch
+from reprise.commands.campaign.explore.symptom import Symptom, shortened
+from reprise.harness.checkers.signature import signed_error
+from reprise.harness.errors import UserMistake
 
 LARGE_BYTES = 9000
 """The `System.value_bytes` of a large write: more than two pages."""

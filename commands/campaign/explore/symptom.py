@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from harness.checkers.signature import EXPLORE, Cause, with_place
+from reprise.harness.checkers.signature import EXPLORE, Cause, with_place
 
 LINE_MAX = 300
 """Characters of a quoted line of a log."""

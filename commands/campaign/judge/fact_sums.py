@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
-from commands.campaign.judge.run_record import RunRecord
-from commands.campaign.run.outcome import fact_total
-from harness.checkers.run.episode_facts import LAST_EPISODE
+from reprise.commands.campaign.judge.run_record import RunRecord
+from reprise.commands.campaign.run.outcome import fact_total
+from reprise.harness.checkers.run.episode_facts import LAST_EPISODE
 
 _NOT_SUMMED: Final = ("latency_ns", "ok_fraction", LAST_EPISODE)
 

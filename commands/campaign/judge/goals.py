@@ -8,9 +8,9 @@ from typing import Final
 
 import msgspec
 
-from commands.campaign.judge.run_record import SEED, Kind
-from harness.checkers.signature import Cause
-from harness.run_result import RunResult
+from reprise.commands.campaign.judge.run_record import SEED, Kind
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.run_result import RunResult
 
 Ages = Mapping[str, int]
 """The name of a goal -> how many nights ago it was last tried."""

@@ -10,21 +10,21 @@ from typing import Any, Final, Literal
 import msgspec
 from msgspec.structs import force_setattr
 
-from cluster.worlds.errors import SETUP_TIMED_OUT
-from harness.checkers.acceptance import Sighting
-from harness.checkers.checker import Valid
-from harness.checkers.finding_order import summary
-from harness.checkers.old_causes import cause_from_stored
-from harness.checkers.run.cut_off import BUDGET, OVERDUE_WORK, WAITED
-from harness.checkers.run.episode_facts import ENTRIES_DONE
-from harness.checkers.run.unused_disks import NEEDS_CONTROL
-from harness.checkers.run.waits_sat_out import WAITED_OUT
-from harness.checkers.signature import Cause
-from harness.generator import SECOND_NS
-from harness.records.cause_groups import signatures_in
-from harness.records.coverage import Cell
-from harness.records.signs import Sign, signs_of
-from harness.run_result import RunResult
+from reprise.cluster.worlds.errors import SETUP_TIMED_OUT
+from reprise.harness.checkers.acceptance import Sighting
+from reprise.harness.checkers.checker import Valid
+from reprise.harness.checkers.finding_order import summary
+from reprise.harness.checkers.old_causes import cause_from_stored
+from reprise.harness.checkers.run.cut_off import BUDGET, OVERDUE_WORK, WAITED
+from reprise.harness.checkers.run.episode_facts import ENTRIES_DONE
+from reprise.harness.checkers.run.unused_disks import NEEDS_CONTROL
+from reprise.harness.checkers.run.waits_sat_out import WAITED_OUT
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.records.cause_groups import signatures_in
+from reprise.harness.records.coverage import Cell
+from reprise.harness.records.signs import Sign, signs_of
+from reprise.harness.run_result import RunResult
 
 Outcome = Literal["passed", "failed", "masked", "unknown", "error", "cut off"]
 """An attempt is *masked* if a cause that is accepted, or not its own, kept it from a verdict."""

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from msgspec.structs import replace
 
-from commands.campaign.judge.run_record import (
+from reprise.commands.campaign.judge.run_record import (
     CONTROL,
     CRASH_STATE,
     OF_RECORDINGS,

@@ -12,10 +12,10 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.worlds.time_spent import SPENT, long_wait_words
-from commands.campaign.judge.fact_sums import summed_facts
-from commands.campaign.judge.goals import Fix, Goals
-from commands.campaign.judge.run_record import (
+from reprise.cluster.worlds.time_spent import SPENT, long_wait_words
+from reprise.commands.campaign.judge.fact_sums import summed_facts
+from reprise.commands.campaign.judge.goals import Fix, Goals
+from reprise.commands.campaign.judge.run_record import (
     CONTROL,
     COUNTED,
     CRASH_STATE,
@@ -26,17 +26,21 @@ from commands.campaign.judge.run_record import (
     Kind,
     RunRecord,
 )
-from commands.campaign.run.cutting_off import budget_for_a_run
-from commands.campaign.run.outcome import fact_total
-from harness.checkers.checker import Valid
-from harness.checkers.run.accounts import SEARCH_LONGER, unanswered_kinds
-from harness.checkers.run.crash_facts import KINDS_OF_FAULT, kinds_without_effect, struck_kinds
-from harness.checkers.run.cut_off import STUCK_MIN_S
-from harness.checkers.run.logged_errors import LoggedErrors
-from harness.records.cluster_states import crash_of
-from harness.records.fix_evidence import MAY_BE_HIDDEN, UNPROVEN, Lack, missing_evidence
-from harness.run_result import RunResult
-from harness.scenario import CRASH_REPLAY
+from reprise.commands.campaign.run.cutting_off import budget_for_a_run
+from reprise.commands.campaign.run.outcome import fact_total
+from reprise.harness.checkers.checker import Valid
+from reprise.harness.checkers.run.accounts import SEARCH_LONGER, unanswered_kinds
+from reprise.harness.checkers.run.crash_facts import (
+    KINDS_OF_FAULT,
+    kinds_without_effect,
+    struck_kinds,
+)
+from reprise.harness.checkers.run.cut_off import STUCK_MIN_S
+from reprise.harness.checkers.run.logged_errors import LoggedErrors
+from reprise.harness.records.cluster_states import crash_of
+from reprise.harness.records.fix_evidence import MAY_BE_HIDDEN, UNPROVEN, Lack, missing_evidence
+from reprise.harness.run_result import RunResult
+from reprise.harness.scenario import CRASH_REPLAY
 
 UNKNOWN_SHARE_MAX: Final = 0.01
 """Fraction of the seeds of a valid search that may prove nothing, and of its crash states."""

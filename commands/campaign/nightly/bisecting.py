@@ -8,30 +8,30 @@ from collections.abc import Mapping
 from functools import partial
 from pathlib import Path
 
-from cluster.masking.mask import Mask
-from cluster.systems.secrets_around import secrets_around
-from commands.campaign.bisect.job import Order, bisect_run, note_guilty_hunks
-from commands.campaign.nightly.bisection_start import (
+from reprise.cluster.masking.mask import Mask
+from reprise.cluster.systems.secrets_around import secrets_around
+from reprise.commands.campaign.bisect.job import Order, bisect_run, note_guilty_hunks
+from reprise.commands.campaign.nightly.bisection_start import (
     begin_or_resume,
     budget_s,
     is_quick,
     repository_and_build,
 )
-from commands.campaign.nightly.passwords import supply_passwords
-from commands.campaign.nightly.project import BUILD_LOG, build
-from commands.campaign.nightly.proving_fixes import prove_fixes
-from commands.campaign.run.places import Say, ignore, reach_from_environment
-from commands.campaign.run.progress import Progress
-from harness.errors import HarnessError, UserMistake
-from harness.history.shown import printable
-from harness.records.bisection import Bisection, Runs
-from harness.records.night_bisections import read_bisection, write_bisection
-from harness.records.night_causes import KnownCause
-from harness.records.night_folder import NightFolder
-from harness.records.night_memory import read_memory
-from harness.records.night_plan import NightPlan, Step
-from harness.store import RunFolder, open_run
-from reports.night_page import write_pages
+from reprise.commands.campaign.nightly.passwords import supply_passwords
+from reprise.commands.campaign.nightly.project import BUILD_LOG, build
+from reprise.commands.campaign.nightly.proving_fixes import prove_fixes
+from reprise.commands.campaign.run.places import Say, ignore, reach_from_environment
+from reprise.commands.campaign.run.progress import Progress
+from reprise.harness.errors import HarnessError, UserMistake
+from reprise.harness.history.shown import printable
+from reprise.harness.records.bisection import Bisection, Runs
+from reprise.harness.records.night_bisections import read_bisection, write_bisection
+from reprise.harness.records.night_causes import KnownCause
+from reprise.harness.records.night_folder import NightFolder
+from reprise.harness.records.night_memory import read_memory
+from reprise.harness.records.night_plan import NightPlan, Step
+from reprise.harness.store import RunFolder, open_run
+from reprise.reports.night_page import write_pages
 
 
 def bisect_causes(plan: NightPlan, night: NightFolder, bar: Progress, notice: Say) -> None:

@@ -5,18 +5,18 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
-from commands.campaign.bisect.clone import last_common_commit
-from commands.campaign.bisect.job import find_program
-from commands.campaign.subjects.catalogue import subject_of
-from harness.code_version import release
-from harness.errors import UserMistake
-from harness.records.night_bisections import KeptBisection
-from harness.records.night_causes import KnownCause
-from harness.records.night_evidence import digest
-from harness.records.night_plan import NightPlan, Step
-from harness.records.project import Project
-from harness.records.shrunk import smallest_run
-from harness.store import RunFolder
+from reprise.commands.campaign.bisect.clone import last_common_commit
+from reprise.commands.campaign.bisect.job import find_program
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.harness.code_version import release
+from reprise.harness.errors import UserMistake
+from reprise.harness.records.night_bisections import KeptBisection
+from reprise.harness.records.night_causes import KnownCause
+from reprise.harness.records.night_evidence import digest
+from reprise.harness.records.night_plan import NightPlan, Step
+from reprise.harness.records.project import Project
+from reprise.harness.records.shrunk import smallest_run
+from reprise.harness.store import RunFolder
 
 QUICK_BUDGET_S: Final = 170.0
 """The default for simulated failures of the reference cluster. With the cleanup it is 3 minutes."""

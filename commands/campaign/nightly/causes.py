@@ -9,19 +9,19 @@ from __future__ import annotations
 import time
 from pathlib import Path
 
-from commands.campaign.nightly.changes import note_changes
-from commands.campaign.nightly.entry import LOG_FILE
-from commands.campaign.nightly.reproducer_process import REPRODUCERS_SHARE, run_reproducers
-from commands.campaign.nightly.shrinking import causes_to_shrink, shrink_cause
-from commands.campaign.run.places import Say
-from commands.campaign.run.progress import Progress
-from harness.history.shown import printable
-from harness.records.accept_file import add_accepted
-from harness.records.night_causes import STATES
-from harness.records.night_folder import NightFolder
-from harness.records.night_memory import RATES, RECHECK, causes_of_step, observation_file
-from harness.records.night_plan import NightPlan
-from reports.night_page import write_pages
+from reprise.commands.campaign.nightly.changes import note_changes
+from reprise.commands.campaign.nightly.entry import LOG_FILE
+from reprise.commands.campaign.nightly.reproducer_process import REPRODUCERS_SHARE, run_reproducers
+from reprise.commands.campaign.nightly.shrinking import causes_to_shrink, shrink_cause
+from reprise.commands.campaign.run.places import Say
+from reprise.commands.campaign.run.progress import Progress
+from reprise.harness.history.shown import printable
+from reprise.harness.records.accept_file import add_accepted
+from reprise.harness.records.night_causes import STATES
+from reprise.harness.records.night_folder import NightFolder
+from reprise.harness.records.night_memory import RATES, RECHECK, causes_of_step, observation_file
+from reprise.harness.records.night_plan import NightPlan
+from reprise.reports.night_page import write_pages
 
 
 def try_known_causes(

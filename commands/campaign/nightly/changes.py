@@ -9,21 +9,21 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from cluster.systems.secrets_around import secrets_around
-from commands.campaign.project.commits import commits_between, commits_of_lines, text_at
-from commands.campaign.subjects.catalogue import subject_of_run
-from commands.campaign.subjects.known_names import known_in
-from harness.errors import HarnessError
-from harness.manual import HOME
-from harness.records.changes import ChangedFiles, Changes, Hunk, hunks_of
-from harness.records.explanation import add_to_explanation
-from harness.records.night_causes import KnownCause
-from harness.records.night_evidence import Commit
-from harness.records.night_plan import NightPlan, Step
-from harness.records.shrunk import shrunk_for
-from harness.scenario import load_scenario
-from harness.store import RunFolder
-from reports.wording import counted
+from reprise.cluster.python_path import ROOT
+from reprise.cluster.systems.secrets_around import secrets_around
+from reprise.commands.campaign.project.commits import commits_between, commits_of_lines, text_at
+from reprise.commands.campaign.subjects.catalogue import subject_of_run
+from reprise.commands.campaign.subjects.known_names import known_in
+from reprise.harness.errors import HarnessError
+from reprise.harness.records.changes import ChangedFiles, Changes, Hunk, hunks_of
+from reprise.harness.records.explanation import add_to_explanation
+from reprise.harness.records.night_causes import KnownCause
+from reprise.harness.records.night_evidence import Commit
+from reprise.harness.records.night_plan import NightPlan, Step
+from reprise.harness.records.shrunk import shrunk_for
+from reprise.harness.scenario import load_scenario
+from reprise.harness.store import RunFolder
+from reprise.reports.wording import counted
 
 _COMMITS_MAX, _HUNKS_MAX, _DROPPED_MAX = 50, 60, 5
 
@@ -34,7 +34,7 @@ def note_changes(plan: NightPlan, step: Step, cause: KnownCause, store: Path) ->
     if not (good and step.commit.id and cause.example.run and run.path.is_dir()):
         return
     systems = [Path(one.system).parent for one in step.scenarios if Path(one.system).is_absolute()]
-    for folder in (*systems, Path(step.folder), HOME):
+    for folder in (*systems, Path(step.folder), ROOT):
         if (commits := commits_between(folder, good, step.commit)) is not None:
             break
     else:
@@ -69,7 +69,7 @@ def note_changes(plan: NightPlan, step: Step, cause: KnownCause, store: Path) ->
 def _hunks(cause: KnownCause, run: RunFolder, commits: Sequence[ChangedFiles]) -> list[Hunk]:
     """Return the changes of the reference cluster, the executed ones first."""
     subject = subject_of_run(run)
-    changed = {file for commit in commits for file in commit.files if (HOME / file).is_file()}
+    changed = {file for commit in commits for file in commit.files if (ROOT / file).is_file()}
     files = sorted(file for file in changed if fnmatchcase(file, f"{subject.own_code}/*.py"))
     if not files:
         return []
@@ -77,6 +77,6 @@ def _hunks(cause: KnownCause, run: RunFolder, commits: Sequence[ChangedFiles]) -
     executed = subject.executed_lines(load_scenario(run.read_scenario(), known_in(run)), run, files)
     hunks: list[Hunk] = []
     for file, lines in (executed or {}).items():
-        old, blamed = text_at(HOME, file, cause.good_commit), commits_of_lines(HOME, file)
-        hunks += hunks_of(file, old, (HOME / file).read_text(encoding="utf-8"), lines, blamed)
+        old, blamed = text_at(ROOT, file, cause.good_commit), commits_of_lines(ROOT, file)
+        hunks += hunks_of(file, old, (ROOT / file).read_text(encoding="utf-8"), lines, blamed)
     return sorted(hunks, key=lambda hunk: (not hunk.is_executed, bool(hunk.function)))

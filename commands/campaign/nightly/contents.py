@@ -12,19 +12,24 @@ from functools import cache
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from cluster.systems.compose.deployment import BUILT
-from cluster.systems.compose.image_content import content_of
-from cluster.worlds.hosts.docker.system_image import ImageSource
-from commands.campaign.project.files import hash_of, is_readable, was_written
-from commands.campaign.project.libraries import LIBRARY, PROGRAM
-from commands.campaign.project.packages import module_name, package_hash, package_of, release_of
-from commands.campaign.project.references import FILES_MAX, script_of
-from commands.campaign.project.tracked import is_document, tracked_files
-from harness.records.night_contents import TRACKED, Contents
-from harness.records.night_evidence import digest
-from harness.records.night_sightings import parts_in_results
-from harness.records.project import Project
-from harness.run_result import RunResult
+from reprise.cluster.systems.compose.deployment import BUILT
+from reprise.cluster.systems.compose.image_content import content_of
+from reprise.cluster.worlds.hosts.docker.system_image import ImageSource
+from reprise.commands.campaign.project.files import hash_of, is_readable, was_written
+from reprise.commands.campaign.project.libraries import LIBRARY, PROGRAM
+from reprise.commands.campaign.project.packages import (
+    module_name,
+    package_hash,
+    package_of,
+    release_of,
+)
+from reprise.commands.campaign.project.references import FILES_MAX, script_of
+from reprise.commands.campaign.project.tracked import is_document, tracked_files
+from reprise.harness.records.night_contents import TRACKED, Contents
+from reprise.harness.records.night_evidence import digest
+from reprise.harness.records.night_sightings import parts_in_results
+from reprise.harness.records.project import Project
+from reprise.harness.run_result import RunResult
 
 _MINOR_VERSION: Final = re.compile(r"(?<=\.so\.)(\d+)[.\d]*$")
 _STRAY: Final = re.compile(r"^[.#]|(~|\.bak|\.orig|\.rej)$")

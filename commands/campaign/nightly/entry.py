@@ -16,35 +16,35 @@ from typing import NamedTuple
 
 import msgspec
 
-from commands.campaign.judge.run_record import RunRecord, record_of
-from commands.campaign.nightly.exploration import explore_entry
-from commands.campaign.nightly.list_progress import list_progress
-from commands.campaign.nightly.observer import Observer
-from commands.campaign.nightly.processes import lead_session, restart_as_root
-from commands.campaign.nightly.search_progress import search_progress
-from commands.campaign.project.extensions import reload
-from commands.campaign.run.places import Say, ignore
-from commands.campaign.run.process_note import inherited_note, writing_note
-from commands.campaign.run.timestamps import start_time_now
-from commands.campaign.search.choices import RUN_SEEDS, is_quick, turns
-from commands.campaign.search.dask_pool import LOCAL
-from commands.campaign.search.job import run_seeds
-from commands.campaign.search.many_seeds import SearchState
-from commands.campaign.search.planner import SearchMode
-from commands.campaign.subjects.catalogue import subject_of
-from commands.campaign.subjects.single_run import prepare, run_seed
-from commands.campaign.systems.supported_workloads import Probe
-from harness.errors import HarnessError, UserMistake
-from harness.records.crash_causes import Exploration
-from harness.records.night_folder import read_runs, write_run
-from harness.records.night_memory import OWN_RUNS, observation_file
-from harness.records.night_plan import Step
-from harness.records.night_progress import run_line
-from harness.run_result import Summary
-from harness.scenario import Scenario
-from harness.store import RunFolder, Store, open_run
-from harness.user_files import mistake_in_file, words_of
-from reports.loading import write_report
+from reprise.commands.campaign.judge.run_record import RunRecord, record_of
+from reprise.commands.campaign.nightly.exploration import explore_entry
+from reprise.commands.campaign.nightly.list_progress import list_progress
+from reprise.commands.campaign.nightly.observer import Observer
+from reprise.commands.campaign.nightly.processes import lead_session, restart_as_root
+from reprise.commands.campaign.nightly.search_progress import search_progress
+from reprise.commands.campaign.project.extensions import reload
+from reprise.commands.campaign.run.places import Say, ignore
+from reprise.commands.campaign.run.process_note import inherited_note, writing_note
+from reprise.commands.campaign.run.timestamps import start_time_now
+from reprise.commands.campaign.search.choices import RUN_SEEDS, is_quick, turns
+from reprise.commands.campaign.search.dask_pool import LOCAL
+from reprise.commands.campaign.search.job import run_seeds
+from reprise.commands.campaign.search.many_seeds import SearchState
+from reprise.commands.campaign.search.planner import SearchMode
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.commands.campaign.subjects.single_run import prepare, run_seed
+from reprise.commands.campaign.systems.supported_workloads import Probe
+from reprise.harness.errors import HarnessError, UserMistake
+from reprise.harness.records.crash_causes import Exploration
+from reprise.harness.records.night_folder import read_runs, write_run
+from reprise.harness.records.night_memory import OWN_RUNS, observation_file
+from reprise.harness.records.night_plan import Step
+from reprise.harness.records.night_progress import run_line
+from reprise.harness.run_result import Summary
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import RunFolder, Store, open_run
+from reprise.harness.user_files import mistake_in_file, words_of
+from reprise.reports.loading import write_report
 
 ERROR_FILE = "error.txt"
 LOG_FILE = "log.txt"

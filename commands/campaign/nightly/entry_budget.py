@@ -8,21 +8,21 @@ from contextlib import closing
 from pathlib import Path
 from typing import Final
 
-from cluster.masking.in_force import masked
-from commands.campaign.nightly.entry import ERROR_FILE, EntryOutput, run_entry
-from commands.campaign.nightly.processes import (
+from reprise.cluster.masking.in_force import masked
+from reprise.commands.campaign.nightly.entry import ERROR_FILE, EntryOutput, run_entry
+from reprise.commands.campaign.nightly.processes import (
     ENDING_GRACE_S,
     SEARCH_GRACE_S,
     start_process,
     stop_process,
 )
-from commands.campaign.project.extensions import registered_files
-from commands.campaign.project.systems import is_python_file
-from commands.campaign.run.process_note import ProcessNote
-from commands.campaign.search.budget import slack_of
-from harness.records.night_folder import read_runs
-from harness.records.night_plan import Step
-from harness.records.night_progress import Outcome, took_s
+from reprise.commands.campaign.project.extensions import registered_files
+from reprise.commands.campaign.project.systems import is_python_file
+from reprise.commands.campaign.run.process_note import ProcessNote
+from reprise.commands.campaign.search.budget import slack_of
+from reprise.harness.records.night_folder import read_runs
+from reprise.harness.records.night_plan import Step
+from reprise.harness.records.night_progress import Outcome, took_s
 
 CLEANUP_SHARE: Final = 0.8
 """The share of a budget's slack that an entry gets to clean up when its time is up."""

@@ -10,25 +10,25 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.command_name import stored_command
-from commands.campaign.explore.program.exploration import Request
-from commands.campaign.explore.program.request import request_for
-from commands.campaign.explore.program.storing import explore_and_store
-from commands.campaign.nightly.contents import tracked_hash
-from commands.campaign.nightly.observer import never_the_program
-from commands.campaign.project.files import hash_of
-from commands.campaign.run.progress import no_progress
-from harness.errors import UserMistake
-from harness.records.crash_causes import FOR_LACK_OF_TIME, Exploration
-from harness.records.night_causes import KnownCause
-from harness.records.night_contents import TRACKED, Contents
-from harness.records.night_evidence import Observation, Program, Sample, digest
-from harness.records.night_memory import OWN_RUNS, causes_of_step, observation_file
-from harness.records.night_plan import Step
-from harness.records.night_progress import RunLine
-from harness.records.night_sightings import explored_files, seen_in_exploration
-from harness.store import write_atomically
-from reports.crash_page import exploration_headline, main_finding
+from reprise.cluster.command_name import stored_command
+from reprise.commands.campaign.explore.program.exploration import Request
+from reprise.commands.campaign.explore.program.request import request_for
+from reprise.commands.campaign.explore.program.storing import explore_and_store
+from reprise.commands.campaign.nightly.contents import tracked_hash
+from reprise.commands.campaign.nightly.observer import never_the_program
+from reprise.commands.campaign.project.files import hash_of
+from reprise.commands.campaign.run.progress import no_progress
+from reprise.harness.errors import UserMistake
+from reprise.harness.records.crash_causes import FOR_LACK_OF_TIME, Exploration
+from reprise.harness.records.night_causes import KnownCause
+from reprise.harness.records.night_contents import TRACKED, Contents
+from reprise.harness.records.night_evidence import Observation, Program, Sample, digest
+from reprise.harness.records.night_memory import OWN_RUNS, causes_of_step, observation_file
+from reprise.harness.records.night_plan import Step
+from reprise.harness.records.night_progress import RunLine
+from reprise.harness.records.night_sightings import explored_files, seen_in_exploration
+from reprise.harness.store import write_atomically
+from reprise.reports.crash_page import exploration_headline, main_finding
 
 _MESSAGES_SHOWN = 5
 

@@ -9,11 +9,11 @@ from typing import Any
 
 import msgspec
 
-from commands.campaign.search.checklist import Progress
-from harness.errors import UserMistake
-from harness.records.night_folder import NightFolder
-from harness.records.night_memory import memory_folder
-from harness.store import write_atomically
+from reprise.commands.campaign.search.checklist import Progress
+from reprise.harness.errors import UserMistake
+from reprise.harness.records.night_folder import NightFolder
+from reprise.harness.records.night_memory import memory_folder
+from reprise.harness.store import write_atomically
 
 
 def list_progress(

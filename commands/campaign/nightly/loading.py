@@ -9,21 +9,21 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from cluster.masking.written import with_stand_ins
-from cluster.systems.compose.deployment import deployment_in
-from cluster.systems.compose.engine import images_made_since
-from cluster.systems.secrets_around import kept_variables, secrets_around
-from cluster.systems.system import System
-from commands.campaign.nightly.exploration import request_of
-from commands.campaign.nightly.plan import PlanContext, load_plan, name_and_build
-from commands.campaign.nightly.project import Build, build, with_commit
-from commands.campaign.project.systems import load_system
-from commands.campaign.run.places import Say
-from commands.campaign.subjects.known_names import known
-from harness.errors import UserMistake
-from harness.records.night_folder import nights_of
-from harness.records.night_plan import NightPlan
-from harness.toml_reader import read_toml_text
+from reprise.cluster.masking.written import with_stand_ins
+from reprise.cluster.systems.compose.deployment import deployment_in
+from reprise.cluster.systems.compose.engine import images_made_since
+from reprise.cluster.systems.secrets_around import kept_variables, secrets_around
+from reprise.cluster.systems.system import System
+from reprise.commands.campaign.nightly.exploration import request_of
+from reprise.commands.campaign.nightly.plan import PlanContext, load_plan, name_and_build
+from reprise.commands.campaign.nightly.project import Build, build, with_commit
+from reprise.commands.campaign.project.systems import load_system
+from reprise.commands.campaign.run.places import Say
+from reprise.commands.campaign.subjects.known_names import known
+from reprise.harness.errors import UserMistake
+from reprise.harness.records.night_folder import nights_of
+from reprise.harness.records.night_plan import NightPlan
+from reprise.harness.toml_reader import read_toml_text
 
 
 def build_and_load(

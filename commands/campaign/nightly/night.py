@@ -11,25 +11,25 @@ from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from cluster.systems.secrets_around import secrets_around
-from cluster.worlds.masked_folder import masking
-from commands.campaign.nightly.bisecting import bisect_causes
-from commands.campaign.nightly.causes import study_causes, try_known_causes
-from commands.campaign.nightly.entry import LOG_FILE, EntryOutput
-from commands.campaign.nightly.entry_budget import run_within_budget
-from commands.campaign.nightly.passwords import supply_passwords
-from commands.campaign.nightly.project import BUILD_LOG, Build, inputs_of
-from commands.campaign.nightly.pruning import prune
-from commands.campaign.nightly.skipping import skipped
-from commands.campaign.nightly.webhook import post_summary
-from commands.campaign.run.places import Say
-from commands.campaign.run.progress import Progress, ShowProgress
-from harness.fetching import is_installed
-from harness.records.night_folder import START_FORMAT, NightFolder, nights_of, open_night
-from harness.records.night_memory import restore_reproducers, save_memory
-from harness.records.night_plan import NightPlan
-from harness.records.night_progress import Begun, Done, Ended, Outcome, Stopped, given_up
-from reports.night_page import view_of, write_pages
+from reprise.cluster.systems.secrets_around import secrets_around
+from reprise.cluster.worlds.masked_folder import masking
+from reprise.commands.campaign.nightly.bisecting import bisect_causes
+from reprise.commands.campaign.nightly.causes import study_causes, try_known_causes
+from reprise.commands.campaign.nightly.entry import LOG_FILE, EntryOutput
+from reprise.commands.campaign.nightly.entry_budget import run_within_budget
+from reprise.commands.campaign.nightly.passwords import supply_passwords
+from reprise.commands.campaign.nightly.project import BUILD_LOG, Build, inputs_of
+from reprise.commands.campaign.nightly.pruning import prune
+from reprise.commands.campaign.nightly.skipping import skipped
+from reprise.commands.campaign.nightly.webhook import post_summary
+from reprise.commands.campaign.run.places import Say
+from reprise.commands.campaign.run.progress import Progress, ShowProgress
+from reprise.harness.fetching import is_installed
+from reprise.harness.records.night_folder import START_FORMAT, NightFolder, nights_of, open_night
+from reprise.harness.records.night_memory import restore_reproducers, save_memory
+from reprise.harness.records.night_plan import NightPlan
+from reprise.harness.records.night_progress import Begun, Done, Ended, Outcome, Stopped, given_up
+from reprise.reports.night_page import view_of, write_pages
 
 
 class NightOutput(NamedTuple):
@@ -138,7 +138,7 @@ def _finish_night(plan: NightPlan, night: NightFolder, store: Path, bar: Progres
     # Nobody watches a night, so it installs nothing for a picture.
     can_plot = is_installed("matplotlib") and is_installed("pandas")
     if len(nights_of(store, plan.name)) > 1 and can_plot:
-        from reports.results.nights import write_trends  # noqa: PLC0415 - needs the extra
+        from reprise.reports.results.nights import write_trends  # noqa: PLC0415 - needs the extra
 
         if write_trends(store, plan.name, night.path / "trends.png"):
             write_pages(plan, night)

@@ -15,40 +15,40 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
-from commands.campaign.judge.goals import Fix, Goals
-from commands.campaign.judge.run_record import COUNTED, DISK_CONTROL, REPLACED, RunRecord
-from commands.campaign.judge.verdict import judge
-from commands.campaign.nightly.contents import Gatherer, PlanBuild
-from commands.campaign.run.places import prepared_image_ids
-from commands.campaign.subjects.catalogue import subject_of
-from harness.checkers.run.crash_facts import struck_kinds
-from harness.checkers.signature import Cause
-from harness.code_version import environment, release
-from harness.errors import HarnessError
-from harness.records.cause_families import consequences_by_cause
-from harness.records.fix_evidence import Lack
-from harness.records.night_causes import FAILING, KnownCause
-from harness.records.night_evidence import Observation, Program, Sample, SeenCause, digest
-from harness.records.night_memory import (
+from reprise.commands.campaign.judge.goals import Fix, Goals
+from reprise.commands.campaign.judge.run_record import COUNTED, DISK_CONTROL, REPLACED, RunRecord
+from reprise.commands.campaign.judge.verdict import judge
+from reprise.commands.campaign.nightly.contents import Gatherer, PlanBuild
+from reprise.commands.campaign.run.places import prepared_image_ids
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.harness.checkers.run.crash_facts import struck_kinds
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.code_version import environment, release
+from reprise.harness.errors import HarnessError
+from reprise.harness.records.cause_families import consequences_by_cause
+from reprise.harness.records.fix_evidence import Lack
+from reprise.harness.records.night_causes import FAILING, KnownCause
+from reprise.harness.records.night_evidence import Observation, Program, Sample, SeenCause, digest
+from reprise.harness.records.night_memory import (
     memory_folder,
     observation_file,
     read_memory,
     read_observation,
 )
-from harness.records.night_plan import Step
-from harness.records.night_sightings import (
+from reprise.harness.records.night_plan import Step
+from reprise.harness.records.night_sightings import (
     SCENARIO_KEYS,
     name_in_store,
     options_in,
     program_parts,
     seen_from,
 )
-from harness.records.project import read_project
-from harness.records.shrunk import shrunk_for
-from harness.records.signs import Sign
-from harness.run_result import RunResult
-from harness.scenario import Scenario
-from harness.store import RunFolder, open_run, write_atomically
+from reprise.harness.records.project import read_project
+from reprise.harness.records.shrunk import shrunk_for
+from reprise.harness.records.signs import Sign
+from reprise.harness.run_result import RunResult
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import RunFolder, open_run, write_atomically
 
 
 def causes_in(record: RunRecord, known: Sequence[KnownCause] = ()) -> list[SeenCause]:

@@ -2,8 +2,8 @@
 
 import os
 
-from cluster.masking.written import variables_for
-from harness.records.night_plan import Step
+from reprise.cluster.masking.written import variables_for
+from reprise.harness.records.night_plan import Step
 
 
 def supply_passwords(step: Step) -> None:

@@ -29,16 +29,16 @@ from typing import Annotated, Any
 import msgspec
 from msgspec.structs import replace
 
-from cluster.long_waits import WAIT_S_MAX
-from commands.campaign.project.extensions import files_in, register, register_named
-from commands.campaign.project.systems import absolute_paths, load_system
-from commands.campaign.subjects.catalogue import scenario_from_file, subject_of
-from commands.campaign.systems.execution import found_system
-from harness.checkers.entries import EVERY_CAUSE
-from harness.errors import UserMistake, allowed_names
-from harness.records.accept_file import read_accepted
-from harness.records.night_plan import Expected, Explore, NightPlan, Step
-from harness.scenario import (
+from reprise.cluster.long_waits import WAIT_S_MAX
+from reprise.commands.campaign.project.extensions import files_in, register, register_named
+from reprise.commands.campaign.project.systems import absolute_paths, load_system
+from reprise.commands.campaign.subjects.catalogue import scenario_from_file, subject_of
+from reprise.commands.campaign.systems.execution import found_system
+from reprise.harness.checkers.entries import EVERY_CAUSE
+from reprise.harness.errors import UserMistake, allowed_names
+from reprise.harness.records.accept_file import read_accepted
+from reprise.harness.records.night_plan import Expected, Explore, NightPlan, Step
+from reprise.harness.scenario import (
     Known,
     Scenario,
     ScenarioError,
@@ -47,11 +47,11 @@ from harness.scenario import (
     refuse_empty_episodes,
     with_stored_words,
 )
-from harness.toml_places import located
-from harness.toml_reader import NotToml, parse_toml
-from harness.typed_values import converted
-from workloads.antithesis import TEST_COMMANDS
-from workloads.on_systems import ON_SYSTEMS
+from reprise.harness.toml_places import located
+from reprise.harness.toml_reader import NotToml, parse_toml
+from reprise.harness.typed_values import converted
+from reprise.workloads.antithesis import TEST_COMMANDS
+from reprise.workloads.on_systems import ON_SYSTEMS
 
 ENTRIES_MAX = 1_000
 _SECONDS = {"s": 1.0, "m": 60.0, "h": 3600.0, "d": 86400.0}

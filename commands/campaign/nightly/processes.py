@@ -18,9 +18,9 @@ from multiprocessing import resource_tracker
 from pathlib import Path
 from typing import Any, Final
 
-from cluster.python_path import restore_python_path
-from commands.campaign.run.isolation import ensure_isolation
-from commands.campaign.run.worker_process import end_with_parent
+from reprise.cluster.python_path import restore_python_path
+from reprise.commands.campaign.run.isolation import ensure_isolation
+from reprise.commands.campaign.run.worker_process import end_with_parent
 
 SEARCH_GRACE_S: Final = 120.0
 """Time that a search gets after its budget to store the runs it found."""

@@ -12,19 +12,19 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.masking.mask import Mask
-from cluster.masking.written import passwords_written_in
-from commands.campaign.project.commits import (
+from reprise.cluster.masking.mask import Mask
+from reprise.cluster.masking.written import passwords_written_in
+from reprise.cluster.python_path import IN_CHECKOUT, ROOT
+from reprise.commands.campaign.project.commits import (
     commit_in,
     commit_of_checkout,
     commit_of_system,
     why_no_commit,
 )
-from commands.campaign.project.keeping import Used, project_of
-from commands.campaign.subjects.catalogue import subject_of
-from harness.manual import HOME, IN_CHECKOUT
-from harness.records.night_evidence import digest
-from harness.records.night_plan import NightPlan, Step
+from reprise.commands.campaign.project.keeping import Used, project_of
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.harness.records.night_evidence import digest
+from reprise.harness.records.night_plan import NightPlan, Step
 
 BUILD_LOG: Final = "build.txt"
 BUILD_MAX_S: Final = 2 * 3600
@@ -74,7 +74,7 @@ def with_commit(step: Step) -> Step:
         if (commit := commit_of_checkout() if is_ours else commit_of_system(scenario.system)).id:
             return replace(step, commit=commit)
         if is_ours and IN_CHECKOUT:
-            folders.append(HOME)
+            folders.append(ROOT)
         elif Path(scenario.system).is_absolute():
             folders.append(Path(scenario.system).parent)
     if (commit := commit_in(folders[0])).id:

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import time
 
-from commands.campaign.nightly.bisection_start import budget_s
-from commands.campaign.nightly.reproducer_process import run_reproducers
-from commands.campaign.run.progress import Progress
-from harness.records.night_bisections import read_bisection
-from harness.records.night_folder import NightFolder
-from harness.records.night_memory import FIXES, causes_of_step
-from harness.records.night_plan import NightPlan
+from reprise.commands.campaign.nightly.bisection_start import budget_s
+from reprise.commands.campaign.nightly.reproducer_process import run_reproducers
+from reprise.commands.campaign.run.progress import Progress
+from reprise.harness.records.night_bisections import read_bisection
+from reprise.harness.records.night_folder import NightFolder
+from reprise.harness.records.night_memory import FIXES, causes_of_step
+from reprise.harness.records.night_plan import NightPlan
 
 
 def prove_fixes(plan: NightPlan, night: NightFolder, bar: Progress, began_s: float) -> None:

@@ -14,10 +14,10 @@ from typing import Any
 
 import msgspec
 
-from harness.records.night_folder import START_FORMAT, NightFolder, nights_of
-from harness.records.night_memory import observations_of, read_memory, reproducer_folders
-from harness.records.night_sightings import name_in_store
-from harness.store import RunFolder
+from reprise.harness.records.night_folder import START_FORMAT, NightFolder, nights_of
+from reprise.harness.records.night_memory import observations_of, read_memory, reproducer_folders
+from reprise.harness.records.night_sightings import name_in_store
+from reprise.harness.store import RunFolder
 
 
 class Pruned(msgspec.Struct, frozen=True):

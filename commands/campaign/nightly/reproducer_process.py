@@ -9,24 +9,33 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from commands.campaign.nightly.observer import Observer, reproducer_of
-from commands.campaign.nightly.processes import lead_session, restart_as_root, succeeds_in_process
-from commands.campaign.nightly.reproducers import Reproducers
-from commands.campaign.nightly.shrinking import SHRUNK_MAX
-from commands.campaign.project.extensions import register_named, registered_files, reload
-from commands.campaign.project.systems import load_system
-from commands.campaign.run.places import Say
-from commands.campaign.run.timestamps import start_time_now
-from commands.campaign.search.budget import slack_of
-from commands.campaign.search.runner import Runner
-from commands.campaign.subjects.catalogue import subject_of
-from commands.campaign.subjects.known_names import known
-from harness.errors import HarnessError
-from harness.records.night_causes import FAILING, KnownCause
-from harness.records.night_folder import NightFolder
-from harness.records.night_memory import RATES, causes_of_step, memory_folder, observation_file
-from harness.records.night_plan import NightPlan, Step
-from harness.store import Store
+from reprise.commands.campaign.nightly.observer import Observer, reproducer_of
+from reprise.commands.campaign.nightly.processes import (
+    lead_session,
+    restart_as_root,
+    succeeds_in_process,
+)
+from reprise.commands.campaign.nightly.reproducers import Reproducers
+from reprise.commands.campaign.nightly.shrinking import SHRUNK_MAX
+from reprise.commands.campaign.project.extensions import register_named, registered_files, reload
+from reprise.commands.campaign.project.systems import load_system
+from reprise.commands.campaign.run.places import Say
+from reprise.commands.campaign.run.timestamps import start_time_now
+from reprise.commands.campaign.search.budget import slack_of
+from reprise.commands.campaign.search.runner import Runner
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.commands.campaign.subjects.known_names import known
+from reprise.harness.errors import HarnessError
+from reprise.harness.records.night_causes import FAILING, KnownCause
+from reprise.harness.records.night_folder import NightFolder
+from reprise.harness.records.night_memory import (
+    RATES,
+    causes_of_step,
+    memory_folder,
+    observation_file,
+)
+from reprise.harness.records.night_plan import NightPlan, Step
+from reprise.harness.store import Store
 
 REPRODUCERS_LOG = "reproducers.txt"
 REPRODUCERS_SHARE: Final = 1 / 3

@@ -16,40 +16,40 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from cluster.masking.written import variables_for, with_passwords
-from cluster.rules import Rules
-from commands.campaign.judge.run_record import COUNTED, DISK_CONTROL, NOT_STARTED, RunRecord
-from commands.campaign.nightly.observer import (
+from reprise.cluster.masking.written import variables_for, with_passwords
+from reprise.cluster.rules import Rules
+from reprise.commands.campaign.judge.run_record import COUNTED, DISK_CONTROL, NOT_STARTED, RunRecord
+from reprise.commands.campaign.nightly.observer import (
     Observer,
     causes_in,
     lack_of,
     reproducer_of,
     with_run,
 )
-from commands.campaign.repeating.neighbours import deciding_run
-from commands.campaign.run.cutting_off import OutOfTime
-from commands.campaign.search.attempt import Attempt
-from commands.campaign.search.runner import Order, Runner
-from commands.campaign.subjects.catalogue import subject_of
-from commands.campaign.subjects.single_run import prepare
-from commands.campaign.systems.disk_control import control_of, needs_long_control
-from harness.checkers.signature import Cause
-from harness.code_version import release
-from harness.errors import HarnessError, RunFailed, UserMistake
-from harness.records.failure_cause import causes_of, fails_for, findings_of
-from harness.records.fix_evidence import NOT_ON_DISKS, Lack
-from harness.records.night_causes import KnownCause, needed_of_reproducer
-from harness.records.night_evidence import Sample, SeenCause
-from harness.records.night_sightings import SCENARIO_KEYS
-from harness.records.old_signatures import stands_for
-from harness.records.signs import Sign
-from harness.scenario import (
+from reprise.commands.campaign.repeating.neighbours import deciding_run
+from reprise.commands.campaign.run.cutting_off import OutOfTime
+from reprise.commands.campaign.search.attempt import Attempt
+from reprise.commands.campaign.search.runner import Order, Runner
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.commands.campaign.subjects.single_run import prepare
+from reprise.commands.campaign.systems.disk_control import control_of, needs_long_control
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.code_version import release
+from reprise.harness.errors import HarnessError, RunFailed, UserMistake
+from reprise.harness.records.failure_cause import causes_of, fails_for, findings_of
+from reprise.harness.records.fix_evidence import NOT_ON_DISKS, Lack
+from reprise.harness.records.night_causes import KnownCause, needed_of_reproducer
+from reprise.harness.records.night_evidence import Sample, SeenCause
+from reprise.harness.records.night_sightings import SCENARIO_KEYS
+from reprise.harness.records.old_signatures import stands_for
+from reprise.harness.records.signs import Sign
+from reprise.harness.scenario import (
     WORKLOAD_RULES,
     Known,
     Scenario,
     load_scenario,
 )
-from harness.store import RunFolder
+from reprise.harness.store import RunFolder
 
 RATE_HITS: Final = 5
 RATE_RUNS_MAX: Final = 200

@@ -9,9 +9,9 @@ from typing import Any
 
 import msgspec
 
-from cluster.decoding import prepared
-from commands.campaign.judge.run_record import RunRecord
-from harness.records.night_folder import whole_lines
+from reprise.cluster.decoding import prepared
+from reprise.commands.campaign.judge.run_record import RunRecord
+from reprise.harness.records.night_folder import whole_lines
 
 
 class _FinishedSeed(msgspec.Struct, frozen=True):

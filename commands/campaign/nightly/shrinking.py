@@ -10,28 +10,28 @@ from itertools import zip_longest
 from pathlib import Path
 from typing import Final
 
-from commands.campaign.nightly.processes import (
+from reprise.commands.campaign.nightly.processes import (
     SEARCH_GRACE_S,
     lead_session,
     restart_as_root,
     succeeds_in_process,
 )
-from commands.campaign.project.copies import choose_copy
-from commands.campaign.repeating.changed_files import saving_changed_files
-from commands.campaign.repeating.interface import Job
-from commands.campaign.run.places import ignore
-from commands.campaign.run.progress import Progress, no_progress
-from commands.campaign.subjects.catalogue import subject_of_run
-from commands.campaign.subjects.known_names import known_in
-from harness.checkers.traits import PROMISES
-from harness.errors import HarnessError
-from harness.history.shown import printable
-from harness.records.night_causes import KnownCause
-from harness.records.night_folder import NightFolder
-from harness.records.night_plan import NightPlan
-from harness.records.shrunk import shrunk_for
-from harness.store import RunFolder, open_run
-from reports.verdicts import shrink_command
+from reprise.commands.campaign.project.copies import choose_copy
+from reprise.commands.campaign.repeating.changed_files import saving_changed_files
+from reprise.commands.campaign.repeating.interface import Job
+from reprise.commands.campaign.run.places import ignore
+from reprise.commands.campaign.run.progress import Progress, no_progress
+from reprise.commands.campaign.subjects.catalogue import subject_of_run
+from reprise.commands.campaign.subjects.known_names import known_in
+from reprise.harness.checkers.traits import PROMISES
+from reprise.harness.errors import HarnessError
+from reprise.harness.history.shown import printable
+from reprise.harness.records.night_causes import KnownCause
+from reprise.harness.records.night_folder import NightFolder
+from reprise.harness.records.night_plan import NightPlan
+from reprise.harness.records.shrunk import shrunk_for
+from reprise.harness.store import RunFolder, open_run
+from reprise.reports.verdicts import shrink_command
 
 SHRUNK_MAX: Final = 5
 """So many causes of an entry are shrunk in a night. One lost write can break a dozen rules."""

@@ -10,15 +10,21 @@ import os
 
 from msgspec.structs import replace
 
-from cluster.worlds.errors import WorldFailed, WorldUnavailable
-from cluster.worlds.hosts.ssh.addresses import SshAccess
-from commands.campaign.run.places import PLACES, Say, ignore, image_builder, reach_from_environment
-from commands.campaign.run.world_errors import BEFORE_REMEDY, remedies_for
-from commands.campaign.subjects.catalogue import subject_of
-from harness.errors import HarnessError
-from harness.records.night_plan import Step
-from harness.records.night_progress import Outcome
-from harness.scenario import Scenario
+from reprise.cluster.worlds.errors import WorldFailed, WorldUnavailable
+from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
+from reprise.commands.campaign.run.places import (
+    PLACES,
+    Say,
+    ignore,
+    image_builder,
+    reach_from_environment,
+)
+from reprise.commands.campaign.run.world_errors import BEFORE_REMEDY, remedies_for
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.harness.errors import HarnessError
+from reprise.harness.records.night_plan import Step
+from reprise.harness.records.night_progress import Outcome
+from reprise.harness.scenario import Scenario
 
 
 def skipped(step: Step) -> Outcome | None:

@@ -8,11 +8,11 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from commands.campaign.project.git import git_output
-from harness.manual import HOME, IN_CHECKOUT
-from harness.own_release import installed_commit
-from harness.records.changes import ChangedFiles
-from harness.records.night_evidence import Commit
+from reprise.cluster.python_path import IN_CHECKOUT, ROOT
+from reprise.commands.campaign.project.git import git_output
+from reprise.harness.own_release import installed_commit
+from reprise.harness.records.changes import ChangedFiles
+from reprise.harness.records.night_evidence import Commit
 
 _TRUST = re.compile(r"git config .*safe\.directory .*")
 
@@ -53,10 +53,10 @@ def commit_of_system(system: str) -> Commit:
 def commit_of_checkout() -> Commit:
     """Return the commit of Reprise itself. A copy that lies in another repository has none."""
     try:
-        is_tracked = IN_CHECKOUT and _git(HOME, "ls-files", "reprise")
+        is_tracked = IN_CHECKOUT and _git(ROOT, "ls-files", "reprise")
     except (OSError, subprocess.CalledProcessError):
         return Commit()
-    return commit_in(HOME) if is_tracked else Commit()
+    return commit_in(ROOT) if is_tracked else Commit()
 
 
 def own_commit() -> Commit:

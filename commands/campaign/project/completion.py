@@ -12,9 +12,9 @@ import tempfile
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
-from commands.campaign.project.files import hash_of, is_readable
-from harness.records.project import COPIES, Project, write_project
-from harness.store import RunFolder
+from reprise.commands.campaign.project.files import hash_of, is_readable
+from reprise.harness.records.project import COPIES, Project, write_project
+from reprise.harness.store import RunFolder
 
 
 def found_around(project: Project, missing: Sequence[str]) -> dict[str, Path]:

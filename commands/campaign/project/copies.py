@@ -16,20 +16,24 @@ from typing import Any, Final, Literal
 
 import msgspec
 
-from cluster.masking.written import STAND_IN, variable_of
-from cluster.rules import NEWEST, Rules
-from cluster.systems.compose.record import Differences, files_of_values, restore, stand_ins
-from cluster.systems.option_paths import without_folder
-from commands.campaign.project.completion import completed, found_around
-from commands.campaign.project.extensions import add_project, project_folders, register_stored
-from commands.campaign.project.files import hash_of, is_readable
-from commands.campaign.project.modes import restore_modes
-from commands.campaign.project.private_files import is_named_like_a_key
-from commands.campaign.project.systems import absolute_paths, is_file, load_system
-from harness.errors import UserMistake
-from harness.records.project import COPIES, Project, has_project, read_project
-from harness.scenario import Scenario
-from harness.store import NotARunFolder, RunFolder
+from reprise.cluster.masking.written import STAND_IN, variable_of
+from reprise.cluster.rules import NEWEST, Rules
+from reprise.cluster.systems.compose.record import Differences, files_of_values, restore, stand_ins
+from reprise.cluster.systems.option_paths import without_folder
+from reprise.commands.campaign.project.completion import completed, found_around
+from reprise.commands.campaign.project.extensions import (
+    add_project,
+    project_folders,
+    register_stored,
+)
+from reprise.commands.campaign.project.files import hash_of, is_readable
+from reprise.commands.campaign.project.modes import restore_modes
+from reprise.commands.campaign.project.private_files import is_named_like_a_key
+from reprise.commands.campaign.project.systems import absolute_paths, is_file, load_system
+from reprise.harness.errors import UserMistake
+from reprise.harness.records.project import COPIES, Project, has_project, read_project
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import NotARunFolder, RunFolder
 
 _FILES_OF_A_RUN: Final = ("scenario.toml", "results.json", "nodes", "hosts", "project.json", COPIES)
 _NAMES_SHOWN: Final = 5

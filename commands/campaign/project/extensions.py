@@ -23,21 +23,21 @@ from typing import Any
 
 import msgspec
 
-from cluster.systems.system import System
-from commands.campaign.project import systems
-from commands.campaign.project.files import is_readable
-from commands.campaign.project.masked_copies import copy_beside
-from harness.errors import UserMistake, allowed_names
-from harness.runner.test import Workload
-from harness.scenario import Scenario, workloads_in
-from harness.store import RunFolder
-from harness.user_files import load_module, missing_file
-from nemesis.catalogue import NEMESES
-from nemesis.package import Package
-from workloads.catalogue import WORKLOADS, entry_of
-from workloads.on_systems import ANY_METHODS, ON_SYSTEMS
-from workloads.promise.base import Promise
-from workloads.promise.definition import define
+from reprise.cluster.systems.system import System
+from reprise.commands.campaign.project import systems
+from reprise.commands.campaign.project.files import is_readable
+from reprise.commands.campaign.project.masked_copies import copy_beside
+from reprise.harness.errors import UserMistake, allowed_names
+from reprise.harness.runner.test import Workload
+from reprise.harness.scenario import Scenario, workloads_in
+from reprise.harness.store import RunFolder
+from reprise.harness.user_files import load_module, missing_file
+from reprise.nemesis.catalogue import NEMESES
+from reprise.nemesis.package import Package
+from reprise.workloads.catalogue import WORKLOADS, entry_of
+from reprise.workloads.on_systems import ANY_METHODS, ON_SYSTEMS
+from reprise.workloads.promise.base import Promise
+from reprise.workloads.promise.definition import define
 
 _FILES: dict[str, str] = {}
 """Name -> where the file is, if that is not where its name says: beside a scenario, or in a stored

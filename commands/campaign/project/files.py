@@ -10,17 +10,12 @@ from hashlib import file_digest
 from pathlib import Path
 from typing import Final
 
-REPRISE: Final = Path(__file__).resolve().parents[3]
-_OUR_NAMES: Final = ("cluster", "commands", "harness", "nemesis", "reports", "workloads")
-_OUR_MODULES: Final = (
-    "reprise",
-    "reprise.py",
-    "reprise_child.py",
-    "reprise_names.py",
-    "reprise_pytest.py",
-)
-OUR_PARTS: Final = (*_OUR_NAMES, *_OUR_MODULES)
-_OURS: Final = tuple(f"{REPRISE / name}/" for name in OUR_PARTS)
+from reprise.cluster.python_path import IN_CHECKOUT, ROOT
+
+_SUBPACKAGES: Final = ("cluster", "commands", "harness", "nemesis", "reports", "workloads")
+OUR_PARTS: Final = (*_SUBPACKAGES, "reprise", "src/reprise") if IN_CHECKOUT else _SUBPACKAGES
+"""What belongs to Reprise in `ROOT`."""
+_OURS: Final = tuple(f"{ROOT / name}/" for name in OUR_PARTS)
 _OF_THE_MACHINE: Final = (
     *("/bin/", "/sbin/", "/lib/", "/lib32/", "/lib64/", "/usr/", "/etc/", "/var/lib/"),
     *("/dev/", "/proc/", "/sys/", "/nix/", "/snap/"),

@@ -5,8 +5,8 @@ from __future__ import annotations
 import subprocess
 from pathlib import Path
 
-from cluster.worlds.waits import GIT_S
-from harness.errors import RunFailed
+from reprise.cluster.worlds.waits import GIT_S
+from reprise.harness.errors import RunFailed
 
 
 def git_output(folder: Path, *arguments: str) -> bytes:

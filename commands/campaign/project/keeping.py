@@ -11,14 +11,14 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.masking.mask import Secrets
-from cluster.masking.recognition import is_generated
-from cluster.masking.written import passwords_in_option
-from cluster.systems.compose.deployment import Deployment
-from cluster.systems.compose.record import record_of
-from cluster.systems.compose.settings import python_client
-from commands.campaign.project.extensions import extension_files
-from commands.campaign.project.files import (
+from reprise.cluster.masking.mask import Secrets
+from reprise.cluster.masking.recognition import is_generated
+from reprise.cluster.masking.written import passwords_in_option
+from reprise.cluster.systems.compose.deployment import Deployment
+from reprise.cluster.systems.compose.record import record_of
+from reprise.cluster.systems.compose.settings import python_client
+from reprise.commands.campaign.project.extensions import extension_files
+from reprise.commands.campaign.project.files import (
     hash_of,
     is_cache,
     is_installed,
@@ -26,21 +26,27 @@ from commands.campaign.project.files import (
     source_of,
     was_written,
 )
-from commands.campaign.project.libraries import installed_among
-from commands.campaign.project.masked_copies import (
+from reprise.commands.campaign.project.libraries import installed_among
+from reprise.commands.campaign.project.masked_copies import (
     BYTES_MAX,
     copy_masked,
     is_closed,
     is_full_of_passwords,
     passwords_in_files,
 )
-from commands.campaign.project.modes import restore_modes
-from commands.campaign.project.private_files import keys_of, private_among
-from commands.campaign.project.references import FILES_MAX, References
-from commands.campaign.project.systems import is_file
-from harness.records.project import COPIES, Project, has_project, read_project, write_project
-from harness.scenario import Scenario
-from harness.store import RunFolder, hide_from_pytest
+from reprise.commands.campaign.project.modes import restore_modes
+from reprise.commands.campaign.project.private_files import keys_of, private_among
+from reprise.commands.campaign.project.references import FILES_MAX, References
+from reprise.commands.campaign.project.systems import is_file
+from reprise.harness.records.project import (
+    COPIES,
+    Project,
+    has_project,
+    read_project,
+    write_project,
+)
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import RunFolder, hide_from_pytest
 
 
 class Used(msgspec.Struct, frozen=True, kw_only=True):

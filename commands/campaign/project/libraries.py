@@ -13,16 +13,16 @@ from hashlib import sha256
 from pathlib import Path
 from typing import Final
 
-from cluster.ledger import legible
-from commands.campaign.project.files import (
+from reprise.cluster.ledger import legible
+from reprise.commands.campaign.project.files import (
     PACKAGE_FOLDERS,
     hash_of,
     is_ours,
     is_readable,
     source_of,
 )
-from commands.campaign.project.packages import package_of
-from commands.campaign.project.references import SCRIPTS, script_of
+from reprise.commands.campaign.project.packages import package_of
+from reprise.commands.campaign.project.references import SCRIPTS, script_of
 
 PROGRAM, LIBRARY, SYSTEM_FILE = "program ", "library ", "the system's file"
 """How keys of `RunResult.environment` begin that stand for a part of the program."""

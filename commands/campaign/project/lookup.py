@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from pathlib import Path, PurePosixPath
 
-from commands.campaign.project.copies import kept_copy
-from commands.campaign.project.files import is_readable
-from harness.errors import UserMistake
-from harness.records.project import has_project, read_project
+from reprise.commands.campaign.project.copies import kept_copy
+from reprise.commands.campaign.project.files import is_readable
+from reprise.harness.errors import UserMistake
+from reprise.harness.records.project import has_project, read_project
 
 
 def find_project(test: str | Path, file: str, place: str = ".") -> Path:

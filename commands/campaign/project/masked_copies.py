@@ -8,13 +8,13 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
-from cluster.masking.written import (
+from reprise.cluster.masking.written import (
     count_passwords,
     keys_among,
     passwords_written_in,
     with_stand_ins,
 )
-from commands.campaign.project.files import is_readable
+from reprise.commands.campaign.project.files import is_readable
 
 BYTES_MAX: Final = 64_000_000
 """A run keeps copies up to this size in all, the smallest files first."""

@@ -6,9 +6,9 @@ import shlex
 from pathlib import Path
 from typing import Final
 
-from commands.campaign.project.files import is_readable
-from harness.errors import UserMistake
-from harness.records.project import Project
+from reprise.commands.campaign.project.files import is_readable
+from reprise.harness.errors import UserMistake
+from reprise.harness.records.project import Project
 
 _EXECUTE: Final = 0o111
 _HEADS_OF_PROGRAMS: Final = (b"#!", b"\x7fELF")

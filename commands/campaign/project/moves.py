@@ -10,14 +10,15 @@ import sys
 from collections.abc import Iterable, Sequence
 from typing import Final
 
-from cluster.worlds.hosts.simulator.fixed_world import TEMPORARY
-from cluster.worlds.hosts.simulator.moved_folders import Move, renamed
-from commands.campaign.project.copies import ProgramCopy
-from commands.campaign.project.files import OUR_PARTS, REPRISE
-from commands.campaign.project.systems import is_file
-from harness.store import RunFolder
+from reprise.cluster.python_path import ROOT
+from reprise.cluster.worlds.hosts.simulator.fixed_world import TEMPORARY
+from reprise.cluster.worlds.hosts.simulator.moved_folders import Move, renamed
+from reprise.commands.campaign.project.copies import ProgramCopy
+from reprise.commands.campaign.project.files import OUR_PARTS
+from reprise.commands.campaign.project.systems import is_file
+from reprise.harness.store import RunFolder
 
-_OURS: Final = {"reprise": Move(str(REPRISE), str(REPRISE), OUR_PARTS)}
+_OURS: Final = {"reprise": Move(str(ROOT), str(ROOT), OUR_PARTS)}
 """By their names in `RunResult.folders`."""
 if sys.prefix != sys.base_prefix:
     _OURS["virtual environment"] = Move(sys.prefix, sys.prefix)

@@ -6,7 +6,7 @@ from functools import cache
 from hashlib import sha256
 from pathlib import Path
 
-from commands.campaign.project.files import PACKAGE_FOLDERS, hash_of, is_cache
+from reprise.commands.campaign.project.files import PACKAGE_FOLDERS, hash_of, is_cache
 
 
 def package_of(file: Path) -> Path | None:

@@ -9,14 +9,14 @@ from functools import cache
 from pathlib import Path
 from typing import Final
 
-from cluster.masking.mask import Mask, Secrets, is_ordinary
-from cluster.masking.recognition import is_generated
-from cluster.systems.compose.deployment import Deployment
-from cluster.systems.compose.surroundings import text_of
-from cluster.systems.secrets_around import FILES_OF_VARIABLES
-from cluster.worlds.masked_folder import spans_in
-from commands.campaign.project.files import hash_of
-from commands.campaign.project.masked_copies import text_in
+from reprise.cluster.masking.mask import Mask, Secrets, is_ordinary
+from reprise.cluster.masking.recognition import is_generated
+from reprise.cluster.systems.compose.deployment import Deployment
+from reprise.cluster.systems.compose.surroundings import text_of
+from reprise.cluster.systems.secrets_around import FILES_OF_VARIABLES
+from reprise.cluster.worlds.masked_folder import spans_in
+from reprise.commands.campaign.project.files import hash_of
+from reprise.commands.campaign.project.masked_copies import text_in
 
 _OF_KEYS: Final = (
     *(".netrc", ".pgpass", ".npmrc", ".pypirc", ".git-credentials"),

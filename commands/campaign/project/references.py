@@ -19,7 +19,7 @@ from itertools import islice, pairwise
 from pathlib import Path
 from typing import Final
 
-from commands.campaign.project.files import hash_of, is_installed, is_readable, source_of
+from reprise.commands.campaign.project.files import hash_of, is_installed, is_readable, source_of
 
 FILES_MAX: Final = 5_000
 _SCRIPT_BYTES_MAX: Final = 1 << 20

@@ -18,31 +18,31 @@ from typing import Any
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.node_names import name_services
-from cluster.rules import NEWEST_RULES, Rules
-from cluster.systems.attributes import check_attributes
-from cluster.systems.catalogue import GROUP, SHIPPED, registered_systems
-from cluster.systems.compose.composed import composed
-from cluster.systems.compose.loading import load_deployment
-from cluster.systems.compose.settings import python_client
-from cluster.systems.dependency import Dependency
-from cluster.systems.described import Description, described
-from cluster.systems.missing_library import with_remedy
-from cluster.systems.option_paths import with_folder
-from cluster.systems.services import named_groups, services_of
-from cluster.systems.system import System
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.images.command_files import with_test_commands
-from cluster.worlds.platforms import CONTROL_INSTEAD, linux_obstacle
-from commands.campaign.extras import require_client
-from harness.errors import UserMistake, allowed_names
-from harness.scenario import REFERENCE, Scenario
-from harness.text_files import read_bytes
-from harness.toml_places import located
-from harness.toml_reader import BYTES_MAX, read_toml, read_toml_text
-from harness.typed_values import converted
-from harness.user_files import load_module, missing_file, words_of
+from reprise.cluster.decoding import prepared
+from reprise.cluster.node_names import name_services
+from reprise.cluster.rules import NEWEST_RULES, Rules
+from reprise.cluster.systems.attributes import check_attributes
+from reprise.cluster.systems.catalogue import GROUP, SHIPPED, registered_systems
+from reprise.cluster.systems.compose.composed import composed
+from reprise.cluster.systems.compose.loading import load_deployment
+from reprise.cluster.systems.compose.settings import python_client
+from reprise.cluster.systems.dependency import Dependency
+from reprise.cluster.systems.described import Description, described
+from reprise.cluster.systems.missing_library import with_remedy
+from reprise.cluster.systems.option_paths import with_folder
+from reprise.cluster.systems.services import named_groups, services_of
+from reprise.cluster.systems.system import System
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.images.command_files import with_test_commands
+from reprise.cluster.worlds.platforms import CONTROL_INSTEAD, linux_obstacle
+from reprise.commands.campaign.extras import require_client
+from reprise.harness.errors import UserMistake, allowed_names
+from reprise.harness.scenario import REFERENCE, Scenario
+from reprise.harness.text_files import read_bytes
+from reprise.harness.toml_places import located
+from reprise.harness.toml_reader import BYTES_MAX, read_toml, read_toml_text
+from reprise.harness.typed_values import converted
+from reprise.harness.user_files import load_module, missing_file, words_of
 
 _KEY_MAX = 60
 _MESSAGE_MAX = 300

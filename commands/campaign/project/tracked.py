@@ -8,8 +8,8 @@ import subprocess
 from pathlib import Path
 from typing import Final
 
-from commands.campaign.project.git import git_output
-from commands.campaign.project.references import script_of
+from reprise.commands.campaign.project.git import git_output
+from reprise.commands.campaign.project.references import script_of
 
 _DOCUMENT_ENDINGS: Final = (".md", ".markdown", ".rst", ".adoc", ".pdf")
 _DOCUMENT_NAMES: Final = ("README", "LICENSE", "COPYING", "NOTICE", "CHANGELOG", "AUTHORS")

@@ -15,12 +15,17 @@ from typing import Any, Final
 
 import msgspec
 
-from commands.campaign.reference.differing_rows import with_differing_rows
-from commands.campaign.reference.step_watch import NODE_CODE, Step, StepWatch, without_breakpoints
-from commands.campaign.run.outcome import Finished
-from harness.records.explanation import CodePlaces, Excerpt, Frame
-from harness.scenario import Scenario
-from harness.store import RunFolder
+from reprise.commands.campaign.reference.differing_rows import with_differing_rows
+from reprise.commands.campaign.reference.step_watch import (
+    NODE_CODE,
+    Step,
+    StepWatch,
+    without_breakpoints,
+)
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.harness.records.explanation import CodePlaces, Excerpt, Frame
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import RunFolder
 
 FRAMES_MAX: Final = 6
 

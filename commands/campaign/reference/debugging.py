@@ -13,30 +13,30 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from itertools import count
 
-from cluster.worlds.reference.simulator.scheduler import DebuggerQuit
-from commands.campaign.reference.hunk_watch import Lines, lines_of_hunks, watching_lines
-from commands.campaign.reference.step_watch import (
+from reprise.cluster.worlds.reference.simulator.scheduler import DebuggerQuit
+from reprise.commands.campaign.reference.hunk_watch import Lines, lines_of_hunks, watching_lines
+from reprise.commands.campaign.reference.step_watch import (
     Step,
     StepWatch,
     running_step,
     without_breakpoints,
 )
-from commands.campaign.reference.wrong_step import (
+from reprise.commands.campaign.reference.wrong_step import (
     Visit,
     first_wrong_step,
     last_visit,
     nearest_event,
 )
-from commands.campaign.repeating.interface import Conclusion, Job, Look
-from commands.campaign.run.outcome import Finished
-from commands.campaign.run.replay import chosen_cause, failure_of
-from harness.checkers.finding import Finding
-from harness.checkers.finding_order import summary
-from harness.errors import UserMistake
-from harness.records.explanation import read_explanation
-from harness.records.failure_cause import causes_of, findings_of
-from harness.scenario import Scenario
-from reports.wording import event_phrase
+from reprise.commands.campaign.repeating.interface import Conclusion, Job, Look
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.run.replay import chosen_cause, failure_of
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.finding_order import summary
+from reprise.harness.errors import UserMistake
+from reprise.harness.records.explanation import read_explanation
+from reprise.harness.records.failure_cause import causes_of, findings_of
+from reprise.harness.scenario import Scenario
+from reprise.reports.wording import event_phrase
 
 _Tape = Mapping[str, list[int]]
 

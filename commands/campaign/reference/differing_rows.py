@@ -11,29 +11,37 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.reference.encryption.key_state import KEYS_ROW, decode_key_state
-from cluster.reference.encryption.registry_rows import REGISTRY_PREFIX, decode_key, decode_row
-from cluster.reference.machine.kv_requests import (
+from reprise.cluster.decoding import prepared
+from reprise.cluster.reference.encryption.key_state import KEYS_ROW, decode_key_state
+from reprise.cluster.reference.encryption.registry_rows import (
+    REGISTRY_PREFIX,
+    decode_key,
+    decode_row,
+)
+from reprise.cluster.reference.machine.kv_requests import (
     BATCH_MAX,
     KvRequest,
     decode_value,
     micro_operations,
 )
-from cluster.reference.machine.machine import StateMachine
-from cluster.reference.machine.outcome import Outcome
-from cluster.reference.machine.row_keys import SESSION_PREFIX, USER_PREFIX, VERSION_PREFIX
-from cluster.reference.machine.sessions import Session
-from cluster.reference.machine.versioned_rows import read_version
-from cluster.reference.raft.messages import Entry
-from cluster.reference.storage.state_store import StoreFailed
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.simulation import simulate_plan
-from commands.campaign.run.outcome import Finished
-from harness.checkers.reference.raft.committed_log import GroupLog, committed_logs, kv_requests
-from harness.checkers.reference.run_keys import revealed
-from harness.run_result import CheckerResult
+from reprise.cluster.reference.machine.machine import StateMachine
+from reprise.cluster.reference.machine.outcome import Outcome
+from reprise.cluster.reference.machine.row_keys import SESSION_PREFIX, USER_PREFIX, VERSION_PREFIX
+from reprise.cluster.reference.machine.sessions import Session
+from reprise.cluster.reference.machine.versioned_rows import read_version
+from reprise.cluster.reference.raft.messages import Entry
+from reprise.cluster.reference.storage.state_store import StoreFailed
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.simulation import simulate_plan
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.harness.checkers.reference.raft.committed_log import (
+    GroupLog,
+    committed_logs,
+    kv_requests,
+)
+from reprise.harness.checkers.reference.run_keys import revealed
+from reprise.harness.run_result import CheckerResult
 
 ROWS_MAX: Final = 20
 """Rows that a finding shows; ``rows_differing`` counts all."""

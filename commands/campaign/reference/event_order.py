@@ -17,16 +17,16 @@ from typing import Any
 
 import msgspec
 
-from cluster.trace import Appended, Event, RoleChanged
-from commands.campaign.reference.plan import TIMING_MS, Plan
-from commands.campaign.reference.recorded_run import schedule_of
-from harness.generator import SECOND_NS, refused_without_leader
-from harness.history.faults import healing_position
-from harness.history.operation import NEMESIS, Operation
-from harness.history.paired import other_ends
-from harness.scenario import FaultEntry, InOrder, OnEvent, Scenario
-from nemesis.reference.crash_replay import STRIKE_WAIT_NS
-from workloads.exact import EXACT, ExactStep
+from reprise.cluster.trace import Appended, Event, RoleChanged
+from reprise.commands.campaign.reference.plan import TIMING_MS, Plan
+from reprise.commands.campaign.reference.recorded_run import schedule_of
+from reprise.harness.generator import SECOND_NS, refused_without_leader
+from reprise.harness.history.faults import healing_position
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.paired import other_ends
+from reprise.harness.scenario import FaultEntry, InOrder, OnEvent, Scenario
+from reprise.nemesis.reference.crash_replay import STRIKE_WAIT_NS
+from reprise.workloads.exact import EXACT, ExactStep
 
 ARMING_S = 0.2
 """Seconds from the beginning of a fault until its crash point is armed, or its link cut, in a world

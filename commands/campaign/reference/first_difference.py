@@ -17,13 +17,13 @@ from typing import Final
 
 import msgspec
 
-from cluster.trace import Event
-from cluster.worlds.tape import Stream, Tape
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.simulation import simulate_plan
-from commands.campaign.run.outcome import Finished
-from harness.history.operation import Operation
-from harness.scenario import Scenario
+from reprise.cluster.trace import Event
+from reprise.cluster.worlds.tape import Stream, Tape
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.simulation import simulate_plan
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.harness.history.operation import Operation
+from reprise.harness.scenario import Scenario
 
 WATCHED_MAX: Final = 3
 """How often a run is watched: the first ones may by chance equal the run that it is

@@ -11,22 +11,22 @@ from typing import Final
 
 import msgspec
 
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.plan import ALWAYS, make_plan
-from commands.campaign.reference.world_abilities import ON_THIS_MACHINE
-from commands.campaign.run.outcome import Finished
-from harness.checkers.reference.durability.survived_crashes import (
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.plan import ALWAYS, make_plan
+from reprise.commands.campaign.reference.world_abilities import ON_THIS_MACHINE
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.harness.checkers.reference.durability.survived_crashes import (
     BEFORE_CRASH,
     BEFORE_MAJORITY_LOSS,
 )
-from harness.checkers.reference.registry.figures import TRIED_UNDER_KEYS, under_key
-from harness.checkers.reference.registry.key_model import KEY_AGES
-from harness.checkers.reference.replay_window import KILLS_IN_WINDOW
-from harness.run_result import RunResult
-from harness.scenario import Scenario
-from workloads.exact import EXACT
-from workloads.reference.aimed_faults import AIMED_KILL, AIMED_POWER_LOSS
-from workloads.reference.registry_keys import DATA_KEY, IN_TURN, allows_keys
+from reprise.harness.checkers.reference.registry.figures import TRIED_UNDER_KEYS, under_key
+from reprise.harness.checkers.reference.registry.key_model import KEY_AGES
+from reprise.harness.checkers.reference.replay_window import KILLS_IN_WINDOW
+from reprise.harness.run_result import RunResult
+from reprise.harness.scenario import Scenario
+from reprise.workloads.exact import EXACT
+from reprise.workloads.reference.aimed_faults import AIMED_KILL, AIMED_POWER_LOSS
+from reprise.workloads.reference.registry_keys import DATA_KEY, IN_TURN, allows_keys
 
 _WORKLOAD: Final = "registry"
 

@@ -9,10 +9,10 @@ from contextlib import contextmanager
 from types import FrameType
 from typing import Any
 
-from cluster.worlds.reference.simulator.node_slot import NodeSlot
-from commands.campaign.project.commits import text_at
-from commands.campaign.reference.step_watch import NODE_CODE
-from harness.records.changes import Hunk, lines_today
+from reprise.cluster.worlds.reference.simulator.node_slot import NodeSlot
+from reprise.commands.campaign.project.commits import text_at
+from reprise.commands.campaign.reference.step_watch import NODE_CODE
+from reprise.harness.records.changes import Hunk, lines_today
 
 Lines = Mapping[str, set[int]]
 """By the path of a file."""

@@ -7,12 +7,12 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.reference.bugs.catalogue import CATALOGUE
-from commands.campaign.extras import has_cipher
-from commands.campaign.reference.guarantees import AIMED_FAULTS, EARNING, GUARANTEES
-from harness.scenario import Scenario
-from workloads.reference.aimed_faults import AIMED_KILL, AIMED_SNAPSHOT
-from workloads.reference.registry_keys import DATA_KEY, IN_TURN, KEY_OPTIONS, allows_keys
+from reprise.cluster.reference.bugs.catalogue import CATALOGUE
+from reprise.commands.campaign.extras import has_cipher
+from reprise.commands.campaign.reference.guarantees import AIMED_FAULTS, EARNING, GUARANTEES
+from reprise.harness.scenario import Scenario
+from reprise.workloads.reference.aimed_faults import AIMED_KILL, AIMED_SNAPSHOT
+from reprise.workloads.reference.registry_keys import DATA_KEY, IN_TURN, KEY_OPTIONS, allows_keys
 
 MAIN_WORKLOAD: Final = "registry"
 

@@ -14,15 +14,15 @@ from typing import Any
 
 import msgspec
 
-from cluster.reference.bugs.catalogue import node_parts
-from cluster.reference.machine.components import Components
-from cluster.reference.node.config import NodeConfig
-from cluster.worlds.reference.simulator.network import LinkModel
-from cluster.worlds.reference.simulator.world import SimOptions
-from cluster.worlds.tape import Stream, Tape
-from commands.campaign.reference.world_abilities import named_nemeses
-from commands.campaign.run.options import check_options
-from commands.campaign.run.shared_plan import (
+from reprise.cluster.reference.bugs.catalogue import node_parts
+from reprise.cluster.reference.machine.components import Components
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.worlds.reference.simulator.network import LinkModel
+from reprise.cluster.worlds.reference.simulator.world import SimOptions
+from reprise.cluster.worlds.tape import Stream, Tape
+from reprise.commands.campaign.reference.world_abilities import named_nemeses
+from reprise.commands.campaign.run.options import check_options
+from reprise.commands.campaign.run.shared_plan import (
     WARM_UP_NS,
     Planned,
     exact_package,
@@ -31,33 +31,33 @@ from commands.campaign.run.shared_plan import (
     random_packages,
     with_ending,
 )
-from harness.checkers.reference.run_keys import KEK
-from harness.checkers.run.availability import CATCH_UP, LAST_WRITE
-from harness.checkers.run.wall_clocks import WallClocks
-from harness.errors import UserMistake
-from harness.fault_names import (
+from reprise.harness.checkers.reference.run_keys import KEK
+from reprise.harness.checkers.run.availability import CATCH_UP, LAST_WRITE
+from reprise.harness.checkers.run.wall_clocks import WallClocks
+from reprise.harness.errors import UserMistake
+from reprise.harness.fault_names import (
     fault_name,
     listed_faults,
 )
-from harness.generator import NOTHING, SECOND_NS, Generatorish, limit, phases, time_limit
-from harness.runner.client import NO_CLIENT
-from harness.runner.test import Workload, triggers_of
-from harness.scenario import CRASH_REPLAY, PROFILE, REFERENCE, Scenario
-from nemesis.aim import aimed
-from nemesis.catalogue import NEED_NOT_SURVIVE, NEMESES, strikes_of
-from nemesis.episodes.schedule import EPISODES
-from nemesis.package import Package
-from nemesis.reference.catch_up import CatchUpNemesis
-from nemesis.reference.episode_schedule import MADE_OF
-from nemesis.reference.exact import ExactNemesis
-from nemesis.reference.exact_run import exact_ending, exact_nemeses
-from nemesis.reference.last_write import LastWriteNemesis
-from nemesis.reference.membership import SPARES, MembershipNemesis
-from nemesis.reference.point_names import points_to_watch
-from nemesis.reference.restart_halted import RestartHaltedNemesis
-from nemesis.reference.snapshot import SnapshotNemesis
-from workloads.catalogue import WORKLOADS
-from workloads.exact import CLOSING, EXACT, continued, exact_load
+from reprise.harness.generator import NOTHING, SECOND_NS, Generatorish, limit, phases, time_limit
+from reprise.harness.runner.client import NO_CLIENT
+from reprise.harness.runner.test import Workload, triggers_of
+from reprise.harness.scenario import CRASH_REPLAY, PROFILE, REFERENCE, Scenario
+from reprise.nemesis.aim import aimed
+from reprise.nemesis.catalogue import NEED_NOT_SURVIVE, NEMESES, strikes_of
+from reprise.nemesis.episodes.schedule import EPISODES
+from reprise.nemesis.package import Package
+from reprise.nemesis.reference.catch_up import CatchUpNemesis
+from reprise.nemesis.reference.episode_schedule import MADE_OF
+from reprise.nemesis.reference.exact import ExactNemesis
+from reprise.nemesis.reference.exact_run import exact_ending, exact_nemeses
+from reprise.nemesis.reference.last_write import LastWriteNemesis
+from reprise.nemesis.reference.membership import SPARES, MembershipNemesis
+from reprise.nemesis.reference.point_names import points_to_watch
+from reprise.nemesis.reference.restart_halted import RestartHaltedNemesis
+from reprise.nemesis.reference.snapshot import SnapshotNemesis
+from reprise.workloads.catalogue import WORKLOADS
+from reprise.workloads.exact import CLOSING, EXACT, continued, exact_load
 
 _MS = 1_000_000
 MODES = ("data", "data", "data", "every", "snapshot")

@@ -15,18 +15,26 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.reference.node.crash_points import VERSION_POINTS
-from cluster.worlds.tape import Stream
-from commands.campaign.extras import has_cipher
-from commands.campaign.reference.main_job import MAIN_WORKLOAD, as_main_job
-from commands.campaign.seeds.settings import draw_fields, draw_options, pick
-from harness.scenario import NO_NEMESIS, PROFILE, SURVIVABLE, After, At, FaultEntry, Scenario
-from nemesis.episodes.schedule import EPISODES
-from nemesis.episodes.steps import EPISODE
-from nemesis.reference.point_names import points_matching
-from workloads.catalogue import WORKLOADS
-from workloads.exact import EXACT
-from workloads.reference.registry_keys import DATA_KEY, allows_keys, has_data_keys
+from reprise.cluster.reference.node.crash_points import VERSION_POINTS
+from reprise.cluster.worlds.tape import Stream
+from reprise.commands.campaign.extras import has_cipher
+from reprise.commands.campaign.reference.main_job import MAIN_WORKLOAD, as_main_job
+from reprise.commands.campaign.seeds.settings import draw_fields, draw_options, pick
+from reprise.harness.scenario import (
+    NO_NEMESIS,
+    PROFILE,
+    SURVIVABLE,
+    After,
+    At,
+    FaultEntry,
+    Scenario,
+)
+from reprise.nemesis.episodes.schedule import EPISODES
+from reprise.nemesis.episodes.steps import EPISODE
+from reprise.nemesis.reference.point_names import points_matching
+from reprise.workloads.catalogue import WORKLOADS
+from reprise.workloads.exact import EXACT
+from reprise.workloads.reference.registry_keys import DATA_KEY, allows_keys, has_data_keys
 
 Changes = dict[str, Any]
 """Fields of a scenario; `options` are added to its own."""

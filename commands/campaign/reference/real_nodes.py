@@ -10,24 +10,24 @@ from typing import Any
 
 import msgspec
 
-from cluster.entry_writes import writes_in
-from cluster.worlds.hosts.ssh.addresses import SshAccess
-from cluster.worlds.real_time.log_watch import LogWatch
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.real_worlds import make_world
-from commands.campaign.reference.refused_disks import refused_disks
-from commands.campaign.run.outcome import Finished, final_state, judge_run
-from commands.campaign.run.world_errors import world_errors
-from harness.checkers.reference.first_cause import explain_findings
-from harness.checkers.reference.raft.invariants import RaftChecker
-from harness.generator import SECOND_NS
-from harness.history.journal import Journal
-from harness.runner.interpreter import run as interpret
-from harness.scenario import NO_NEMESIS, Scenario, dump_scenario
-from harness.store import RunFolder
-from nemesis.episodes.waits import wait_until
-from nemesis.targets import leader_of
+from reprise.cluster.entry_writes import writes_in
+from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
+from reprise.cluster.worlds.real_time.log_watch import LogWatch
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.real_worlds import make_world
+from reprise.commands.campaign.reference.refused_disks import refused_disks
+from reprise.commands.campaign.run.outcome import Finished, final_state, judge_run
+from reprise.commands.campaign.run.world_errors import world_errors
+from reprise.harness.checkers.reference.first_cause import explain_findings
+from reprise.harness.checkers.reference.raft.invariants import RaftChecker
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.history.journal import Journal
+from reprise.harness.runner.interpreter import run as interpret
+from reprise.harness.scenario import NO_NEMESIS, Scenario, dump_scenario
+from reprise.harness.store import RunFolder
+from reprise.nemesis.episodes.waits import wait_until
+from reprise.nemesis.targets import leader_of
 
 _FIRST_LEADER_NS = 10 * SECOND_NS
 """A cluster that has elected nobody by then gets its load and its faults all the same."""

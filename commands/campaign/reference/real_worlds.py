@@ -6,17 +6,17 @@ import os
 from pathlib import Path
 from typing import Any, Final
 
-from cluster.worlds.hosts.ssh.addresses import SshAccess
-from cluster.worlds.linux.machine_speed import slowdown
-from cluster.worlds.reference.docker.image import node_image
-from cluster.worlds.reference.docker.world import DockerOptions, DockerWorld
-from cluster.worlds.reference.local.world import LocalOptions, LocalWorld
-from cluster.worlds.reference.processes.world import ProcessWorld
-from cluster.worlds.reference.ssh.world import SshOptions, SshWorld
-from commands.campaign.reference.guarantees import prefers_mounted_disks
-from commands.campaign.reference.plan import Plan
-from commands.campaign.run.places import Say, ignore, image_builder, reach_from_environment
-from harness.generator import SECOND_NS
+from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
+from reprise.cluster.worlds.linux.machine_speed import slowdown
+from reprise.cluster.worlds.reference.docker.image import node_image
+from reprise.cluster.worlds.reference.docker.world import DockerOptions, DockerWorld
+from reprise.cluster.worlds.reference.local.world import LocalOptions, LocalWorld
+from reprise.cluster.worlds.reference.processes.world import ProcessWorld
+from reprise.cluster.worlds.reference.ssh.world import SshOptions, SshWorld
+from reprise.commands.campaign.reference.guarantees import prefers_mounted_disks
+from reprise.commands.campaign.reference.plan import Plan
+from reprise.commands.campaign.run.places import Say, ignore, image_builder, reach_from_environment
+from reprise.harness.generator import SECOND_NS
 
 
 def make_world(plan: Plan, directory: Path, reach: SshAccess | None = None) -> ProcessWorld:
@@ -37,7 +37,12 @@ def make_world(plan: Plan, directory: Path, reach: SshAccess | None = None) -> P
     if plan.surroundings.kek:
         options["kek"] = plan.surroundings.kek
     if scenario.bug or compat:
-        options["parts"] = ("cluster.reference.bugs.catalogue", "node_parts", scenario.bug, compat)
+        options["parts"] = (
+            "reprise.cluster.reference.bugs.catalogue",
+            "node_parts",
+            scenario.bug,
+            compat,
+        )
     reach = reach or reach_from_environment(os.environ)
     return _WORLDS[scenario.world](plan, directory, reach, options)
 

@@ -7,21 +7,21 @@ from typing import Any
 
 import msgspec
 
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.plan import Plan, make_plan
-from commands.campaign.shrink.recorded_schedule import (
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.plan import Plan, make_plan
+from reprise.commands.campaign.shrink.recorded_schedule import (
     RecordedSchedule,
     client_invocations,
     load_of,
     step_of,
 )
-from harness.generator import SECOND_NS
-from harness.history.faults import healing_position, nemesis_invocations
-from harness.history.operation import Operation
-from harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
-from harness.store import RunFolder
-from nemesis.catalogue import OPERATIONS
-from workloads.exact import CLOSING, EXACT
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.history.faults import healing_position, nemesis_invocations
+from reprise.harness.history.operation import Operation
+from reprise.harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
+from reprise.harness.store import RunFolder
+from reprise.nemesis.catalogue import OPERATIONS
+from reprise.workloads.exact import CLOSING, EXACT
 
 _MS = 1_000_000
 

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from cluster.trace import Stopped
-from cluster.worlds.world import World
+from reprise.cluster.trace import Stopped
+from reprise.cluster.worlds.world import World
 
 
 async def refused_disks(world: World) -> dict[str, dict[str, Any]]:

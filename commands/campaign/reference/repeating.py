@@ -4,18 +4,18 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from commands.campaign.reference.event_order import scenario_by_events
-from commands.campaign.reference.recorded_run import recorded_plan
-from commands.campaign.reference.replay_until import replay_until
-from commands.campaign.reference.shrink.exact import shrink
-from commands.campaign.reference.simulation import simulate
-from commands.campaign.repeating.interface import Conclusion, Job, Look, Repeating
-from commands.campaign.run.outcome import Finished
-from commands.campaign.run.replay import chosen_cause, replay
-from commands.campaign.shrink.result_folder import ShrunkFolder
-from harness.errors import UserMistake
-from harness.scenario import Known, Scenario, load_scenario
-from harness.store import RunFolder
+from reprise.commands.campaign.reference.event_order import scenario_by_events
+from reprise.commands.campaign.reference.recorded_run import recorded_plan
+from reprise.commands.campaign.reference.replay_until import replay_until
+from reprise.commands.campaign.reference.shrink.exact import shrink
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.commands.campaign.repeating.interface import Conclusion, Job, Look, Repeating
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.run.replay import chosen_cause, replay
+from reprise.commands.campaign.shrink.result_folder import ShrunkFolder
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import Known, Scenario, load_scenario
+from reprise.harness.store import RunFolder
 
 SHRINK_BUDGET_S: Final = 60.0
 
@@ -51,7 +51,7 @@ class ReferenceRepeating(Repeating):
         look.check(job.run.read_results(), others=[])
         if look.debugged is None and look.until_s is not None:
             return replay_until(job, scenario, look.until_s)
-        from commands.campaign.reference.debugging import debug  # noqa: PLC0415 - seeds need no pdb
+        from reprise.commands.campaign.reference.debugging import debug  # noqa: PLC0415 - seeds need no pdb
 
         return debug(job, scenario, look)
 

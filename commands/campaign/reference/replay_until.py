@@ -8,17 +8,17 @@ from typing import Any
 
 import msgspec
 
-from cluster.trace import Event
-from cluster.worlds.reference.simulator.files import contents
-from cluster.worlds.reference.simulator.world import SimWorld
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.simulation import simulate_plan
-from commands.campaign.repeating.interface import Conclusion, Job
-from commands.campaign.systems.repeats import folder_for_repeats
-from harness.errors import UserMistake
-from harness.scenario import Scenario
-from harness.store import RunFolder
+from reprise.cluster.trace import Event
+from reprise.cluster.worlds.reference.simulator.files import contents
+from reprise.cluster.worlds.reference.simulator.world import SimWorld
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.simulation import simulate_plan
+from reprise.commands.campaign.repeating.interface import Conclusion, Job
+from reprise.commands.campaign.systems.repeats import folder_for_repeats
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import RunFolder
 
 _SHOWN = "{role} in term {term}, log to {last_index}, commit index {commit}, applied {applied}"
 

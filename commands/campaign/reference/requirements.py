@@ -8,23 +8,23 @@ from __future__ import annotations
 
 import msgspec
 
-from cluster.worlds.disks.mounted.power_disk import require_mount
-from cluster.worlds.tape import Tape
-from commands.campaign.extras import require_encryption
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.world_abilities import (
+from reprise.cluster.worlds.disks.mounted.power_disk import require_mount
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.extras import require_encryption
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.world_abilities import (
     CAPABILITIES,
     ON_THIS_MACHINE,
     supported_faults,
 )
-from commands.campaign.run.options import check_options
-from commands.campaign.run.world_errors import UnsupportedByWorld, world_errors
-from harness.errors import UserMistake
-from harness.fault_names import listed_needs
-from harness.scenario import Scenario, workloads_in
-from workloads.antithesis import TEST_COMMANDS
-from workloads.catalogue import WORKLOADS
-from workloads.listed_values import check_listed_values
+from reprise.commands.campaign.run.options import check_options
+from reprise.commands.campaign.run.world_errors import UnsupportedByWorld, world_errors
+from reprise.harness.errors import UserMistake
+from reprise.harness.fault_names import listed_needs
+from reprise.harness.scenario import Scenario, workloads_in
+from reprise.workloads.antithesis import TEST_COMMANDS
+from reprise.workloads.catalogue import WORKLOADS
+from reprise.workloads.listed_values import check_listed_values
 
 
 def check_requirements(scenario: Scenario) -> None:

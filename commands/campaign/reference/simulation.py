@@ -10,24 +10,24 @@ from typing import Any
 
 import msgspec
 
-from cluster.reference.storage.vfs import seed_sqlite_randomness
-from cluster.trace import Event
-from cluster.worlds.reference.simulator.livelock import Livelock
-from cluster.worlds.reference.simulator.world import SimWorld
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.plan import Plan, make_plan
-from commands.campaign.reference.refused_disks import refused_disks
-from commands.campaign.run.cutting_off import OutOfTime, for_safety, is_cut
-from commands.campaign.run.outcome import Finished, final_state, judge_run
-from commands.campaign.run.stages import report_simulated
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.reference.first_cause import explain_findings
-from harness.checkers.reference.livelock import LivelockFound
-from harness.checkers.reference.raft.invariants import RaftInvariants
-from harness.history.journal import Journal
-from harness.history.operation import Operation
-from harness.runner.interpreter import run as interpret
-from harness.scenario import Scenario
+from reprise.cluster.reference.storage.vfs import seed_sqlite_randomness
+from reprise.cluster.trace import Event
+from reprise.cluster.worlds.reference.simulator.livelock import Livelock
+from reprise.cluster.worlds.reference.simulator.world import SimWorld
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.plan import Plan, make_plan
+from reprise.commands.campaign.reference.refused_disks import refused_disks
+from reprise.commands.campaign.run.cutting_off import OutOfTime, for_safety, is_cut
+from reprise.commands.campaign.run.outcome import Finished, final_state, judge_run
+from reprise.commands.campaign.run.stages import report_simulated
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.reference.first_cause import explain_findings
+from reprise.harness.checkers.reference.livelock import LivelockFound
+from reprise.harness.checkers.reference.raft.invariants import RaftInvariants
+from reprise.harness.history.journal import Journal
+from reprise.harness.history.operation import Operation
+from reprise.harness.runner.interpreter import run as interpret
+from reprise.harness.scenario import Scenario
 
 
 class _Online:

@@ -19,14 +19,14 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from cluster import reference
-from cluster.reference.raft.core import Raft
-from cluster.trace import Applied, Committed, Event, Halted, RoleChanged, Stopped
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.simulation import simulate_plan
-from commands.campaign.run.outcome import Finished
-from harness.scenario import Scenario
+from reprise.cluster import reference
+from reprise.cluster.reference.raft.core import Raft
+from reprise.cluster.trace import Applied, Committed, Event, Halted, RoleChanged, Stopped
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.simulation import simulate_plan
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.harness.scenario import Scenario
 
 NODE_CODE: Final = Path(reference.__file__).parent
 _REPORTING_FILES: Final = ("crash_points.py", "probe.py", "trace_events.py")

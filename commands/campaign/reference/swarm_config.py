@@ -15,9 +15,9 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.worlds.tape import Stream
-from commands.campaign.reference.world_abilities import named_nemeses
-from harness.scenario import PROFILE, SURVIVABLE, Scenario
+from reprise.cluster.worlds.tape import Stream
+from reprise.commands.campaign.reference.world_abilities import named_nemeses
+from reprise.harness.scenario import PROFILE, SURVIVABLE, Scenario
 
 _FIELDS: Final[dict[str, tuple[Any, ...]]] = {
     "nodes": (3, 3, 5, 5, 5),

@@ -10,8 +10,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from commands.campaign.run.shared_plan import expand_groups, possible_nemeses
-from harness.scenario import Scenario
+from reprise.commands.campaign.run.shared_plan import expand_groups, possible_nemeses
+from reprise.harness.scenario import Scenario
 
 _PROCESSES = frozenset(
     {"kill", "power", "pause", "cut", "crash-points", "inspect", "disk-dump", "membership"}

@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from typing import NamedTuple
 
-from cluster.trace import Event, ReadAnswered
-from harness.checkers.finding import Finding
-from harness.history.operation import Operation
-from reports.finding_operations import compared_operations, named_operations
+from reprise.cluster.trace import Event, ReadAnswered
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.history.operation import Operation
+from reprise.reports.finding_operations import compared_operations, named_operations
 
 
 class WrongStep(NamedTuple):

@@ -18,11 +18,11 @@ from typing import Final, Literal
 
 import msgspec
 
-from cluster.worlds.file_tree import entries_below, is_folder
-from commands.campaign.systems.repeats import OTHERWISE, PASSED, REPLAYED
-from harness.errors import UserMistake
-from harness.records.shrunk import SHRUNK
-from harness.store import hide_from_pytest, write_atomically
+from reprise.cluster.worlds.file_tree import entries_below, is_folder
+from reprise.commands.campaign.systems.repeats import OTHERWISE, PASSED, REPLAYED
+from reprise.harness.errors import UserMistake
+from reprise.harness.records.shrunk import SHRUNK
+from reprise.harness.store import hide_from_pytest, write_atomically
 
 Replacer = Literal["replay", "shrink"]
 

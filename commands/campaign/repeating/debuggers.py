@@ -10,9 +10,9 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.ledger import legible
-from cluster.worlds.hosts.simulator.fixed_world import RUN
-from commands.campaign.systems.python_stacks import find_py_spy, runs_python
+from reprise.cluster.ledger import legible
+from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN
+from reprise.commands.campaign.systems.python_stacks import find_py_spy, runs_python
 
 _SHELLS = ("sh", "ash", "bash", "dash", "zsh", "busybox")
 _PROCESSES_SHOWN, _TITLE_LENGTH = 20, 72

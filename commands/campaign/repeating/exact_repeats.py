@@ -11,18 +11,18 @@ from typing import Any, Final
 
 import msgspec
 
-from commands.campaign.project.libraries import LIBRARY, PROGRAM, SYSTEM_FILE
-from commands.campaign.project.moves import moves_since
-from commands.campaign.repeating.interface import Conclusion, Job
-from commands.campaign.run.evidence import keeping_evidence
-from commands.campaign.run.outcome import Finished, store_stacks
-from commands.campaign.run.replay import chosen_cause, replay
-from commands.campaign.run.storing import store_finished
-from commands.campaign.shrink.further_seeds import Outcomes, further_seeds, outcome_of
-from commands.campaign.shrink.result_folder import ShrunkFolder
-from commands.campaign.shrink.simulated import shrink_simulated
-from commands.campaign.systems.controlled_run import with_disk_control
-from commands.campaign.systems.repeats import (
+from reprise.commands.campaign.project.libraries import LIBRARY, PROGRAM, SYSTEM_FILE
+from reprise.commands.campaign.project.moves import moves_since
+from reprise.commands.campaign.repeating.interface import Conclusion, Job
+from reprise.commands.campaign.run.evidence import keeping_evidence
+from reprise.commands.campaign.run.outcome import Finished, store_stacks
+from reprise.commands.campaign.run.replay import chosen_cause, replay
+from reprise.commands.campaign.run.storing import store_finished
+from reprise.commands.campaign.shrink.further_seeds import Outcomes, further_seeds, outcome_of
+from reprise.commands.campaign.shrink.result_folder import ShrunkFolder
+from reprise.commands.campaign.shrink.simulated import shrink_simulated
+from reprise.commands.campaign.systems.controlled_run import with_disk_control
+from reprise.commands.campaign.systems.repeats import (
     CHANGED_BUDGET_S,
     IN_PROGRESS,
     PASSED,
@@ -34,17 +34,17 @@ from commands.campaign.systems.repeats import (
     rate_words,
     recorded_failure,
 )
-from commands.campaign.systems.resolved_run import resolve
-from commands.campaign.systems.simulation import first_difference, simulate_system
-from harness.checkers.run.disk_control import DiskControl
-from harness.errors import UserMistake
-from harness.records.explanation import read_explanation
-from harness.records.failure_cause import Cause
-from harness.records.shrunk import shrunk_run, smallest_run
-from harness.run_result import RunResult
-from harness.scenario import Scenario, load_scenario
-from harness.store import RunFolder
-from reports.crash_lines import main_crash_lines
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.commands.campaign.systems.simulation import first_difference, simulate_system
+from reprise.harness.checkers.run.disk_control import DiskControl
+from reprise.harness.errors import UserMistake
+from reprise.harness.records.explanation import read_explanation
+from reprise.harness.records.failure_cause import Cause
+from reprise.harness.records.shrunk import shrunk_run, smallest_run
+from reprise.harness.run_result import RunResult
+from reprise.harness.scenario import Scenario, load_scenario
+from reprise.harness.store import RunFolder
+from reprise.reports.crash_lines import main_crash_lines
 
 RUNS_AFTER_A_CHANGE: Final = 30
 """A bug that shows in one run of seven passes so many once in a hundred times."""
@@ -122,7 +122,7 @@ def replay_exactly(job: Job, times: int | None) -> Conclusion:
     If that has a reason, such as an edit of the program, further seeds show whether its failure is
     gone; then `times` is the number of all runs.
     """
-    from reports.loading import write_report  # noqa: PLC0415 - workers need no pages
+    from reprise.reports.loading import write_report  # noqa: PLC0415 - workers need no pages
 
     end_s = math.inf if times else time.monotonic() + CHANGED_BUDGET_S
     replaying = _Replay(job)

@@ -8,16 +8,16 @@ from typing import Any, Literal, Protocol
 
 import msgspec
 
-from cluster.worlds.hosts.ssh.addresses import SshAccess
-from commands.campaign.project.copies import ProgramCopy
-from commands.campaign.run.places import ignore
-from commands.campaign.shrink.result_folder import ShrunkFolder
-from commands.campaign.shrink.wording import describe_shrunk
-from harness.errors import UserMistake, allowed_names
-from harness.run_result import RunResult
-from harness.scenario import Known, Scenario
-from harness.store import RunFolder, open_run
-from reports.crash_lines import main_crash_lines
+from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
+from reprise.commands.campaign.project.copies import ProgramCopy
+from reprise.commands.campaign.run.places import ignore
+from reprise.commands.campaign.shrink.result_folder import ShrunkFolder
+from reprise.commands.campaign.shrink.wording import describe_shrunk
+from reprise.harness.errors import UserMistake, allowed_names
+from reprise.harness.run_result import RunResult
+from reprise.harness.scenario import Known, Scenario
+from reprise.harness.store import RunFolder, open_run
+from reprise.reports.crash_lines import main_crash_lines
 
 
 class _Progress(Protocol):
@@ -99,8 +99,8 @@ class Conclusion(msgspec.Struct, frozen=True, kw_only=True):
     @classmethod
     def of_shrinking(cls, summary: dict[str, Any], shrunk: ShrunkFolder) -> Conclusion:
         """Return the conclusion of shrinking in simulation."""
-        from reports.loading import write_report  # noqa: PLC0415 - workers need no pages
-        from reports.shrink_page import write_shrink_page  # noqa: PLC0415 - workers need no pages
+        from reprise.reports.loading import write_report  # noqa: PLC0415 - workers need no pages
+        from reprise.reports.shrink_page import write_shrink_page  # noqa: PLC0415 - workers need no pages
 
         def write_pages() -> None:
             write_report(shrunk.run)

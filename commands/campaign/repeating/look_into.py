@@ -8,17 +8,17 @@ from typing import Any
 
 import msgspec
 
-from cluster.worlds.hosts.simulator.server import Ending
-from commands.campaign.project.moves import moves_since
-from commands.campaign.repeating.debuggers import debugger_lines, stopped_processes
-from commands.campaign.repeating.exact_repeats import stored_scenario
-from commands.campaign.repeating.interface import Conclusion, Job, Look
-from commands.campaign.systems.resolved_run import resolve
-from commands.campaign.systems.simulation import run_simulator
-from harness.errors import RunFailed, UserMistake
-from harness.records.armed_crashes import ArmedCrash, armed_crashes
-from harness.store import RunFolder
-from reports.crash_lines import until_option
+from reprise.cluster.worlds.hosts.simulator.server import Ending
+from reprise.commands.campaign.project.moves import moves_since
+from reprise.commands.campaign.repeating.debuggers import debugger_lines, stopped_processes
+from reprise.commands.campaign.repeating.exact_repeats import stored_scenario
+from reprise.commands.campaign.repeating.interface import Conclusion, Job, Look
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.commands.campaign.systems.simulation import run_simulator
+from reprise.harness.errors import RunFailed, UserMistake
+from reprise.harness.records.armed_crashes import ArmedCrash, armed_crashes
+from reprise.harness.store import RunFolder
+from reprise.reports.crash_lines import until_option
 
 _BEFORE_END_NS = 4000
 """A replay stops only at a system call; the last before a node ends is within this time."""

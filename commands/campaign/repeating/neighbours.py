@@ -19,11 +19,11 @@ from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar
 
 from msgspec.structs import replace
 
-from cluster.crash_points import ALL_POINTS, FAILURE_POINTS
-from harness.checkers.run.crash_facts import has_struck_alike
-from harness.checkers.run.episode_facts import IN_PLACE_OF_CRASH, UNTIL_CRASH
-from harness.records.fix_evidence import NO_FAULTS, NO_RULE, Lack
-from harness.scenario import FaultEntry, Scenario
+from reprise.cluster.crash_points import ALL_POINTS, FAILURE_POINTS
+from reprise.harness.checkers.run.crash_facts import has_struck_alike
+from reprise.harness.checkers.run.episode_facts import IN_PLACE_OF_CRASH, UNTIL_CRASH
+from reprise.harness.records.fix_evidence import NO_FAULTS, NO_RULE, Lack
+from reprise.harness.scenario import FaultEntry, Scenario
 
 _Run = TypeVar("_Run")
 _Run_co = TypeVar("_Run_co", covariant=True)

@@ -10,22 +10,22 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.worlds.platforms import require_simulator
-from commands.campaign.repeating.interface import Conclusion, Job, Look, Repeating
-from commands.campaign.run.world_errors import world_errors
-from commands.campaign.shrink.statistical import describe_shrunk, shrink_system
-from commands.campaign.systems.lives.stored_state import read_state
-from commands.campaign.systems.recorded_faults import written_down
-from commands.campaign.systems.repeats import (
+from reprise.cluster.worlds.platforms import require_simulator
+from reprise.commands.campaign.repeating.interface import Conclusion, Job, Look, Repeating
+from reprise.commands.campaign.run.world_errors import world_errors
+from reprise.commands.campaign.shrink.statistical import describe_shrunk, shrink_system
+from reprise.commands.campaign.systems.lives.stored_state import read_state
+from reprise.commands.campaign.systems.recorded_faults import written_down
+from reprise.commands.campaign.systems.repeats import (
     TIMES,
     Failure,
     describe_repeats,
     recorded_failure,
     repeat_failure,
 )
-from harness.scenario import Scenario, load_scenario
-from harness.store import RunFolder, open_run
-from reports.wording import counted
+from reprise.harness.scenario import Scenario, load_scenario
+from reprise.harness.store import RunFolder, open_run
+from reprise.reports.wording import counted
 
 SHRINK_BUDGET_S: Final = 300.0
 
@@ -35,7 +35,7 @@ class SystemRepeating(Repeating):
 
     def replay(self, job: Job, times: int | None) -> Conclusion:
         if _is_simulated(job):
-            from commands.campaign.repeating.exact_repeats import replay_exactly
+            from reprise.commands.campaign.repeating.exact_repeats import replay_exactly
 
             return replay_exactly(job, times)
         failure = msgspec.structs.replace(_prepared_failure(job), state=read_state(job.run))
@@ -60,7 +60,7 @@ class SystemRepeating(Repeating):
     def look_into(self, job: Job, look: Look) -> Conclusion:
         if not _is_simulated(job):
             return super().look_into(job, look)
-        from commands.campaign.repeating.look_into import look_into
+        from reprise.commands.campaign.repeating.look_into import look_into
 
         return look_into(job, look)
 
@@ -71,7 +71,7 @@ class SystemRepeating(Repeating):
 
     def shrink(self, job: Job, budget_s: float | None, jobs: int) -> Conclusion:
         if _is_simulated(job):
-            from commands.campaign.repeating.exact_repeats import shrink_exactly
+            from reprise.commands.campaign.repeating.exact_repeats import shrink_exactly
 
             return shrink_exactly(job, budget_s or SHRINK_BUDGET_S, jobs)
         failure = _prepared_failure(job)
@@ -104,7 +104,7 @@ def _concluded(
     """Return the conclusion of repeats; their `summary` names the scenario of the one that was
     kept. The `changed` runs get a new report too.
     """
-    from reports.loading import write_report
+    from reprise.reports.loading import write_report
 
     def write_pages() -> None:
         for run in (open_run(Path(summary["scenario"]).parent), *changed):

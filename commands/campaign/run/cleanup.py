@@ -10,12 +10,12 @@ from __future__ import annotations
 
 from contextlib import closing
 
-from cluster.worlds.disks.mounted.mount_table import unmount_stale
-from cluster.worlds.disks.mounted.power_disk import remove_stale
-from cluster.worlds.hosts.docker.cleanup import remove_leftovers
-from cluster.worlds.hosts.docker.daemon import connect
-from cluster.worlds.linux.cleanup import end_leftovers, lists_directory, runtime_directory
-from cluster.worlds.linux.repair_journal import repair
+from reprise.cluster.worlds.disks.mounted.mount_table import unmount_stale
+from reprise.cluster.worlds.disks.mounted.power_disk import remove_stale
+from reprise.cluster.worlds.hosts.docker.cleanup import remove_leftovers
+from reprise.cluster.worlds.hosts.docker.daemon import connect
+from reprise.cluster.worlds.linux.cleanup import end_leftovers, lists_directory, runtime_directory
+from reprise.cluster.worlds.linux.repair_journal import repair
 
 
 def clean_up_killed_runs(*, containers: bool) -> list[str]:

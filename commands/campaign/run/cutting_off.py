@@ -16,11 +16,11 @@ from typing import Final, TypeVar
 
 import msgspec
 
-from cluster.worlds.time_spent import longest_words
-from commands.campaign.run.shared_plan import Planned
-from commands.campaign.run.stages import StageTimes, listening
-from harness.checkers.run.cut_off import Unfinished, Wait
-from harness.verdict import safety_checkers
+from reprise.cluster.worlds.time_spent import longest_words
+from reprise.commands.campaign.run.shared_plan import Planned
+from reprise.commands.campaign.run.stages import StageTimes, listening
+from reprise.harness.checkers.run.cut_off import Unfinished, Wait
+from reprise.harness.verdict import safety_checkers
 
 LOOK_S: Final = 0.05
 """How often a run in real time looks whether its time is up."""

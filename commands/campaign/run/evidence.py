@@ -9,10 +9,10 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 
-from commands.campaign.run.stages import START, report_stage
-from harness.errors import HarnessError, SystemFailed, UserMistake
-from harness.store import RunFolder
-from harness.user_files import mistake_in_file
+from reprise.commands.campaign.run.stages import START, report_stage
+from reprise.harness.errors import HarnessError, SystemFailed, UserMistake
+from reprise.harness.store import RunFolder
+from reprise.harness.user_files import mistake_in_file
 
 ERROR_FILE = "error.txt"
 

@@ -21,9 +21,9 @@ from multiprocessing.connection import wait as wait_for_pipes
 from pathlib import Path
 from typing import Any, Final, NamedTuple, Protocol, TypeVar
 
-from commands.campaign.run.cutting_off import STOP_FLAG, OutOfTime
-from commands.campaign.run.process_note import ProcessNote
-from commands.campaign.run.worker_process import WorkerDied, WorkerProcess
+from reprise.commands.campaign.run.cutting_off import STOP_FLAG, OutOfTime
+from reprise.commands.campaign.run.process_note import ProcessNote
+from reprise.commands.campaign.run.worker_process import WorkerDied, WorkerProcess
 
 POLL_S: Final = 0.25
 STOP_S: Final = 8.0

@@ -5,12 +5,12 @@ from __future__ import annotations
 import inspect
 from pathlib import Path
 
-from cluster.node_names import OWN
-from cluster.systems.services import make_services
-from cluster.systems.system import Service, System
-from cluster.worlds.hosts.docker.system_image import ImageSource
-from harness.errors import UserMistake
-from harness.scenario import Scenario
+from reprise.cluster.node_names import OWN
+from reprise.cluster.systems.services import make_services
+from reprise.cluster.systems.system import Service, System
+from reprise.cluster.worlds.hosts.docker.system_image import ImageSource
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import Scenario
 
 IMAGE_OPTIONS = ("image", "dockerfile")
 """The options that replace the system's attributes of these names."""

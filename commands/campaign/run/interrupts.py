@@ -16,7 +16,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import Final
 
-from cluster.worlds.real_time.interrupts import acts_like_ctrl_c
+from reprise.cluster.worlds.real_time.interrupts import acts_like_ctrl_c
 
 _SAME_REQUEST_S: Final = 1.0
 """`timeout` sends its signal twice. A later signal is from a user who does not want to wait."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from commands.campaign.run.world_errors import world_errors
+from reprise.commands.campaign.run.world_errors import world_errors
 
 
 def ensure_isolation(arguments: Sequence[str] = ()) -> None:
@@ -14,7 +14,7 @@ def ensure_isolation(arguments: Sequence[str] = ()) -> None:
 
     Call it before anything is done. Raises UserMistake with what to install or to allow.
     """
-    from cluster.worlds.hosts.namespaces.unprivileged import enter_user_namespace
+    from reprise.cluster.worlds.hosts.namespaces.unprivileged import enter_user_namespace
 
     with world_errors("the world local cannot run here: "):
         enter_user_namespace(arguments)

@@ -11,10 +11,10 @@ from typing import Annotated, Any, Literal
 
 import msgspec
 
-from harness.errors import allowed_names
-from harness.scenario import NODES_MAX, SECONDS_MAX, Percent, ScenarioError
-from harness.typed_values import WrongValue, converted
-from workloads.exact import ExactStep
+from reprise.harness.errors import allowed_names
+from reprise.harness.scenario import NODES_MAX, SECONDS_MAX, Percent, ScenarioError
+from reprise.harness.typed_values import WrongValue, converted
+from reprise.workloads.exact import ExactStep
 
 COUNT_MAX = 2**31 - 1
 MILLISECONDS_MAX = 3_600_000

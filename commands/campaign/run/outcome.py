@@ -9,36 +9,36 @@ from typing import Any, BinaryIO
 
 import msgspec
 
-from cluster.entry_writes import WritesByIncarnation
-from cluster.ledger import LedgerPart
-from cluster.masking.mask import Secrets
-from cluster.masking.recognition import is_generated
-from cluster.masking.written import without_passwords
-from cluster.trace import Backtrace, Event, Fault
-from cluster.worlds.masked_folder import mask_folder
-from cluster.worlds.world import World
-from commands.campaign.project.extensions import keep_files
-from commands.campaign.project.keeping import Used, keep_project
-from commands.campaign.project.masked_copies import is_closed
-from commands.campaign.run.shared_plan import Planned
-from commands.campaign.run.stages import CHECKERS, report_stage
-from harness.checkers.acceptance import EVERY_CAUSE, MASKED, Acceptance
-from harness.checkers.checker import Checker, Run, Valid
-from harness.checkers.composition import compose_checkers
-from harness.checkers.run.cut_off import Unfinished
-from harness.checkers.run.struck_faults import struck_faults
-from harness.code_version import environment
-from harness.history.journal import Journal
-from harness.history.operation import Operation
-from harness.history.stores import StoreThreads, history_of_store
-from harness.records.armed_crashes import stacks_of_crashes
-from harness.records.cause_groups import groups_of_run
-from harness.records.explanation import CodePlaces, CrashStack, Frame, add_to_explanation
-from harness.run_result import RunResult
-from harness.scenario import Scenario, dump_scenario
-from harness.store import RunFolder
-from harness.verdict import Annotate, Explain, judge, results
-from harness.version import FORMAT
+from reprise.cluster.entry_writes import WritesByIncarnation
+from reprise.cluster.ledger import LedgerPart
+from reprise.cluster.masking.mask import Secrets
+from reprise.cluster.masking.recognition import is_generated
+from reprise.cluster.masking.written import without_passwords
+from reprise.cluster.trace import Backtrace, Event, Fault
+from reprise.cluster.worlds.masked_folder import mask_folder
+from reprise.cluster.worlds.world import World
+from reprise.commands.campaign.project.extensions import keep_files
+from reprise.commands.campaign.project.keeping import Used, keep_project
+from reprise.commands.campaign.project.masked_copies import is_closed
+from reprise.commands.campaign.run.shared_plan import Planned
+from reprise.commands.campaign.run.stages import CHECKERS, report_stage
+from reprise.harness.checkers.acceptance import EVERY_CAUSE, MASKED, Acceptance
+from reprise.harness.checkers.checker import Checker, Run, Valid
+from reprise.harness.checkers.composition import compose_checkers
+from reprise.harness.checkers.run.cut_off import Unfinished
+from reprise.harness.checkers.run.struck_faults import struck_faults
+from reprise.harness.code_version import environment
+from reprise.harness.history.journal import Journal
+from reprise.harness.history.operation import Operation
+from reprise.harness.history.stores import StoreThreads, history_of_store
+from reprise.harness.records.armed_crashes import stacks_of_crashes
+from reprise.harness.records.cause_groups import groups_of_run
+from reprise.harness.records.explanation import CodePlaces, CrashStack, Frame, add_to_explanation
+from reprise.harness.run_result import RunResult
+from reprise.harness.scenario import Scenario, dump_scenario
+from reprise.harness.store import RunFolder
+from reprise.harness.verdict import Annotate, Explain, judge, results
+from reprise.harness.version import FORMAT
 
 __all__ = ["Finished", "environment", "final_state", "judge_run", "store_run", "store_stacks"]
 

@@ -14,29 +14,29 @@ from typing import TYPE_CHECKING, Any
 
 import msgspec
 
-from cluster.node_names import OWN
-from cluster.systems.compose.deployment import containers_of
-from cluster.systems.services import all_nodes
-from cluster.systems.system import System
-from cluster.worlds.errors import WorldMissing
-from cluster.worlds.hosts.docker.daemon import connect, require_daemon_here, require_host
-from cluster.worlds.hosts.docker.resumed_hosts import ResumedContainerHosts
-from cluster.worlds.hosts.docker.system_hosts import ContainerHosts
-from cluster.worlds.hosts.docker.system_image import ImageSource, system_image
-from cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
-from cluster.worlds.hosts.namespaces.unprivileged import require_isolation
-from cluster.worlds.hosts.ssh.abilities import CHECKS
-from cluster.worlds.hosts.ssh.addresses import SshAccess
-from cluster.worlds.hosts.ssh.agent_pool import examine, link_fault_obstacle
-from cluster.worlds.hosts.ssh.system_hosts import RemoteHosts
-from cluster.worlds.platforms import require_linux
-from cluster.worlds.system.hosts import SystemHosts
-from commands.campaign.run.cleanup import clean_up_killed_runs
-from commands.campaign.run.images import files_of, image_sources
-from commands.campaign.run.shared_plan import node_names
-from commands.campaign.run.world_errors import world_errors
-from harness.errors import UserMistake
-from harness.scenario import Scenario
+from reprise.cluster.node_names import OWN
+from reprise.cluster.systems.compose.deployment import containers_of
+from reprise.cluster.systems.services import all_nodes
+from reprise.cluster.systems.system import System
+from reprise.cluster.worlds.errors import WorldMissing
+from reprise.cluster.worlds.hosts.docker.daemon import connect, require_daemon_here, require_host
+from reprise.cluster.worlds.hosts.docker.resumed_hosts import ResumedContainerHosts
+from reprise.cluster.worlds.hosts.docker.system_hosts import ContainerHosts
+from reprise.cluster.worlds.hosts.docker.system_image import ImageSource, system_image
+from reprise.cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
+from reprise.cluster.worlds.hosts.namespaces.unprivileged import require_isolation
+from reprise.cluster.worlds.hosts.ssh.abilities import CHECKS
+from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
+from reprise.cluster.worlds.hosts.ssh.agent_pool import examine, link_fault_obstacle
+from reprise.cluster.worlds.hosts.ssh.system_hosts import RemoteHosts
+from reprise.cluster.worlds.platforms import require_linux
+from reprise.cluster.worlds.system.hosts import SystemHosts
+from reprise.commands.campaign.run.cleanup import clean_up_killed_runs
+from reprise.commands.campaign.run.images import files_of, image_sources
+from reprise.commands.campaign.run.shared_plan import node_names
+from reprise.commands.campaign.run.world_errors import world_errors
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import Scenario
 
 if TYPE_CHECKING:
     from docker import DockerClient

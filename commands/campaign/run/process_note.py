@@ -21,11 +21,11 @@ from typing import BinaryIO
 
 import msgspec
 
-from cluster.decoding import prepared
-from commands.campaign.run.evidence import ERROR_FILE, has_logs, where_logs_are
-from commands.campaign.run.stages import Stage, StageTimes, listening
-from harness.errors import HarnessError, RunFailed, SystemFailed
-from harness.store import RunFolder
+from reprise.cluster.decoding import prepared
+from reprise.commands.campaign.run.evidence import ERROR_FILE, has_logs, where_logs_are
+from reprise.commands.campaign.run.stages import Stage, StageTimes, listening
+from reprise.harness.errors import HarnessError, RunFailed, SystemFailed
+from reprise.harness.store import RunFolder
 
 _FATAL = "Fatal Python error"
 _FRAME = re.compile(r'^  File "(.*)", line (\d+) in (.*)$', re.MULTILINE)

@@ -11,12 +11,12 @@ from typing import Final
 
 import msgspec
 
-from cluster.command_name import CALLED
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.platforms import CONTROL_INSTEAD
-from commands.campaign.run.world_errors import BEFORE_REMEDY, WorldRefused
-from harness.errors import HarnessError, UserMistake
-from harness.scenario import Scenario
+from reprise.cluster.command_name import CALLED
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.platforms import CONTROL_INSTEAD
+from reprise.commands.campaign.run.world_errors import BEFORE_REMEDY, WorldRefused
+from reprise.harness.errors import HarnessError, UserMistake
+from reprise.harness.scenario import Scenario
 
 TryWorld = Callable[[Scenario], None]
 """Raises WorldFailed or HarnessError unless this machine can run a scenario in its world."""

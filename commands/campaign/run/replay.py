@@ -8,18 +8,18 @@ from typing import Any
 
 import msgspec
 
-from cluster.command_name import CALLED
-from cluster.trace import Event, with_first_words
-from commands.campaign.project.copies import ProgramCopy, listed
-from commands.campaign.project.libraries import PROGRAM, SYSTEM_FILE
-from commands.campaign.run.outcome import Finished
-from harness.checkers.checker import verdict_word
-from harness.code_version import environment
-from harness.errors import UserMistake
-from harness.records.failure_cause import Cause, causes_of, followers_of, other_causes
-from harness.run_result import RunResult
-from harness.scenario import Known, load_scenario
-from harness.store import NotARunFolder, RunFolder
+from reprise.cluster.command_name import CALLED
+from reprise.cluster.trace import Event, with_first_words
+from reprise.commands.campaign.project.copies import ProgramCopy, listed
+from reprise.commands.campaign.project.libraries import PROGRAM, SYSTEM_FILE
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.harness.checkers.checker import verdict_word
+from reprise.harness.code_version import environment
+from reprise.harness.errors import UserMistake
+from reprise.harness.records.failure_cause import Cause, causes_of, followers_of, other_causes
+from reprise.harness.run_result import RunResult
+from reprise.harness.scenario import Known, load_scenario
+from reprise.harness.store import NotARunFolder, RunFolder
 
 
 class CannotReplay(UserMistake):

@@ -11,17 +11,24 @@ from typing import Any
 
 import msgspec
 
-from cluster.worlds.run_signals import RunSignals
-from harness.checkers.composition import compose_checkers
-from harness.checkers.run.entry_effects import EpisodeFacts
-from harness.checkers.run.exact_faults import ExactFaults
-from harness.checkers.run.named_faults import NamedFaults
-from harness.checkers.run.wall_clocks import WallClocks
-from harness.errors import UserMistake
-from harness.generator import SECOND_NS, Generatorish, any_of, nemesis, sleep
-from harness.runner.client import Nemesis
-from harness.runner.test import OVERTIME_NS, Test, Workload, arrange, exact_faults, triggers_of
-from harness.scenario import (
+from reprise.cluster.worlds.run_signals import RunSignals
+from reprise.harness.checkers.composition import compose_checkers
+from reprise.harness.checkers.run.entry_effects import EpisodeFacts
+from reprise.harness.checkers.run.exact_faults import ExactFaults
+from reprise.harness.checkers.run.named_faults import NamedFaults
+from reprise.harness.checkers.run.wall_clocks import WallClocks
+from reprise.harness.errors import UserMistake
+from reprise.harness.generator import SECOND_NS, Generatorish, any_of, nemesis, sleep
+from reprise.harness.runner.client import Nemesis
+from reprise.harness.runner.test import (
+    OVERTIME_NS,
+    Test,
+    Workload,
+    arrange,
+    exact_faults,
+    triggers_of,
+)
+from reprise.harness.scenario import (
     ALL_NEMESES,
     NO_NEMESIS,
     SURVIVABLE,
@@ -29,7 +36,7 @@ from harness.scenario import (
     FaultEntry,
     Scenario,
 )
-from nemesis.catalogue import (
+from reprise.nemesis.catalogue import (
     NEED_NOT_SURVIVE,
     NEMESES,
     SYSTEM_CLASSES,
@@ -37,13 +44,13 @@ from nemesis.catalogue import (
     check_trigger,
     needs_of_fault,
 )
-from nemesis.disk_crash import REJOIN
-from nemesis.episodes.listed_faults import effect_of
-from nemesis.episodes.schedule import EPISODES
-from nemesis.episodes.steps import EPISODE
-from nemesis.exact import ExactSteps
-from nemesis.package import Composed, Package, compose
-from nemesis.process import ProcessNemesis
+from reprise.nemesis.disk_crash import REJOIN
+from reprise.nemesis.episodes.listed_faults import effect_of
+from reprise.nemesis.episodes.schedule import EPISODES
+from reprise.nemesis.episodes.steps import EPISODE
+from reprise.nemesis.exact import ExactSteps
+from reprise.nemesis.package import Composed, Package, compose
+from reprise.nemesis.process import ProcessNemesis
 
 WARM_UP_NS = SECOND_NS // 2
 """When faults begin. Before a leader is elected all faults have the same effect."""

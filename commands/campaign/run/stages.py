@@ -12,7 +12,7 @@ from typing import Final
 
 import msgspec
 
-from cluster.worlds import time_spent
+from reprise.cluster.worlds import time_spent
 
 START: Final = time_spent.FIRST_START
 LOAD: Final = time_spent.LOAD

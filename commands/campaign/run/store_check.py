@@ -7,7 +7,7 @@ import tempfile
 from pathlib import Path
 from typing import Final
 
-from harness.errors import UserMistake
+from reprise.harness.errors import UserMistake
 
 _PROBE_BYTES: Final = 1 << 16
 """Written to a store before a run, and removed: a small part of what a run writes."""
@@ -19,7 +19,7 @@ def check_store(store: Path) -> None:
 
     Missing folders are created later.
     """
-    from harness.store import Store  # noqa: PLC0415 - the help of a command does not need it
+    from reprise.harness.store import Store  # noqa: PLC0415 - the help of a command does not need it
 
     existing = store.absolute()
     try:

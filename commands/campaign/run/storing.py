@@ -6,14 +6,14 @@ from collections.abc import Mapping, Sequence
 
 import msgspec
 
-from cluster.command_name import stored_command
-from cluster.worlds.hosts.ssh.addresses import SshAccess
-from commands.campaign.project.commits import commit_of_system, own_commit
-from commands.campaign.run.outcome import Finished, store_run
-from harness.own_release import release_words
-from harness.run_result import Summary
-from harness.scenario import Scenario
-from harness.store import RunFolder
+from reprise.cluster.command_name import stored_command
+from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
+from reprise.commands.campaign.project.commits import commit_of_system, own_commit
+from reprise.commands.campaign.run.outcome import Finished, store_run
+from reprise.harness.own_release import release_words
+from reprise.harness.run_result import Summary
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import RunFolder
 
 
 def command_of(

@@ -4,25 +4,25 @@ from __future__ import annotations
 
 from contextlib import suppress
 
-from cluster.systems.catalogue import registered_systems
-from cluster.systems.compose.deployment import deployment_in
-from cluster.systems.secrets_around import secrets_of_system
-from cluster.systems.services import own_nodes
-from cluster.worlds.masked_folder import mask_abandoned
-from commands.campaign.project.keeping import Used
-from commands.campaign.project.systems import is_file, load_system_of, name_of
-from commands.campaign.run.cutting_off import budget_for_a_run, cut_words
-from commands.campaign.run.outcome import Finished
-from commands.campaign.run.shared_plan import node_names
-from commands.campaign.run.storing import store_finished
-from harness.checkers.checker import Checker, Run
-from harness.checkers.run.cut_off import Unfinished, pending_operations
-from harness.errors import HarnessError
-from harness.run_result import Summary
-from harness.scenario import Scenario
-from harness.store import RunFolder
-from harness.verdict import judge, results
-from harness.version import FORMAT
+from reprise.cluster.systems.catalogue import registered_systems
+from reprise.cluster.systems.compose.deployment import deployment_in
+from reprise.cluster.systems.secrets_around import secrets_of_system
+from reprise.cluster.systems.services import own_nodes
+from reprise.cluster.worlds.masked_folder import mask_abandoned
+from reprise.commands.campaign.project.keeping import Used
+from reprise.commands.campaign.project.systems import is_file, load_system_of, name_of
+from reprise.commands.campaign.run.cutting_off import budget_for_a_run, cut_words
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.run.shared_plan import node_names
+from reprise.commands.campaign.run.storing import store_finished
+from reprise.harness.checkers.checker import Checker, Run
+from reprise.harness.checkers.run.cut_off import Unfinished, pending_operations
+from reprise.harness.errors import HarnessError
+from reprise.harness.run_result import Summary
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import RunFolder
+from reprise.harness.verdict import judge, results
+from reprise.harness.version import FORMAT
 
 
 def store_unfinished(

@@ -24,14 +24,14 @@ from pathlib import Path
 from typing import Any, Final
 from weakref import WeakSet
 
-from cluster.python_path import hidden_python_path
-from cluster.worlds.disks.mounted.mount_table import ending_disks_of
-from commands.campaign.project.extensions import registered_files, reload
-from commands.campaign.run.cutting_off import STOP_FLAG
-from commands.campaign.run.interrupts import deferring_interrupts
-from commands.campaign.run.process_note import ProcessNote, writing_note
-from commands.campaign.run.sign_of_life import PROGRESS_THREAD
-from harness.errors import HarnessError, RunFailed
+from reprise.cluster.python_path import hidden_python_path
+from reprise.cluster.worlds.disks.mounted.mount_table import ending_disks_of
+from reprise.commands.campaign.project.extensions import registered_files, reload
+from reprise.commands.campaign.run.cutting_off import STOP_FLAG
+from reprise.commands.campaign.run.interrupts import deferring_interrupts
+from reprise.commands.campaign.run.process_note import ProcessNote, writing_note
+from reprise.commands.campaign.run.sign_of_life import PROGRESS_THREAD
+from reprise.harness.errors import HarnessError, RunFailed
 
 _CLEANUP_S: Final = 20.0
 """How long a run whose parent is gone may take to undo its faults."""

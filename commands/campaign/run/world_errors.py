@@ -5,12 +5,12 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from cluster.command_name import IN_CONTROL_CONTAINER
-from cluster.systems.missing_library import installing_here
-from cluster.systems.refused_commands import CommandRefused
-from cluster.worlds.errors import HostUnfit, WorldFailed, WorldMissing, WorldUnavailable
-from cluster.worlds.platforms import CONTROL_INSTEAD
-from harness.errors import RunFailed, UserMistake
+from reprise.cluster.command_name import IN_CONTROL_CONTAINER
+from reprise.cluster.systems.missing_library import installing_here
+from reprise.cluster.systems.refused_commands import CommandRefused
+from reprise.cluster.worlds.errors import HostUnfit, WorldFailed, WorldMissing, WorldUnavailable
+from reprise.cluster.worlds.platforms import CONTROL_INSTEAD
+from reprise.harness.errors import RunFailed, UserMistake
 
 BEFORE_REMEDY = "; try: "
 

@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import msgspec
 
-from commands.campaign.judge.run_record import (
+from reprise.commands.campaign.judge.run_record import (
     CONTROL,
     CRASH_STATE,
     CUT_OFF,
@@ -25,10 +25,10 @@ from commands.campaign.judge.run_record import (
     UNCHECKED,
     RunRecord,
 )
-from harness.checkers.acceptance import Sighting
-from harness.checkers.checker import verdict_word
-from harness.checkers.signature import Cause
-from harness.records.cause_groups import Group, group_of_one, merged, with_entries
+from reprise.harness.checkers.acceptance import Sighting
+from reprise.harness.checkers.checker import verdict_word
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.records.cause_groups import Group, group_of_one, merged, with_entries
 
 OUTCOMES: Final = ("valid", "invalid", "unknown", "not_started", "cut_off")
 _WITHOUT_VERDICT: Final = {CUT_OFF: "cut_off", UNCHECKED: "cut_off", NOT_STARTED: "not_started"}

@@ -6,13 +6,20 @@ from collections.abc import Callable
 
 import msgspec
 
-from commands.campaign.judge.run_record import DISK_CONTROL, RECORDING, SEED, TRIAL, How, Kind
-from commands.campaign.run.outcome import Finished
-from commands.campaign.seeds.seed_plan import plan_second_run
-from commands.campaign.subjects.catalogue import subject_of
-from commands.campaign.subjects.interface import Subject
-from commands.campaign.systems.lives.states import StateOrder
-from harness.scenario import Scenario
+from reprise.commands.campaign.judge.run_record import (
+    DISK_CONTROL,
+    RECORDING,
+    SEED,
+    TRIAL,
+    How,
+    Kind,
+)
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.seeds.seed_plan import plan_second_run
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.commands.campaign.subjects.interface import Subject
+from reprise.commands.campaign.systems.lives.states import StateOrder
+from reprise.harness.scenario import Scenario
 
 
 class Attempt(msgspec.Struct, frozen=True):

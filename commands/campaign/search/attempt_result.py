@@ -7,8 +7,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from cluster.old_fields import OldFields
-from commands.campaign.judge.run_record import (
+from reprise.commands.campaign.judge.run_record import (
     CUT_CAUSE,
     CUT_OFF,
     DISK_CONTROL,
@@ -18,15 +17,15 @@ from commands.campaign.judge.run_record import (
     State,
     record_of,
 )
-from commands.campaign.search.attempt import Attempt
-from commands.campaign.search.joint_workloads import is_excused
-from commands.campaign.systems.lives.life import Life
-from harness.checkers.finding_order import summary
-from harness.records.coverage import Cell
-from harness.run_result import RunResult
+from reprise.commands.campaign.search.attempt import Attempt
+from reprise.commands.campaign.search.joint_workloads import is_excused
+from reprise.commands.campaign.systems.lives.life import Life
+from reprise.harness.checkers.finding_order import summary
+from reprise.harness.records.coverage import Cell
+from reprise.harness.run_result import RunResult
 
 
-class AttemptResult(msgspec.Struct, metaclass=OldFields, frozen=True):
+class AttemptResult(msgspec.Struct, frozen=True):
     """The record of an attempt, with what the search needs only until it has planned the next."""
 
     attempt: Attempt

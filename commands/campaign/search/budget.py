@@ -10,9 +10,9 @@ from collections.abc import Mapping, Sequence
 from math import inf
 from typing import Any, Final, NamedTuple
 
-from harness.checkers.run.episode_facts import LAST_EPISODE
-from harness.generator import SECOND_NS
-from harness.scenario import Scenario
+from reprise.harness.checkers.run.episode_facts import LAST_EPISODE
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.scenario import Scenario
 
 FIRST_RUN_S: Final = 30.0
 """How long the first run of a search may last, however short the budget is."""

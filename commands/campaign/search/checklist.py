@@ -10,11 +10,11 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.worlds.tape import Stream
-from commands.campaign.judge.fact_sums import sum_facts
-from commands.campaign.judge.goals import turn_by_age
-from commands.campaign.judge.run_record import RunRecord
-from harness.checkers.run.episode_facts import (
+from reprise.cluster.worlds.tape import Stream
+from reprise.commands.campaign.judge.fact_sums import sum_facts
+from reprise.commands.campaign.judge.goals import turn_by_age
+from reprise.commands.campaign.judge.run_record import RunRecord
+from reprise.harness.checkers.run.episode_facts import (
     ENTRIES_BEGUN,
     ENTRIES_DONE,
     ENTRIES_MISSED,
@@ -23,10 +23,10 @@ from harness.checkers.run.episode_facts import (
     MESSAGES_TRIED,
     PLACES,
 )
-from harness.list_entries import TRANSFER, fault_and_place, target_and_fault
-from nemesis.episodes.entry_steps import AT_MESSAGE
-from nemesis.episodes.everyday import Seen
-from nemesis.episodes.listed_faults import FIRST_POWER_LOSS, fault_of
+from reprise.harness.list_entries import TRANSFER, fault_and_place, target_and_fault
+from reprise.nemesis.episodes.entry_steps import AT_MESSAGE
+from reprise.nemesis.episodes.everyday import Seen
+from reprise.nemesis.episodes.listed_faults import FIRST_POWER_LOSS, fault_of
 
 TRIES_MAX: Final = 5
 """An entry that is never completed must not keep the search from all other faults."""

@@ -9,10 +9,10 @@ from typing import Final
 
 import msgspec
 
-from commands.campaign.search.joint_workloads import joined
-from commands.campaign.search.planner import SearchMode
-from commands.campaign.subjects.interface import Subject
-from harness.scenario import Scenario
+from reprise.commands.campaign.search.joint_workloads import joined
+from reprise.commands.campaign.search.planner import SearchMode
+from reprise.commands.campaign.subjects.interface import Subject
+from reprise.harness.scenario import Scenario
 
 USUAL_SEEDS: Final = 1000
 REAL_TIME_SEEDS: Final = 20

@@ -22,20 +22,20 @@ from functools import partial
 from importlib import import_module
 from typing import Any, Final, TypeVar
 
-from commands.campaign.project.extensions import extension_files, registered_files, reload
-from commands.campaign.search.shipping.inventory import system_of
-from commands.campaign.search.shipping.messages import Reply
-from commands.campaign.search.shipping.receiver import (
+from reprise.commands.campaign.project.extensions import extension_files, registered_files, reload
+from reprise.commands.campaign.search.shipping.inventory import system_of
+from reprise.commands.campaign.search.shipping.messages import Reply
+from reprise.commands.campaign.search.shipping.receiver import (
     SandboxGone,
     call_in_sandbox,
     receive,
     release,
 )
-from commands.campaign.search.shipping.sender import Sender, difference
-from harness.code_version import environment
-from harness.errors import RunFailed, UserMistake
-from harness.fetching import require
-from harness.scenario import Scenario
+from reprise.commands.campaign.search.shipping.sender import Sender, difference
+from reprise.harness.code_version import environment
+from reprise.harness.errors import RunFailed, UserMistake
+from reprise.harness.fetching import require
+from reprise.harness.scenario import Scenario
 
 LOCAL: Final = "local"
 """The name of a scheduler that is started here, with workers of its own."""

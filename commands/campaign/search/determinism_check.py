@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from commands.campaign.run.outcome import Finished
-from commands.campaign.search.attempt import Attempt, finish
-from commands.campaign.subjects.catalogue import subject_of
-from harness.errors import RunFailed
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.search.attempt import Attempt, finish
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.harness.errors import RunFailed
 
 
 class NotDeterministic(RunFailed):

@@ -10,15 +10,15 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from commands.campaign.judge.goals import Goal
-from commands.campaign.judge.run_record import DISK_CONTROL, RunRecord
-from commands.campaign.search.attempt import Attempt
-from commands.campaign.systems.disk_control import (
+from reprise.commands.campaign.judge.goals import Goal
+from reprise.commands.campaign.judge.run_record import DISK_CONTROL, RunRecord
+from reprise.commands.campaign.search.attempt import Attempt
+from reprise.commands.campaign.systems.disk_control import (
     control_of,
     controlled_workloads,
     needs_long_control,
 )
-from harness.scenario import Scenario, workloads_in
+from reprise.harness.scenario import Scenario, workloads_in
 
 _IF_MISSING: Final = (
     "the control which shows that the data is on the nodes' disks has not ended; search longer"

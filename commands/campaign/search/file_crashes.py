@@ -15,24 +15,28 @@ from typing import Any, Final, NamedTuple, cast
 
 from msgspec.structs import replace
 
-from cluster.worlds.world import DiskCrash, DiskOperation
-from commands.campaign.explore.operation_crashes import KINDS, CrashFinding, OperationCrashes
-from commands.campaign.judge.goals import Goal, Goals
-from commands.campaign.judge.run_record import DISK_CONTROL, RunRecord
-from commands.campaign.search.attempt import Attempt
-from commands.campaign.search.attempt_result import AttemptResult
-from commands.campaign.search.many_seeds import Search
-from commands.campaign.search.planner import PLAIN, Planner
-from harness.checkers.run.episode_facts import ENTRY, PLACES
-from harness.checkers.run.rejoin import Rejoin
-from harness.errors import RunFailed
-from harness.generator import SECOND_NS
-from harness.list_entries import SERVING, STARTING, FilePlace, place_from
-from harness.records.coverage import Cell
-from harness.scenario import At, FaultEntry, Scenario
-from harness.store import open_run
-from nemesis.disk_crash import REJOIN, arguments_of
-from nemesis.episodes.steps import EPISODE
+from reprise.cluster.worlds.world import DiskCrash, DiskOperation
+from reprise.commands.campaign.explore.operation_crashes import (
+    KINDS,
+    CrashFinding,
+    OperationCrashes,
+)
+from reprise.commands.campaign.judge.goals import Goal, Goals
+from reprise.commands.campaign.judge.run_record import DISK_CONTROL, RunRecord
+from reprise.commands.campaign.search.attempt import Attempt
+from reprise.commands.campaign.search.attempt_result import AttemptResult
+from reprise.commands.campaign.search.many_seeds import Search
+from reprise.commands.campaign.search.planner import PLAIN, Planner
+from reprise.harness.checkers.run.episode_facts import ENTRY, PLACES
+from reprise.harness.checkers.run.rejoin import Rejoin
+from reprise.harness.errors import RunFailed
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.list_entries import SERVING, STARTING, FilePlace, place_from
+from reprise.harness.records.coverage import Cell
+from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.store import open_run
+from reprise.nemesis.disk_crash import REJOIN, arguments_of
+from reprise.nemesis.episodes.steps import EPISODE
 
 RATE_HZ: Final = 50.0
 """Of all clients together: at the end every element is read from every node."""

@@ -18,29 +18,29 @@ from typing import Any
 
 import msgspec
 
-from commands.campaign.judge.fact_sums import summed_facts
-from commands.campaign.judge.run_record import CUT_OFF
-from commands.campaign.run.cutting_off import cutting_off
-from commands.campaign.run.interrupts import deferring_interrupts, interruptible
-from commands.campaign.run.places import Say, ignore
-from commands.campaign.run.storing import with_cpu_parts
-from commands.campaign.search.accounts import accounts_of, violations_of
-from commands.campaign.search.dask_pool import LOCAL, dask_pool
-from commands.campaign.search.many_seeds import NOTHING_YET, Search, SearchState, search
-from commands.campaign.search.planner import PLAIN, SearchMode
-from commands.campaign.search.runner import Runner
-from commands.campaign.subjects.catalogue import subject_of
-from commands.campaign.subjects.interface import Subject
-from commands.campaign.subjects.searching import Searching
-from commands.campaign.subjects.single_run import run_seed
-from harness.errors import HarnessError, RunFailed
-from harness.records.coverage_files import Coverage, coverage_file, page_file
-from harness.run_result import Summary
-from harness.scenario import Scenario, workloads_in
-from harness.store import RunFolder, Store, open_run
-from harness.user_files import words_of
-from harness.verdict import STIMULI
-from reports.accounts import runs_phrase
+from reprise.commands.campaign.judge.fact_sums import summed_facts
+from reprise.commands.campaign.judge.run_record import CUT_OFF
+from reprise.commands.campaign.run.cutting_off import cutting_off
+from reprise.commands.campaign.run.interrupts import deferring_interrupts, interruptible
+from reprise.commands.campaign.run.places import Say, ignore
+from reprise.commands.campaign.run.storing import with_cpu_parts
+from reprise.commands.campaign.search.accounts import accounts_of, violations_of
+from reprise.commands.campaign.search.dask_pool import LOCAL, dask_pool
+from reprise.commands.campaign.search.many_seeds import NOTHING_YET, Search, SearchState, search
+from reprise.commands.campaign.search.planner import PLAIN, SearchMode
+from reprise.commands.campaign.search.runner import Runner
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.commands.campaign.subjects.interface import Subject
+from reprise.commands.campaign.subjects.searching import Searching
+from reprise.commands.campaign.subjects.single_run import run_seed
+from reprise.harness.errors import HarnessError, RunFailed
+from reprise.harness.records.coverage_files import Coverage, coverage_file, page_file
+from reprise.harness.run_result import Summary
+from reprise.harness.scenario import Scenario, workloads_in
+from reprise.harness.store import RunFolder, Store, open_run
+from reprise.harness.user_files import words_of
+from reprise.harness.verdict import STIMULI
+from reprise.reports.accounts import runs_phrase
 
 _SHORT_BUDGET_S = 120.0
 _LONG_SEARCH_SEEDS = 10

@@ -13,15 +13,15 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final
 
-from cluster.systems.catalogue import is_known_program
-from commands.campaign.seeds.seed_plan import in_turns, turn_of
-from harness.checkers.checker import Valid
-from harness.checkers.finding import Finding
-from harness.checkers.run.shared_data import DISTURBED, READ_BY_OTHERS
-from harness.checkers.run.stats import NEVER_SUCCEEDED
-from harness.history.joint import JOINABLE, workload_of
-from harness.run_result import RunResult
-from harness.scenario import workloads_in
+from reprise.cluster.systems.catalogue import is_known_program
+from reprise.commands.campaign.seeds.seed_plan import in_turns, turn_of
+from reprise.harness.checkers.checker import Valid
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.run.shared_data import DISTURBED, READ_BY_OTHERS
+from reprise.harness.checkers.run.stats import NEVER_SUCCEEDED
+from reprise.harness.history.joint import JOINABLE, workload_of
+from reprise.harness.run_result import RunResult
+from reprise.harness.scenario import workloads_in
 
 _MISSING: Final = frozenset({"lost", "stale"})
 """The anomalies of a workload that misses its own values."""

@@ -20,7 +20,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from commands.campaign.judge.run_record import (
+from reprise.commands.campaign.judge.run_record import (
     COUNTED,
     DISK_CONTROL,
     ERROR,
@@ -28,26 +28,31 @@ from commands.campaign.judge.run_record import (
     UNCHECKED,
     RunRecord,
 )
-from commands.campaign.judge.second_tries import after_second_try
-from commands.campaign.project.systems import is_python_file
-from commands.campaign.run.cutting_off import OutOfTime
-from commands.campaign.run.executor import STOP_S, CallEnd, Executor, Inline
-from commands.campaign.run.interrupts import is_interrupted
-from commands.campaign.run.stages import CHECKERS
-from commands.campaign.run.worker_process import WorkerDied
-from commands.campaign.search.attempt import Attempt
-from commands.campaign.search.attempt_result import AttemptResult, without_results
-from commands.campaign.search.budget import Budget, besides_load_s, left_for_load_s
-from commands.campaign.search.determinism_check import is_checked
-from commands.campaign.search.planner import Planner
-from commands.campaign.search.recorder import Recorder
-from commands.campaign.search.reruns import can_confirm, confirm, losses_that_matter, second_try
-from commands.campaign.search.runner import Order, Runner
-from commands.campaign.search.steering import LAG
-from commands.campaign.search.waiting_states import Standing, WaitingStates
-from commands.campaign.subjects.catalogue import subject_of
-from harness.records.explanation import add_to_explanation
-from harness.scenario import NO_NEMESIS
+from reprise.commands.campaign.judge.second_tries import after_second_try
+from reprise.commands.campaign.project.systems import is_python_file
+from reprise.commands.campaign.run.cutting_off import OutOfTime
+from reprise.commands.campaign.run.executor import STOP_S, CallEnd, Executor, Inline
+from reprise.commands.campaign.run.interrupts import is_interrupted
+from reprise.commands.campaign.run.stages import CHECKERS
+from reprise.commands.campaign.run.worker_process import WorkerDied
+from reprise.commands.campaign.search.attempt import Attempt
+from reprise.commands.campaign.search.attempt_result import AttemptResult, without_results
+from reprise.commands.campaign.search.budget import Budget, besides_load_s, left_for_load_s
+from reprise.commands.campaign.search.determinism_check import is_checked
+from reprise.commands.campaign.search.planner import Planner
+from reprise.commands.campaign.search.recorder import Recorder
+from reprise.commands.campaign.search.reruns import (
+    can_confirm,
+    confirm,
+    losses_that_matter,
+    second_try,
+)
+from reprise.commands.campaign.search.runner import Order, Runner
+from reprise.commands.campaign.search.steering import LAG
+from reprise.commands.campaign.search.waiting_states import Standing, WaitingStates
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.harness.records.explanation import add_to_explanation
+from reprise.harness.scenario import NO_NEMESIS
 
 SLOW_SEED_S: Final = 10.0
 """How long the later seeds of a simulated system wait for an earlier one to be recorded. In seed

@@ -14,32 +14,31 @@ from typing import Any
 
 import msgspec
 
-from cluster.old_fields import OldFields
-from commands.campaign.judge.fact_sums import summed_facts
-from commands.campaign.judge.run_record import COUNTED, CRASH_STATE, DISK_CONTROL, RunRecord
-from commands.campaign.judge.verdict import judge
-from commands.campaign.run.executor import Workers, executor_for
-from commands.campaign.run.interrupts import deferring_interrupts
-from commands.campaign.run.outcome import fact_total
-from commands.campaign.run.places import Say, ignore
-from commands.campaign.search.accounts import accepted_in, causes_in
-from commands.campaign.search.attempt import Attempt
-from commands.campaign.search.budget import budget_from
-from commands.campaign.search.checklist import Progress
-from commands.campaign.search.loop import SearchLoop
-from commands.campaign.search.planner import PLAIN, Planner, SearchMode
-from commands.campaign.search.recorder import Recorder
-from commands.campaign.search.runner import Runner
-from commands.campaign.subjects.catalogue import subject_of
-from commands.campaign.systems.observation import OF_REAL_RUNS
-from harness.checkers.checker import Valid
-from harness.records.cause_groups import Group
-from harness.records.cluster_states import StateCounts
-from harness.records.coverage import Cell
-from harness.scenario import Scenario
+from reprise.commands.campaign.judge.fact_sums import summed_facts
+from reprise.commands.campaign.judge.run_record import COUNTED, CRASH_STATE, DISK_CONTROL, RunRecord
+from reprise.commands.campaign.judge.verdict import judge
+from reprise.commands.campaign.run.executor import Workers, executor_for
+from reprise.commands.campaign.run.interrupts import deferring_interrupts
+from reprise.commands.campaign.run.outcome import fact_total
+from reprise.commands.campaign.run.places import Say, ignore
+from reprise.commands.campaign.search.accounts import accepted_in, causes_in
+from reprise.commands.campaign.search.attempt import Attempt
+from reprise.commands.campaign.search.budget import budget_from
+from reprise.commands.campaign.search.checklist import Progress
+from reprise.commands.campaign.search.loop import SearchLoop
+from reprise.commands.campaign.search.planner import PLAIN, Planner, SearchMode
+from reprise.commands.campaign.search.recorder import Recorder
+from reprise.commands.campaign.search.runner import Runner
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.commands.campaign.systems.observation import OF_REAL_RUNS
+from reprise.harness.checkers.checker import Valid
+from reprise.harness.records.cause_groups import Group
+from reprise.harness.records.cluster_states import StateCounts
+from reprise.harness.records.coverage import Cell
+from reprise.harness.scenario import Scenario
 
 
-class SearchState(msgspec.Struct, metaclass=OldFields, frozen=True):
+class SearchState(msgspec.Struct, frozen=True):
     """The state of a search that can be killed at any time and continue in another process:
     finished runs and the time used.
 
@@ -60,7 +59,7 @@ NOTHING_YET = SearchState((), 0.0, ignore)
 """The memory of a new search."""
 
 
-class Search(msgspec.Struct, metaclass=OldFields, frozen=True, kw_only=True):
+class Search(msgspec.Struct, frozen=True, kw_only=True):
     """The result of a search. `valid`, `first`, `reasons` and `thin` are its `Judgement`.
 
     `records` has a run for each seed, `others` all other runs. `facts` are summed over the seeds.

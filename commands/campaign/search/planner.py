@@ -16,30 +16,29 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from cluster.old_fields import OldFields
-from cluster.worlds.tape import Stream, Tape
-from commands.campaign.judge.goals import Goal, Goals, a_night_later
-from commands.campaign.judge.run_record import COUNTED, CRASH_STATE, RECORDING, RunRecord
-from commands.campaign.search.attempt import Attempt
-from commands.campaign.search.attempt_result import AttemptResult
-from commands.campaign.search.checklist import AGES, Checklist, Costs, Progress
-from commands.campaign.search.disk_controls import DiskControls
-from commands.campaign.search.joint_workloads import WorkloadTurns
-from commands.campaign.search.state_turns import OnlyStates, StateTurns
-from commands.campaign.search.steering import Steering
-from commands.campaign.seeds.kinds_of_run import CRASH, FULL_SPEED, QUIET
-from commands.campaign.seeds.life_plan import CHOSEN_FAULTS, LifePlan
-from commands.campaign.seeds.seed_plan import Place, plan_trial
-from commands.campaign.subjects.catalogue import subject_of
-from commands.campaign.subjects.interface import Subject
-from commands.campaign.subjects.searching import Searching
-from harness.checkers.finding import Finding
-from harness.checkers.run.episode_facts import ENTRIES_BEGUN
-from harness.records.coverage import Cell
-from harness.scenario import Scenario, workloads_in
-from nemesis.episodes.everyday import Seen
-from nemesis.episodes.life import LIFE
-from workloads.exact import EXACT
+from reprise.cluster.worlds.tape import Stream, Tape
+from reprise.commands.campaign.judge.goals import Goal, Goals, a_night_later
+from reprise.commands.campaign.judge.run_record import COUNTED, CRASH_STATE, RECORDING, RunRecord
+from reprise.commands.campaign.search.attempt import Attempt
+from reprise.commands.campaign.search.attempt_result import AttemptResult
+from reprise.commands.campaign.search.checklist import AGES, Checklist, Costs, Progress
+from reprise.commands.campaign.search.disk_controls import DiskControls
+from reprise.commands.campaign.search.joint_workloads import WorkloadTurns
+from reprise.commands.campaign.search.state_turns import OnlyStates, StateTurns
+from reprise.commands.campaign.search.steering import Steering
+from reprise.commands.campaign.seeds.kinds_of_run import CRASH, FULL_SPEED, QUIET
+from reprise.commands.campaign.seeds.life_plan import CHOSEN_FAULTS, LifePlan
+from reprise.commands.campaign.seeds.seed_plan import Place, plan_trial
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.commands.campaign.subjects.interface import Subject
+from reprise.commands.campaign.subjects.searching import Searching
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.run.episode_facts import ENTRIES_BEGUN
+from reprise.harness.records.coverage import Cell
+from reprise.harness.scenario import Scenario, workloads_in
+from reprise.nemesis.episodes.everyday import Seen
+from reprise.nemesis.episodes.life import LIFE
+from reprise.workloads.exact import EXACT
 
 SELF_CHECK_SHARE = 0.01
 """Fraction of the runs that are carried out twice."""
@@ -47,7 +46,7 @@ _LONG_BUDGET_S = 300.0
 """In the second half of such a search, random episodes no longer keep the list waiting."""
 
 
-class SearchMode(msgspec.Struct, metaclass=OldFields, frozen=True, kw_only=True):
+class SearchMode(msgspec.Struct, frozen=True, kw_only=True):
     """How a search chooses and checks its runs.
 
     `chosen` are the fields of the scenario that the user set; a `wide` search draws the others.

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from commands.campaign.judge.run_record import (
+from reprise.commands.campaign.judge.run_record import (
     COUNTED,
     CRASH_STATE,
     LATE,
@@ -23,16 +23,16 @@ from commands.campaign.judge.run_record import (
     RunRecord,
     Seen,
 )
-from commands.campaign.judge.verdict import is_suspect
-from commands.campaign.run.places import Say
-from commands.campaign.search.accounts import group_of
-from commands.campaign.search.attempt import Attempt
-from commands.campaign.search.attempt_result import AttemptResult
-from commands.campaign.search.planner import Planner
-from commands.campaign.search.runner import Runner
-from harness.checkers.checker import Valid
-from harness.checkers.signature import Cause
-from harness.records.cause_groups import CAUSES_KEPT_MAX
+from reprise.commands.campaign.judge.verdict import is_suspect
+from reprise.commands.campaign.run.places import Say
+from reprise.commands.campaign.search.accounts import group_of
+from reprise.commands.campaign.search.attempt import Attempt
+from reprise.commands.campaign.search.attempt_result import AttemptResult
+from reprise.commands.campaign.search.planner import Planner
+from reprise.commands.campaign.search.runner import Runner
+from reprise.harness.checkers.checker import Valid
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.records.cause_groups import CAUSES_KEPT_MAX
 
 
 class Recorder:

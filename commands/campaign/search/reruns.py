@@ -13,16 +13,16 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from commands.campaign.judge.second_tries import needs_second_try
-from commands.campaign.run.cutting_off import give_up_at
-from commands.campaign.run.interrupts import interruptible
-from commands.campaign.search.attempt import Attempt
-from commands.campaign.search.attempt_result import AttemptResult
-from commands.campaign.search.determinism_check import NotDeterministic
-from commands.campaign.subjects.catalogue import subject_of
-from harness.records.armed_crashes import stacks_of_crashes
-from harness.records.explanation import CrashStack
-from harness.store import RunFolder
+from reprise.commands.campaign.judge.second_tries import needs_second_try
+from reprise.commands.campaign.run.cutting_off import give_up_at
+from reprise.commands.campaign.run.interrupts import interruptible
+from reprise.commands.campaign.search.attempt import Attempt
+from reprise.commands.campaign.search.attempt_result import AttemptResult
+from reprise.commands.campaign.search.determinism_check import NotDeterministic
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.harness.records.armed_crashes import stacks_of_crashes
+from reprise.harness.records.explanation import CrashStack
+from reprise.harness.store import RunFolder
 
 
 def second_try(first: AttemptResult, left_s: float) -> Attempt | None:

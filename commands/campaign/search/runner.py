@@ -22,36 +22,36 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from cluster.long_waits import quiet_waits
-from cluster.worlds.linux.archives import unpack
-from commands.campaign.judge.run_record import NOT_STARTED, UNCHECKED, Seen
-from commands.campaign.run.cutting_off import OutOfTime, cutting_off, give_up_at
-from commands.campaign.run.evidence import ERROR_FILE, keeping_evidence
-from commands.campaign.run.interrupts import interruptible
-from commands.campaign.run.outcome import Finished
-from commands.campaign.run.stages import StageTimes, listening
-from commands.campaign.run.storing import store_finished
-from commands.campaign.run.unfinished import store_unfinished
-from commands.campaign.search.attempt import Attempt, finish
-from commands.campaign.search.attempt_result import (
+from reprise.cluster.long_waits import quiet_waits
+from reprise.cluster.worlds.linux.archives import unpack
+from reprise.commands.campaign.judge.run_record import NOT_STARTED, UNCHECKED, Seen
+from reprise.commands.campaign.run.cutting_off import OutOfTime, cutting_off, give_up_at
+from reprise.commands.campaign.run.evidence import ERROR_FILE, keeping_evidence
+from reprise.commands.campaign.run.interrupts import interruptible
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.run.stages import StageTimes, listening
+from reprise.commands.campaign.run.storing import store_finished
+from reprise.commands.campaign.run.unfinished import store_unfinished
+from reprise.commands.campaign.search.attempt import Attempt, finish
+from reprise.commands.campaign.search.attempt_result import (
     AttemptResult,
     result_of,
     result_with,
     without_results,
 )
-from commands.campaign.search.determinism_check import NotDeterministic, check_determinism
-from commands.campaign.search.steering import PLAN_STREAMS
-from commands.campaign.subjects.catalogue import subject_of
-from commands.campaign.subjects.interface import Subject
-from commands.campaign.subjects.single_run import run_seed
-from commands.campaign.systems.lives.recorded_run import RecordedRun
-from commands.campaign.systems.lives.resumed_run import is_worth_keeping, tried_state
-from commands.campaign.systems.lives.states import StateOrder
-from harness.errors import RunFailed
-from harness.records.coverage import cells_of
-from harness.run_result import Summary
-from harness.scenario import Scenario
-from harness.store import RunFolder, Store
+from reprise.commands.campaign.search.determinism_check import NotDeterministic, check_determinism
+from reprise.commands.campaign.search.steering import PLAN_STREAMS
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.commands.campaign.subjects.interface import Subject
+from reprise.commands.campaign.subjects.single_run import run_seed
+from reprise.commands.campaign.systems.lives.recorded_run import RecordedRun
+from reprise.commands.campaign.systems.lives.resumed_run import is_worth_keeping, tried_state
+from reprise.commands.campaign.systems.lives.states import StateOrder
+from reprise.harness.errors import RunFailed
+from reprise.harness.records.coverage import cells_of
+from reprise.harness.run_result import Summary
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import RunFolder, Store
 
 _QUICK_S: Final = 1.0
 """A run that takes less time is simulated again if it is wanted later."""

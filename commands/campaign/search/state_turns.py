@@ -11,22 +11,22 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from commands.campaign.judge.goals import Ages, Goal, turn_by_age
-from commands.campaign.judge.run_record import (
+from reprise.commands.campaign.judge.goals import Ages, Goal, turn_by_age
+from reprise.commands.campaign.judge.run_record import (
     CRASH_STATE,
     OF_RECORDINGS,
     RECORDING,
     Kind,
     RunRecord,
 )
-from commands.campaign.judge.verdict import STATES_SHARE_MAX
-from commands.campaign.search.attempt import Attempt
-from commands.campaign.seeds.life_plan import LifePlan
-from commands.campaign.systems.lives.life import Life
-from commands.campaign.systems.lives.survey import Survey
-from harness.checkers.run.episode_facts import INSTALLED
-from harness.records.cluster_states import StateCounts
-from nemesis.episodes.life import CRASH_OF_ALL, NEW_LEADER, STAGE
+from reprise.commands.campaign.judge.verdict import STATES_SHARE_MAX
+from reprise.commands.campaign.search.attempt import Attempt
+from reprise.commands.campaign.seeds.life_plan import LifePlan
+from reprise.commands.campaign.systems.lives.life import Life
+from reprise.commands.campaign.systems.lives.survey import Survey
+from reprise.harness.checkers.run.episode_facts import INSTALLED
+from reprise.harness.records.cluster_states import StateCounts
+from reprise.nemesis.episodes.life import CRASH_OF_ALL, NEW_LEADER, STAGE
 
 _FOR_SEEDS_S, _LONG_BUDGET_S = 60.0, 180.0
 """In a search that is not long, states wait so long: the first seeds find most."""

@@ -31,11 +31,11 @@ from typing import Final
 
 import msgspec
 
-from cluster.worlds.tape import Stream
-from commands.campaign.judge.run_record import How
-from commands.campaign.search.attempt import Attempt
-from harness.records.coverage import Cell
-from harness.scenario import Scenario
+from reprise.cluster.worlds.tape import Stream
+from reprise.commands.campaign.judge.run_record import How
+from reprise.commands.campaign.search.attempt import Attempt
+from reprise.harness.records.coverage import Cell
+from reprise.harness.scenario import Scenario
 
 LAG: Final = 16
 """How many attempts may be in progress before the result of the first is recorded."""

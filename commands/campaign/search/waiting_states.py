@@ -9,9 +9,9 @@ from __future__ import annotations
 from statistics import median
 from typing import Final, Literal
 
-from commands.campaign.judge.run_record import CONTROL, RunRecord
-from commands.campaign.systems.lives.states import StateOrder
-from harness.checkers.run.cut_off import STUCK_MIN_S
+from reprise.commands.campaign.judge.run_record import CONTROL, RunRecord
+from reprise.commands.campaign.systems.lives.states import StateOrder
+from reprise.harness.checkers.run.cut_off import STUCK_MIN_S
 
 Standing = Literal["works", "waits", "must end"]
 

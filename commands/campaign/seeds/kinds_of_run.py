@@ -7,10 +7,10 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from nemesis.episodes.everyday import EVERYDAY
-from nemesis.episodes.program_schedule import MESSAGES
-from nemesis.episodes.schedule import EPISODES
-from nemesis.timed import TIMED
+from reprise.nemesis.episodes.everyday import EVERYDAY
+from reprise.nemesis.episodes.program_schedule import MESSAGES
+from reprise.nemesis.episodes.schedule import EPISODES
+from reprise.nemesis.timed import TIMED
 
 
 class Load(NamedTuple):

@@ -8,24 +8,24 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import replace
 
-from cluster.node_names import OWN
-from cluster.systems.compose.deployment import containers_of
-from cluster.systems.services import further_nodes, stores_of
-from cluster.systems.system import System
-from commands.campaign.seeds.seed_plan import by_weight, drawn_together, draws_its_kind
-from commands.campaign.systems.everyday_list import is_application
-from commands.campaign.systems.faults import episode_scope
-from commands.campaign.systems.joint_scenarios import with_workloads
-from commands.campaign.systems.resolved_run import resolve
-from harness.checkers.run.episode_facts import ENTRY
-from harness.list_entries import entry_name, target_name
-from harness.scenario import At, Drawn, FaultEntry, Scenario
-from nemesis.episodes.life import CATCHING_UP, LIFE, NEW_MEMBER, STAGE, stages_for
-from nemesis.episodes.listed_faults import SNAPSHOT_TRANSFER
-from nemesis.episodes.schedule import EPISODES, Scope, Steps
-from nemesis.episodes.steps import EPISODE
-from workloads.exact import EXACT
-from workloads.resuming import RESUMABLE
+from reprise.cluster.node_names import OWN
+from reprise.cluster.systems.compose.deployment import containers_of
+from reprise.cluster.systems.services import further_nodes, stores_of
+from reprise.cluster.systems.system import System
+from reprise.commands.campaign.seeds.seed_plan import by_weight, drawn_together, draws_its_kind
+from reprise.commands.campaign.systems.everyday_list import is_application
+from reprise.commands.campaign.systems.faults import episode_scope
+from reprise.commands.campaign.systems.joint_scenarios import with_workloads
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.harness.checkers.run.episode_facts import ENTRY
+from reprise.harness.list_entries import entry_name, target_name
+from reprise.harness.scenario import At, Drawn, FaultEntry, Scenario
+from reprise.nemesis.episodes.life import CATCHING_UP, LIFE, NEW_MEMBER, STAGE, stages_for
+from reprise.nemesis.episodes.listed_faults import SNAPSHOT_TRANSFER
+from reprise.nemesis.episodes.schedule import EPISODES, Scope, Steps
+from reprise.nemesis.episodes.steps import EPISODE
+from reprise.workloads.exact import EXACT
+from reprise.workloads.resuming import RESUMABLE
 
 CHOSEN_FAULTS: Final = "they and the list of faults need a search without --nemesis or --scenario"
 _FIRST_LIVES_MAX: Final = 3

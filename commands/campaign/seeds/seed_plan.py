@@ -14,21 +14,21 @@ from typing import Any, Final, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
-from cluster.node_names import OWN
-from cluster.systems.services import all_nodes, tells_leader
-from cluster.systems.system import System
-from cluster.worlds.system.abilities import abilities
-from cluster.worlds.tape import Stream, Tape
-from commands.campaign.seeds import kinds_of_run as kinds
-from commands.campaign.seeds.settings import pick
-from commands.campaign.systems.everyday_list import is_application
-from commands.campaign.systems.faults import episode_scope, everyday_list, planned_entries
-from commands.campaign.systems.joint_scenarios import with_workloads
-from commands.campaign.systems.options import VALUE_BYTES
-from commands.campaign.systems.resolved_run import resolve
-from commands.campaign.systems.restorable import why_no_restore
-from harness.list_entries import entry_name
-from harness.scenario import (
+from reprise.cluster.node_names import OWN
+from reprise.cluster.systems.services import all_nodes, tells_leader
+from reprise.cluster.systems.system import System
+from reprise.cluster.worlds.system.abilities import abilities
+from reprise.cluster.worlds.tape import Stream, Tape
+from reprise.commands.campaign.seeds import kinds_of_run as kinds
+from reprise.commands.campaign.seeds.settings import pick
+from reprise.commands.campaign.systems.everyday_list import is_application
+from reprise.commands.campaign.systems.faults import episode_scope, everyday_list, planned_entries
+from reprise.commands.campaign.systems.joint_scenarios import with_workloads
+from reprise.commands.campaign.systems.options import VALUE_BYTES
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.commands.campaign.systems.restorable import why_no_restore
+from reprise.harness.list_entries import entry_name
+from reprise.harness.scenario import (
     ALL_NEMESES,
     NO_NEMESIS,
     SECONDS_MAX,
@@ -38,10 +38,10 @@ from harness.scenario import (
     Scenario,
     workloads_in,
 )
-from nemesis.catalogue import nemeses_in
-from nemesis.episodes.entry_order import beside_crash_states
-from nemesis.episodes.everyday import EVERYDAY, Seen
-from nemesis.episodes.listed_faults import (
+from reprise.nemesis.catalogue import nemeses_in
+from reprise.nemesis.episodes.entry_order import beside_crash_states
+from reprise.nemesis.episodes.everyday import EVERYDAY, Seen
+from reprise.nemesis.episodes.listed_faults import (
     FIRST_POWER_LOSS,
     LARGE_STATE,
     RESTORE,
@@ -49,10 +49,10 @@ from nemesis.episodes.listed_faults import (
     fault_of,
     needs_transfer,
 )
-from nemesis.episodes.program_schedule import MESSAGES, possible_openings
-from nemesis.episodes.schedule import EPISODES
-from nemesis.timed import TIMED
-from workloads.antithesis import TEST_COMMANDS
+from reprise.nemesis.episodes.program_schedule import MESSAGES, possible_openings
+from reprise.nemesis.episodes.schedule import EPISODES
+from reprise.nemesis.timed import TIMED
+from reprise.workloads.antithesis import TEST_COMMANDS
 
 Item = TypeVar("Item")
 

@@ -13,9 +13,9 @@ from typing import Any, Final, TypeVar
 
 from msgspec import inspect
 
-from cluster.worlds.tape import Stream
-from commands.campaign.run.options import CLUSTER_OPTIONS
-from workloads.catalogue import WorkloadEntry
+from reprise.cluster.worlds.tape import Stream
+from reprise.commands.campaign.run.options import CLUSTER_OPTIONS
+from reprise.workloads.catalogue import WorkloadEntry
 
 Item = TypeVar("Item")
 

@@ -9,20 +9,20 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from cluster.decoding import prepared
-from commands.campaign.shrink.recorded_schedule import are_timed, moment_s
-from commands.campaign.shrink.smaller_scenarios import RATE_MIN_HZ, trimmed
-from harness.checkers.finding import Finding
-from harness.checkers.run.circumstances import UNSYNCED
-from harness.checkers.run.struck_faults import STRUCK, StruckFault
-from harness.generator import SECOND_NS
-from harness.history.operation import NEMESIS, Operation
-from harness.records.stuck_nodes import waits_in
-from harness.run_result import RunResult
-from harness.scenario import FaultEntry, Scenario
-from nemesis.episodes.fixed_waits import at_recorded_times
-from nemesis.episodes.steps import EPISODE, VERBS
-from workloads.exact import EXACT
+from reprise.cluster.decoding import prepared
+from reprise.commands.campaign.shrink.recorded_schedule import are_timed, moment_s
+from reprise.commands.campaign.shrink.smaller_scenarios import RATE_MIN_HZ, trimmed
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.run.circumstances import UNSYNCED
+from reprise.harness.checkers.run.struck_faults import STRUCK, StruckFault
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.records.stuck_nodes import waits_in
+from reprise.harness.run_result import RunResult
+from reprise.harness.scenario import FaultEntry, Scenario
+from reprise.nemesis.episodes.fixed_waits import at_recorded_times
+from reprise.nemesis.episodes.steps import EPISODE, VERBS
+from reprise.workloads.exact import EXACT
 
 _CALMS: Final = ("await-calm", "await-work")
 """The steps of an episode that undo all its faults."""

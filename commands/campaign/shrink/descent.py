@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Sized
 from typing import Literal, TypeVar
 
-from commands.campaign.run.cutting_off import OutOfTime
-from harness.errors import UserMistake
+from reprise.commands.campaign.run.cutting_off import OutOfTime
+from reprise.harness.errors import UserMistake
 
 Failing = TypeVar("Failing")
 Candidate = TypeVar("Candidate")

@@ -11,8 +11,8 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from commands.campaign.shrink.recorded_schedule import RecordedSchedule
-from harness.scenario import FaultEntry
+from reprise.commands.campaign.shrink.recorded_schedule import RecordedSchedule
+from reprise.harness.scenario import FaultEntry
 
 _SLEEP: Final = "sleep "
 _ARMING: Final = "arm-"

@@ -11,29 +11,29 @@ from collections.abc import Iterator, Sequence
 import msgspec
 from msgspec.structs import replace
 
-from cluster.decoding import prepared
-from commands.campaign.shrink.blamed_fault import blamed_s, with_blamed_fault
-from commands.campaign.shrink.passes import from_time
-from commands.campaign.shrink.recorded_schedule import (
+from reprise.cluster.decoding import prepared
+from reprise.commands.campaign.shrink.blamed_fault import blamed_s, with_blamed_fault
+from reprise.commands.campaign.shrink.passes import from_time
+from reprise.commands.campaign.shrink.recorded_schedule import (
     RecordedSchedule,
     are_timed,
     load_of,
     moment_s,
 )
-from commands.campaign.shrink.smaller_scenarios import LEAD_S, TAIL_S, with_faults
-from commands.campaign.systems.joint_scenarios import with_workloads
-from harness.checkers.run.joint import WORKLOAD
-from harness.generator import SECOND_NS
-from harness.history.joint import part_of, workload_of
-from harness.history.operation import Operation
-from harness.history.threads import threads_of
-from harness.records.failure_cause import Cause, findings_of
-from harness.run_result import RunResult
-from harness.scenario import NO_NEMESIS, Scenario
-from nemesis.episodes.fixed_waits import at_recorded_times
-from reports.finding_operations import named_operations
-from workloads.exact import EXACT, ExactStep
-from workloads.smaller_loads import keys_of, loads_around, on_first_keys
+from reprise.commands.campaign.shrink.smaller_scenarios import LEAD_S, TAIL_S, with_faults
+from reprise.commands.campaign.systems.joint_scenarios import with_workloads
+from reprise.harness.checkers.run.joint import WORKLOAD
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.history.joint import part_of, workload_of
+from reprise.harness.history.operation import Operation
+from reprise.harness.history.threads import threads_of
+from reprise.harness.records.failure_cause import Cause, findings_of
+from reprise.harness.run_result import RunResult
+from reprise.harness.scenario import NO_NEMESIS, Scenario
+from reprise.nemesis.episodes.fixed_waits import at_recorded_times
+from reprise.reports.finding_operations import named_operations
+from reprise.workloads.exact import EXACT, ExactStep
+from reprise.workloads.smaller_loads import keys_of, loads_around, on_first_keys
 
 _MARGIN_S = 0.1
 """How long a run goes on after its finding."""

@@ -15,14 +15,14 @@ from typing import Any, Literal
 
 import msgspec
 
-from commands.campaign.run.cutting_off import OutOfTime, give_up_at
-from commands.campaign.run.executor import Threads
-from commands.campaign.run.outcome import Finished
-from commands.campaign.systems.simulation import simulate_system
-from harness.checkers.run.crash_facts import has_struck_alike
-from harness.errors import RunFailed, RunStuck
-from harness.records.failure_cause import Cause, fails_for
-from harness.scenario import Scenario
+from reprise.commands.campaign.run.cutting_off import OutOfTime, give_up_at
+from reprise.commands.campaign.run.executor import Threads
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.systems.simulation import simulate_system
+from reprise.harness.checkers.run.crash_facts import has_struck_alike
+from reprise.harness.errors import RunFailed, RunStuck
+from reprise.harness.records.failure_cause import Cause, fails_for
+from reprise.harness.scenario import Scenario
 
 Outcome = Literal["alike", "otherwise", "unknown", "valid", "fewer faults"]
 """The last is a valid run that lacks a fault or a crash point of the failure."""

@@ -13,17 +13,17 @@ from functools import partial
 
 from msgspec.structs import replace
 
-from cluster.trace import Event, WorkLost, ZerosLeft
-from cluster.worlds.disks.file_kinds import file_kind
-from cluster.worlds.disks.mounted.backing import Losable
-from commands.campaign.run.cutting_off import OutOfTime, give_up_at
-from commands.campaign.systems.simulation import simulate_system
-from harness.checkers.run.circumstances import UNSYNCED
-from harness.errors import HarnessError
-from harness.list_shrinking import shrink_list
-from harness.records.failure_cause import fails_for, main_cause
-from harness.scenario import Scenario
-from harness.store import RunFolder
+from reprise.cluster.trace import Event, WorkLost, ZerosLeft
+from reprise.cluster.worlds.disks.file_kinds import file_kind
+from reprise.cluster.worlds.disks.mounted.backing import Losable
+from reprise.commands.campaign.run.cutting_off import OutOfTime, give_up_at
+from reprise.commands.campaign.systems.simulation import simulate_system
+from reprise.harness.checkers.run.circumstances import UNSYNCED
+from reprise.harness.errors import HarnessError
+from reprise.harness.list_shrinking import shrink_list
+from reprise.harness.records.failure_cause import fails_for, main_cause
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import RunFolder
 
 RERUNS_MAX, TIME_MAX_S = 8, 60.0
 NONE_NEEDED = "none; it also fails if power losses keep everything"

@@ -11,10 +11,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable, Iterator
 from functools import partial
 
-from commands.campaign.shrink.descent import descend
-from commands.campaign.shrink.passes import LAST, PASSES, Pass, Sweep, with_seeds
-from commands.campaign.shrink.recorded_schedule import RecordedSchedule
-from harness.list_shrinking import shrink_parts
+from reprise.commands.campaign.shrink.descent import descend
+from reprise.commands.campaign.shrink.passes import LAST, PASSES, Pass, Sweep, with_seeds
+from reprise.commands.campaign.shrink.recorded_schedule import RecordedSchedule
+from reprise.harness.list_shrinking import shrink_parts
 
 SEEDS = (1, 4, 16)
 """Number of seeds for each candidate, round by round."""

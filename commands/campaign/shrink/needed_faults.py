@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Sequence
 
-from cluster.node_names import OWN, service_of
-from cluster.trace import Event, Fault, Stopped
-from harness.checkers.run.paired_faults import paired_faults
-from harness.history.operation import NEMESIS, Operation
-from harness.records.explanation import add_to_explanation
-from harness.records.failure_cause import Cause, main_cause
-from harness.scenario import Scenario
-from harness.store import RunFolder
-from reports.wording import fault_phrase
+from reprise.cluster.node_names import OWN, service_of
+from reprise.cluster.trace import Event, Fault, Stopped
+from reprise.harness.checkers.run.paired_faults import paired_faults
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.records.explanation import add_to_explanation
+from reprise.harness.records.failure_cause import Cause, main_cause
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import RunFolder
+from reprise.reports.wording import fault_phrase
 
 
 def note_needed_faults(

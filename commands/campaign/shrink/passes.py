@@ -16,14 +16,14 @@ from typing import Any, TypeVar
 import msgspec
 from msgspec.structs import replace
 
-from commands.campaign.shrink.episode_passes import acting_steps, without_acting_steps
-from commands.campaign.shrink.recorded_schedule import RecordedSchedule, moment_s
-from commands.campaign.shrink.smaller_scenarios import with_fewer_nodes
-from harness.fault_names import fault_name
-from harness.list_shrinking import without
-from harness.scenario import At, FaultEntry
-from nemesis.episodes.steps import with_fewer_steps
-from workloads.exact import ExactStep
+from reprise.commands.campaign.shrink.episode_passes import acting_steps, without_acting_steps
+from reprise.commands.campaign.shrink.recorded_schedule import RecordedSchedule, moment_s
+from reprise.commands.campaign.shrink.smaller_scenarios import with_fewer_nodes
+from reprise.harness.fault_names import fault_name
+from reprise.harness.list_shrinking import without
+from reprise.harness.scenario import At, FaultEntry
+from reprise.nemesis.episodes.steps import with_fewer_steps
+from reprise.workloads.exact import ExactStep
 
 Pass = Callable[[RecordedSchedule], Iterator[RecordedSchedule]]
 One = TypeVar("One")

@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any, Final
 
-from harness.checkers.checker import Valid
-from harness.checkers.run.crash_facts import has_struck_alike
-from harness.checkers.run.episode_facts import UNTIL_CRASH
-from harness.checkers.run.struck_faults import STRUCK
-from harness.records.fix_evidence import NO_FAULTS, UNPROVEN, Lack
+from reprise.harness.checkers.checker import Valid
+from reprise.harness.checkers.run.crash_facts import has_struck_alike
+from reprise.harness.checkers.run.episode_facts import UNTIL_CRASH
+from reprise.harness.checkers.run.struck_faults import STRUCK
+from reprise.harness.records.fix_evidence import NO_FAULTS, UNPROVEN, Lack
 
 NOT_REACHED: Final = (
     "the run has passed without the faults and crashes of the failure; if a file or a step has "

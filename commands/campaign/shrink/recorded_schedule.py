@@ -11,11 +11,11 @@ from collections.abc import Sequence
 
 import msgspec
 
-from harness.generator import SECOND_NS
-from harness.history.faults import healing_position
-from harness.history.operation import NEMESIS, Operation
-from harness.scenario import At, FaultEntry, Scenario
-from workloads.exact import EXACT, ExactStep, toml_value
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.history.faults import healing_position
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.workloads.exact import EXACT, ExactStep, toml_value
 
 _AFTER_LAST_S = 1.0
 """Seconds between the last step and the end of the load, so that the last operations and faults

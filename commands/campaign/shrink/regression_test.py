@@ -9,19 +9,19 @@ from typing import Final
 
 import msgspec
 
-from commands.campaign.project.copies import relative_paths
-from commands.campaign.project.extensions import is_file as is_extension
-from commands.campaign.project.systems import is_file
-from commands.campaign.run.outcome import stored_text
-from commands.campaign.shrink.reached_crashes import faults_to_reach
-from commands.campaign.shrink.seed_count import NOT_MEASURED, seed_count
-from commands.campaign.systems.joint_scenarios import with_renamed
-from harness.checkers.signature import cause_in
-from harness.records.failure_cause import Cause, findings_of
-from harness.records.project import Project, read_project
-from harness.records.shrunk import TEST_FILE, FailureRate
-from harness.scenario import Scenario, with_fault_names, workloads_in
-from harness.store import RunFolder, hide_from_pytest
+from reprise.commands.campaign.project.copies import relative_paths
+from reprise.commands.campaign.project.extensions import is_file as is_extension
+from reprise.commands.campaign.project.systems import is_file
+from reprise.commands.campaign.run.outcome import stored_text
+from reprise.commands.campaign.shrink.reached_crashes import faults_to_reach
+from reprise.commands.campaign.shrink.seed_count import NOT_MEASURED, seed_count
+from reprise.commands.campaign.systems.joint_scenarios import with_renamed
+from reprise.harness.checkers.signature import cause_in
+from reprise.harness.records.failure_cause import Cause, findings_of
+from reprise.harness.records.project import Project, read_project
+from reprise.harness.records.shrunk import TEST_FILE, FailureRate
+from reprise.harness.scenario import Scenario, with_fault_names, workloads_in
+from reprise.harness.store import RunFolder, hide_from_pytest
 
 _TEST: Final = '''"""The smallest run of a failure, written by ``reprise shrink``.
 

@@ -6,13 +6,13 @@ from typing import Any
 
 import msgspec
 
-from cluster.command_name import stored_command
-from commands.campaign.run.outcome import Finished, store_run
-from commands.campaign.shrink.regression_test import write_test
-from commands.campaign.shrink.seed_count import NOT_MEASURED
-from harness.records.explanation import EXPLANATION_FILE
-from harness.records.shrunk import FailureRate, Shrunk, ShrunkFiles
-from harness.store import RunFolder, write_atomically
+from reprise.cluster.command_name import stored_command
+from reprise.commands.campaign.run.outcome import Finished, store_run
+from reprise.commands.campaign.shrink.regression_test import write_test
+from reprise.commands.campaign.shrink.seed_count import NOT_MEASURED
+from reprise.harness.records.explanation import EXPLANATION_FILE
+from reprise.harness.records.shrunk import FailureRate, Shrunk, ShrunkFiles
+from reprise.harness.store import RunFolder, write_atomically
 
 
 class ShrunkFolder(ShrunkFiles):

@@ -11,10 +11,10 @@ from typing import Any, Final, NamedTuple
 
 import msgspec
 
-from harness.records.confidence import chance_of_missing, clean_runs_needed
-from harness.records.shrunk import FailureRate
-from harness.scenario import Scenario
-from reports.wording import counted
+from reprise.harness.records.confidence import chance_of_missing, clean_runs_needed
+from reprise.harness.records.shrunk import FailureRate
+from reprise.harness.scenario import Scenario
+from reprise.reports.wording import counted
 
 SEEDS_MIN: Final = 5
 # Once the bug is fixed, the test runs all its seeds. So the slower a run is, the fewer it gets.

@@ -19,23 +19,23 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from commands.campaign.project.systems import load_system_of
-from commands.campaign.run.cutting_off import give_up_at
-from commands.campaign.run.executor import Threads
-from commands.campaign.run.outcome import Finished
-from commands.campaign.shrink.descent import CannotShrink, how_it_ends
-from commands.campaign.shrink.episode_passes import single_crash_points
-from commands.campaign.shrink.first_guesses import (
+from reprise.commands.campaign.project.systems import load_system_of
+from reprise.commands.campaign.run.cutting_off import give_up_at
+from reprise.commands.campaign.run.executor import Threads
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.shrink.descent import CannotShrink, how_it_ends
+from reprise.commands.campaign.shrink.episode_passes import single_crash_points
+from reprise.commands.campaign.shrink.first_guesses import (
     blamed_scenarios,
     clue_of,
     cut_scenario,
     fewer_keys,
     guesses_of_system,
 )
-from commands.campaign.shrink.further_seeds import further_seeds
-from commands.campaign.shrink.minimiser import repeat_passes
-from commands.campaign.shrink.needed_faults import note_needed_faults
-from commands.campaign.shrink.passes import (
+from reprise.commands.campaign.shrink.further_seeds import further_seeds
+from reprise.commands.campaign.shrink.minimiser import repeat_passes
+from reprise.commands.campaign.shrink.needed_faults import note_needed_faults
+from reprise.commands.campaign.shrink.passes import (
     EPISODE_STEPS,
     FAULTS,
     STEPS,
@@ -46,21 +46,25 @@ from commands.campaign.shrink.passes import (
     plainer_faults,
     shorter_values,
 )
-from commands.campaign.shrink.recorded_schedule import RecordedSchedule, load_count, scenario_of
-from commands.campaign.shrink.result_folder import ShrunkFolder, summary_of
-from commands.campaign.shrink.seed_count import measure_rate, other_seeds, seeds_summary
-from commands.campaign.shrink.smaller_scenarios import smaller_scenarios
-from commands.campaign.shrink.wording import size_words
-from commands.campaign.systems.recorded_faults import written_down
-from commands.campaign.systems.repeats import Failure
-from commands.campaign.systems.simulation import simulate_system
-from harness.errors import RunFailed, RunStuck, UserMistake
-from harness.history.operation import NEMESIS
-from harness.records.failure_cause import fails_for
-from harness.records.shrunk import FailureRate, Shrunk
-from harness.run_result import RunResult
-from harness.scenario import Scenario, dump_scenario
-from reports.fault_counts import fault_count
+from reprise.commands.campaign.shrink.recorded_schedule import (
+    RecordedSchedule,
+    load_count,
+    scenario_of,
+)
+from reprise.commands.campaign.shrink.result_folder import ShrunkFolder, summary_of
+from reprise.commands.campaign.shrink.seed_count import measure_rate, other_seeds, seeds_summary
+from reprise.commands.campaign.shrink.smaller_scenarios import smaller_scenarios
+from reprise.commands.campaign.shrink.wording import size_words
+from reprise.commands.campaign.systems.recorded_faults import written_down
+from reprise.commands.campaign.systems.repeats import Failure
+from reprise.commands.campaign.systems.simulation import simulate_system
+from reprise.harness.errors import RunFailed, RunStuck, UserMistake
+from reprise.harness.history.operation import NEMESIS
+from reprise.harness.records.failure_cause import fails_for
+from reprise.harness.records.shrunk import FailureRate, Shrunk
+from reprise.harness.run_result import RunResult
+from reprise.harness.scenario import Scenario, dump_scenario
+from reprise.reports.fault_counts import fault_count
 
 SEEDS = (1, 3)
 """Seeds for each candidate, round by round."""

@@ -12,13 +12,13 @@ from typing import Any
 
 import msgspec
 
-from commands.campaign.run.shared_plan import node_names
-from commands.campaign.shrink.recorded_schedule import are_timed, moment_s
-from commands.campaign.systems.joint_scenarios import with_fewer_workloads
-from harness.list_shrinking import shorter_lists
-from harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
-from nemesis.episodes.life import CRASH_OF_ALL, STAGE, UNDER_LOAD
-from nemesis.episodes.steps import with_fewer_steps
+from reprise.commands.campaign.run.shared_plan import node_names
+from reprise.commands.campaign.shrink.recorded_schedule import are_timed, moment_s
+from reprise.commands.campaign.systems.joint_scenarios import with_fewer_workloads
+from reprise.harness.list_shrinking import shorter_lists
+from reprise.harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
+from reprise.nemesis.episodes.life import CRASH_OF_ALL, STAGE, UNDER_LOAD
+from reprise.nemesis.episodes.steps import with_fewer_steps
 
 LEAD_S = 1.0
 """Load before the first fault, so that there is something to lose."""

@@ -19,30 +19,34 @@ from typing import Any, NamedTuple
 
 import msgspec
 
-from cluster.command_name import CALLED
-from cluster.worlds.hosts.ssh.addresses import SshAccess
-from commands.campaign.project.extensions import add_project, project_folders
-from commands.campaign.run.cutting_off import OutOfTime, cutting_off
-from commands.campaign.run.evidence import ERROR_FILE
-from commands.campaign.run.executor import STOP_S, CallEnd, executor_for
-from commands.campaign.run.interrupts import deferring_interrupts, interruptible, is_interrupted
-from commands.campaign.run.storing import command_of
-from commands.campaign.shrink.first_guesses import blamed_scenarios, clue_of, cut_scenario
-from commands.campaign.shrink.needed_faults import note_needed_faults
-from commands.campaign.shrink.recorded_schedule import client_invocations, load_count
-from commands.campaign.shrink.regression_test import write_test
-from commands.campaign.shrink.seed_count import measure_rate, other_seeds, seeds_summary
-from commands.campaign.shrink.smaller_scenarios import size_of, smaller_scenarios
-from commands.campaign.shrink.trials import PROOF_MIN, Tally, Trials, is_proved
-from commands.campaign.shrink.wording import load_lines, needed_lines, seed_lines
-from commands.campaign.systems.repeats import IN_PROGRESS, Failure, Repeater
-from harness.errors import RunFailed, UserMistake
-from harness.records.failure_cause import Cause
-from harness.records.shrunk import FailureRate, shrunk_run
-from harness.scenario import Known, Scenario, load_scenario
-from harness.store import RunFolder
-from reports.fault_counts import fault_count
-from reports.wording import counted
+from reprise.cluster.command_name import CALLED
+from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
+from reprise.commands.campaign.project.extensions import add_project, project_folders
+from reprise.commands.campaign.run.cutting_off import OutOfTime, cutting_off
+from reprise.commands.campaign.run.evidence import ERROR_FILE
+from reprise.commands.campaign.run.executor import STOP_S, CallEnd, executor_for
+from reprise.commands.campaign.run.interrupts import (
+    deferring_interrupts,
+    interruptible,
+    is_interrupted,
+)
+from reprise.commands.campaign.run.storing import command_of
+from reprise.commands.campaign.shrink.first_guesses import blamed_scenarios, clue_of, cut_scenario
+from reprise.commands.campaign.shrink.needed_faults import note_needed_faults
+from reprise.commands.campaign.shrink.recorded_schedule import client_invocations, load_count
+from reprise.commands.campaign.shrink.regression_test import write_test
+from reprise.commands.campaign.shrink.seed_count import measure_rate, other_seeds, seeds_summary
+from reprise.commands.campaign.shrink.smaller_scenarios import size_of, smaller_scenarios
+from reprise.commands.campaign.shrink.trials import PROOF_MIN, Tally, Trials, is_proved
+from reprise.commands.campaign.shrink.wording import load_lines, needed_lines, seed_lines
+from reprise.commands.campaign.systems.repeats import IN_PROGRESS, Failure, Repeater
+from reprise.harness.errors import RunFailed, UserMistake
+from reprise.harness.records.failure_cause import Cause
+from reprise.harness.records.shrunk import FailureRate, shrunk_run
+from reprise.harness.scenario import Known, Scenario, load_scenario
+from reprise.harness.store import RunFolder
+from reprise.reports.fault_counts import fault_count
+from reprise.reports.wording import counted
 
 _OF_A_RUN = ("faults", "operations")
 

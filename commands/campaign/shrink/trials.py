@@ -14,8 +14,8 @@ from typing import Final
 
 import msgspec
 
-from commands.campaign.shrink.smaller_scenarios import size_of, smaller_scenarios
-from harness.scenario import Scenario
+from reprise.commands.campaign.shrink.smaller_scenarios import size_of, smaller_scenarios
+from reprise.harness.scenario import Scenario
 
 IN_A_ROW: Final = 3
 """Failures without a miss that a smaller scenario needs; two more for a miss. A scenario that fails

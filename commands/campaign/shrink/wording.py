@@ -7,10 +7,10 @@ from typing import Any
 
 import msgspec
 
-from cluster.decoding import prepared
-from commands.campaign.shrink.seed_count import SeedCount
-from harness.records.failure_cause import Cause
-from reports.wording import counted
+from reprise.cluster.decoding import prepared
+from reprise.commands.campaign.shrink.seed_count import SeedCount
+from reprise.harness.records.failure_cause import Cause
+from reprise.reports.wording import counted
 
 
 def size_words(size: tuple[int, int, int]) -> str:

@@ -12,20 +12,20 @@ from typing import Any
 
 import msgspec
 
-from commands.campaign.project.copies import stored_in_place
-from commands.campaign.subjects.interface import Subject
-from commands.campaign.subjects.system import SystemUnderTest
-from commands.campaign.systems.execution import found_system
-from harness.scenario import REFERENCE, Scenario
-from harness.store import RunFolder
-from harness.toml_reader import read_toml
+from reprise.commands.campaign.project.copies import stored_in_place
+from reprise.commands.campaign.subjects.interface import Subject
+from reprise.commands.campaign.subjects.system import SystemUnderTest
+from reprise.commands.campaign.systems.execution import found_system
+from reprise.harness.scenario import REFERENCE, Scenario
+from reprise.harness.store import RunFolder
+from reprise.harness.toml_reader import read_toml
 
 
 class SeededBugs(AbstractSet[str]):
     """The names of the bugs of the reference cluster, which is imported when they are read."""
 
     def __iter__(self) -> Iterator[str]:
-        from cluster.reference.bugs.catalogue import CATALOGUE
+        from reprise.cluster.reference.bugs.catalogue import CATALOGUE
 
         return iter(CATALOGUE)
 
@@ -43,7 +43,7 @@ def subject_of(system: str | None, sizes: Mapping[str, Mapping[str, Any]] | None
     `sizes` replace the default sizes of the reference cluster by world.
     """
     if system is None or system == REFERENCE:
-        from commands.campaign.subjects.reference.subject import ReferenceCluster
+        from reprise.commands.campaign.subjects.reference.subject import ReferenceCluster
 
         return ReferenceCluster(sizes)
     return SystemUnderTest(system)

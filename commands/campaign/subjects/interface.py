@@ -13,13 +13,13 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Protocol
 
-from cluster.worlds.hosts.ssh.addresses import SshAccess
-from commands.campaign.repeating.interface import Repeating
-from commands.campaign.run.outcome import Finished
-from commands.campaign.run.places import PLACES, Needs, Say, ignore
-from commands.campaign.subjects.searching import Searching
-from harness.scenario import Scenario
-from harness.store import RunFolder
+from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
+from reprise.commands.campaign.repeating.interface import Repeating
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.run.places import PLACES, Needs, Say, ignore
+from reprise.commands.campaign.subjects.searching import Searching
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import RunFolder
 
 
 class Subject(Protocol):

@@ -7,9 +7,9 @@ import os
 from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
-    from commands.campaign.project.copies import ProgramCopy
-    from harness.scenario import Known
-    from harness.store import RunFolder
+    from reprise.commands.campaign.project.copies import ProgramCopy
+    from reprise.harness.scenario import Known
+    from reprise.harness.store import RunFolder
 
 
 WORLDS: Final = ("sim", "local", "docker", "ssh")
@@ -19,10 +19,10 @@ COMPATS: Final = ("original",)
 
 def known() -> Known:
     """Return every name that a scenario may contain."""
-    from commands.campaign.subjects.catalogue import SeededBugs
-    from harness.scenario import ALL_NEMESES, NO_NEMESIS, SURVIVABLE, Known
-    from nemesis.catalogue import NEMESES, OPERATIONS
-    from workloads.catalogue import WORKLOADS
+    from reprise.commands.campaign.subjects.catalogue import SeededBugs
+    from reprise.harness.scenario import ALL_NEMESES, NO_NEMESIS, SURVIVABLE, Known
+    from reprise.nemesis.catalogue import NEMESES, OPERATIONS
+    from reprise.workloads.catalogue import WORKLOADS
 
     return Known(
         workloads=frozenset(WORKLOADS),
@@ -40,7 +40,7 @@ def known_in(run: RunFolder, copy: ProgramCopy | None = None) -> Known:
 
     These are loaded from `copy`, by default the one that `choose_copy` returns.
     """
-    from commands.campaign.project.copies import choose_copy
+    from reprise.commands.campaign.project.copies import choose_copy
 
     (copy or choose_copy(run)).register(run)
     return known()

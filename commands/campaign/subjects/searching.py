@@ -6,15 +6,15 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from typing import Any, Protocol
 
-from cluster.systems.system import System
-from commands.campaign.run.outcome import Finished
-from commands.campaign.seeds.life_plan import LifePlan
-from commands.campaign.seeds.seed_plan import Place
-from commands.campaign.systems.supported_workloads import Probe
-from harness.errors import UserMistake
-from harness.scenario import Scenario
-from harness.store import RunFolder
-from nemesis.episodes.everyday import Seen
+from reprise.cluster.systems.system import System
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.seeds.life_plan import LifePlan
+from reprise.commands.campaign.seeds.seed_plan import Place
+from reprise.commands.campaign.systems.supported_workloads import Probe
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import RunFolder
+from reprise.nemesis.episodes.everyday import Seen
 
 
 class Searching(Protocol):

@@ -6,21 +6,21 @@ from collections.abc import Callable
 from functools import partial
 from threading import Timer
 
-from cluster.worlds.hosts.ssh.addresses import SshAccess
-from commands.campaign.run.evidence import keeping_evidence, keeping_logs_after_ctrl_c
-from commands.campaign.run.interrupts import interruptible
-from commands.campaign.run.isolation import ensure_isolation
-from commands.campaign.run.outcome import Finished
-from commands.campaign.run.places import Say, ignore, prepare_place
-from commands.campaign.run.refusals import offering_another_world
-from commands.campaign.run.stages import LAST_EPISODES, LOAD, RECOVERY, report_stage
-from commands.campaign.run.storing import store_finished
-from commands.campaign.subjects.catalogue import subject_of
-from commands.campaign.subjects.interface import Subject
-from harness.run_result import Summary
-from harness.scenario import WORKLOAD_RULES, Scenario
-from harness.store import RunFolder, Store
-from nemesis.episodes.schedule import EPISODES
+from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
+from reprise.commands.campaign.run.evidence import keeping_evidence, keeping_logs_after_ctrl_c
+from reprise.commands.campaign.run.interrupts import interruptible
+from reprise.commands.campaign.run.isolation import ensure_isolation
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.run.places import Say, ignore, prepare_place
+from reprise.commands.campaign.run.refusals import offering_another_world
+from reprise.commands.campaign.run.stages import LAST_EPISODES, LOAD, RECOVERY, report_stage
+from reprise.commands.campaign.run.storing import store_finished
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.commands.campaign.subjects.interface import Subject
+from reprise.harness.run_result import Summary
+from reprise.harness.scenario import WORKLOAD_RULES, Scenario
+from reprise.harness.store import RunFolder, Store
+from reprise.nemesis.episodes.schedule import EPISODES
 
 
 def isolate(scenario: Scenario) -> None:

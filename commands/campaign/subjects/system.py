@@ -10,30 +10,30 @@ from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
-from cluster.systems.placeholders import NAMES
-from cluster.systems.system import System
-from cluster.worlds.hosts.ssh.addresses import SshAccess
-from commands.campaign.project.systems import SystemLoader, absolute_paths, name_of
-from commands.campaign.repeating.system import SystemRepeating
-from commands.campaign.run.outcome import Finished
-from commands.campaign.run.places import Needs, Say, prepare_images
-from commands.campaign.run.refusals import offering_another_world
-from commands.campaign.subjects.interface import Subject
-from commands.campaign.subjects.system_searching import SystemSearching
-from commands.campaign.systems.controlled_run import with_disk_control
-from commands.campaign.systems.execution import (
+from reprise.cluster.systems.placeholders import NAMES
+from reprise.cluster.systems.system import System
+from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
+from reprise.commands.campaign.project.systems import SystemLoader, absolute_paths, name_of
+from reprise.commands.campaign.repeating.system import SystemRepeating
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.run.places import Needs, Say, prepare_images
+from reprise.commands.campaign.run.refusals import offering_another_world
+from reprise.commands.campaign.subjects.interface import Subject
+from reprise.commands.campaign.subjects.system_searching import SystemSearching
+from reprise.commands.campaign.systems.controlled_run import with_disk_control
+from reprise.commands.campaign.systems.execution import (
     check_system,
     try_system,
     unknown_placeholders,
 )
-from commands.campaign.systems.faults import system_faults
-from commands.campaign.systems.lives.aimed_run import execute_scenario
-from commands.campaign.systems.options import system_with_options
-from commands.campaign.systems.resolved_run import ResolvedRun, resolve
-from commands.campaign.systems.watching import SEEN, seen_in_short_run
-from harness.errors import UserMistake
-from harness.scenario import Scenario, workloads_in
-from harness.store import RunFolder, folder_name
+from reprise.commands.campaign.systems.faults import system_faults
+from reprise.commands.campaign.systems.lives.aimed_run import execute_scenario
+from reprise.commands.campaign.systems.options import system_with_options
+from reprise.commands.campaign.systems.resolved_run import ResolvedRun, resolve
+from reprise.commands.campaign.systems.watching import SEEN, seen_in_short_run
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import Scenario, workloads_in
+from reprise.harness.store import RunFolder, folder_name
 
 RATE_HZ: Final = 200.0
 SIMULATED_RATE_HZ: Final = 50.0

@@ -7,28 +7,28 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from typing import Any
 
-from cluster.systems.system import System
-from commands.campaign.project.systems import SystemLoader, with_options
-from commands.campaign.run.outcome import Finished
-from commands.campaign.seeds.life_plan import LifePlan, plan_lives
-from commands.campaign.seeds.seed_plan import Place, listed_faults, listed_seeds, plan_seed
-from commands.campaign.subjects.searching import Searching
-from commands.campaign.systems.faults import faults_left_out
-from commands.campaign.systems.options import system_with_options
-from commands.campaign.systems.resolved_run import resolve
-from commands.campaign.systems.supported_workloads import Probe, supported_workloads
-from commands.campaign.systems.versions import set_versions
-from commands.campaign.systems.went_through import (
+from reprise.cluster.systems.system import System
+from reprise.commands.campaign.project.systems import SystemLoader, with_options
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.seeds.life_plan import LifePlan, plan_lives
+from reprise.commands.campaign.seeds.seed_plan import Place, listed_faults, listed_seeds, plan_seed
+from reprise.commands.campaign.subjects.searching import Searching
+from reprise.commands.campaign.systems.faults import faults_left_out
+from reprise.commands.campaign.systems.options import system_with_options
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.commands.campaign.systems.supported_workloads import Probe, supported_workloads
+from reprise.commands.campaign.systems.versions import set_versions
+from reprise.commands.campaign.systems.went_through import (
     draws_episodes,
     left_out,
     tests_a_database,
     went_through,
 )
-from harness.errors import UserMistake, allowed_names
-from harness.history.joint import JOINABLE
-from harness.scenario import Scenario
-from harness.store import RunFolder
-from nemesis.episodes.everyday import Seen
+from reprise.harness.errors import UserMistake, allowed_names
+from reprise.harness.history.joint import JOINABLE
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import RunFolder
+from reprise.nemesis.episodes.everyday import Seen
 
 
 class SystemSearching(Searching):
@@ -100,7 +100,7 @@ class SystemSearching(Searching):
         return plan_seed(scenario, self.system(scenario), chosen, place)
 
     def simulate(self, scenario: Scenario, **more: Any) -> Finished:
-        from commands.campaign.systems.simulation import simulate_system
+        from reprise.commands.campaign.systems.simulation import simulate_system
 
         system = system_with_options(self._loader.kind_to_run(scenario), scenario)
         return simulate_system(scenario, system=system, **more)
@@ -123,11 +123,11 @@ class SystemSearching(Searching):
         return self.simulate(scenario, recorded=recorded, interrupt=interrupt, with_stacks=True)
 
     def losses_that_matter(self, scenario: Scenario, run: RunFolder, until: float) -> str:
-        from commands.campaign.shrink.losses_that_matter import losses_that_matter
+        from reprise.commands.campaign.shrink.losses_that_matter import losses_that_matter
 
         return losses_that_matter(scenario, run, until)
 
     def first_different_call(self, scenario: Scenario) -> str:
-        from commands.campaign.systems.simulation import first_difference
+        from reprise.commands.campaign.systems.simulation import first_difference
 
         return first_difference(resolve(scenario))

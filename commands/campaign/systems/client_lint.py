@@ -17,24 +17,29 @@ from typing import Any
 
 import msgspec
 
-from cluster.systems.compose.deployment import containers_of
-from cluster.systems.services import all_nodes, methods_at, stores_of
-from cluster.systems.system import Node, System
-from cluster.worlds.errors import WorldFailed, WorldMissing
-from cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
-from cluster.worlds.hosts.namespaces.namespaces import bridge_for
-from cluster.worlds.hosts.namespaces.unprivileged import require_isolation
-from cluster.worlds.system.connection import SystemConnection
-from cluster.worlds.system.hooks import ask_hook
-from cluster.worlds.system.leadership import names_of
-from cluster.worlds.system.reply_cutter import ReplyCutter, why_no_redirection
-from cluster.worlds.system.world import SystemWorld
-from commands.campaign.systems.lint_verdicts import REPLIES_MAX, Lost, MethodLint, problem_of
-from commands.campaign.systems.options import VALUE_BYTES
-from commands.campaign.systems.promise_lint import PromiseLint
-from commands.campaign.systems.services import naming_the_port
-from harness.user_files import mistake_in_file, words_of
-from workloads.promise.definition import Definition
+from reprise.cluster.systems.compose.deployment import containers_of
+from reprise.cluster.systems.services import all_nodes, methods_at, stores_of
+from reprise.cluster.systems.system import Node, System
+from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
+from reprise.cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
+from reprise.cluster.worlds.hosts.namespaces.namespaces import bridge_for
+from reprise.cluster.worlds.hosts.namespaces.unprivileged import require_isolation
+from reprise.cluster.worlds.system.connection import SystemConnection
+from reprise.cluster.worlds.system.hooks import ask_hook
+from reprise.cluster.worlds.system.leadership import names_of
+from reprise.cluster.worlds.system.reply_cutter import ReplyCutter, why_no_redirection
+from reprise.cluster.worlds.system.world import SystemWorld
+from reprise.commands.campaign.systems.lint_verdicts import (
+    REPLIES_MAX,
+    Lost,
+    MethodLint,
+    problem_of,
+)
+from reprise.commands.campaign.systems.options import VALUE_BYTES
+from reprise.commands.campaign.systems.promise_lint import PromiseLint
+from reprise.commands.campaign.systems.services import naming_the_port
+from reprise.harness.user_files import mistake_in_file, words_of
+from reprise.workloads.promise.definition import Definition
 
 _SETTLE_S = 0.05
 """How long a request that is sent again in the background may take."""

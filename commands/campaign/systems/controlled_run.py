@@ -8,17 +8,17 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from commands.campaign.run.evidence import keeping_evidence
-from commands.campaign.run.outcome import Finished
-from commands.campaign.run.stages import CHECKERS, report_stage
-from commands.campaign.systems.disk_control import (
+from reprise.commands.campaign.run.evidence import keeping_evidence
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.run.stages import CHECKERS, report_stage
+from reprise.commands.campaign.systems.disk_control import (
     control_of,
     needs_control,
     needs_long_control,
     with_control,
 )
-from harness.scenario import Scenario
-from harness.store import RunFolder
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import RunFolder
 
 _FOLDER: Final = "disk-control"
 """In a run whose control has not passed: the history and the logs of that control."""

@@ -10,11 +10,11 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from cluster.ledger import legible
-from cluster.masking.mask import Mask, Secrets
-from cluster.masking.written import with_stand_ins
-from cluster.node_names import service_of
-from cluster.worlds.disks.recording.source_lines import (
+from reprise.cluster.ledger import legible
+from reprise.cluster.masking.mask import Mask, Secrets
+from reprise.cluster.masking.written import with_stand_ins
+from reprise.cluster.node_names import service_of
+from reprise.cluster.worlds.disks.recording.source_lines import (
     SourceLine,
     is_runtime,
     is_standard,
@@ -22,10 +22,10 @@ from cluster.worlds.disks.recording.source_lines import (
     missing_tools,
     symbols_at,
 )
-from cluster.worlds.hosts.simulator.armed_calls import ArmedCall
-from cluster.worlds.look import NativeStack
-from commands.campaign.systems.python_stacks import NoStack, python_threads, runs_python
-from harness.records.explanation import CrashStack, Excerpt, Frame
+from reprise.cluster.worlds.hosts.simulator.armed_calls import ArmedCall
+from reprise.cluster.worlds.look import NativeStack
+from reprise.commands.campaign.systems.python_stacks import NoStack, python_threads, runs_python
+from reprise.harness.records.explanation import CrashStack, Excerpt, Frame
 
 STACKS_MAX: Final = 200
 FRAMES_MAX: Final = 32

@@ -11,12 +11,12 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.systems.catalogue import is_known_program
-from commands.campaign.systems.joint_scenarios import with_workloads
-from commands.campaign.systems.lives.second_life import MAINTAIN, Maintenance
-from commands.campaign.systems.resolved_run import ResolvedRun
-from harness.checkers.run.availability import CATCH_UP
-from harness.checkers.run.disk_control import (
+from reprise.cluster.systems.catalogue import is_known_program
+from reprise.commands.campaign.systems.joint_scenarios import with_workloads
+from reprise.commands.campaign.systems.lives.second_life import MAINTAIN, Maintenance
+from reprise.commands.campaign.systems.resolved_run import ResolvedRun
+from reprise.harness.checkers.run.availability import CATCH_UP
+from reprise.harness.checkers.run.disk_control import (
     KEEP_FILES,
     PUT_DISKS_BACK,
     PUT_FOLDERS_BACK,
@@ -24,8 +24,8 @@ from harness.checkers.run.disk_control import (
     DiskControl,
     changed_in_folders,
 )
-from harness.checkers.run.unused_disks import NEEDS_CONTROL, WRITES_BESIDE_DISK
-from harness.generator import (
+from reprise.harness.checkers.run.unused_disks import NEEDS_CONTROL, WRITES_BESIDE_DISK
+from reprise.harness.generator import (
     SECOND_NS,
     Generator,
     Generatorish,
@@ -36,17 +36,17 @@ from harness.generator import (
     sleep,
     stagger,
 )
-from harness.run_result import RunResult
-from harness.runner.client import Nemesis
-from harness.runner.test import Test, Workload
-from harness.runner.timeouts import ClientTimeouts
-from harness.scenario import DISK_CONTROL, NO_NEMESIS, Drawn, Scenario, workloads_in
-from nemesis.disk_control import AWAIT_WRITES, RESTART, DiskControlNemesis
-from nemesis.package import Composed
-from nemesis.ready import ReadyNemesis
-from workloads.antithesis import TEST_COMMANDS
-from workloads.ending import when_due
-from workloads.exact import EXACT
+from reprise.harness.run_result import RunResult
+from reprise.harness.runner.client import Nemesis
+from reprise.harness.runner.test import Test, Workload
+from reprise.harness.runner.timeouts import ClientTimeouts
+from reprise.harness.scenario import DISK_CONTROL, NO_NEMESIS, Drawn, Scenario, workloads_in
+from reprise.nemesis.disk_control import AWAIT_WRITES, RESTART, DiskControlNemesis
+from reprise.nemesis.package import Composed
+from reprise.nemesis.ready import ReadyNemesis
+from reprise.workloads.antithesis import TEST_COMMANDS
+from reprise.workloads.ending import when_due
+from reprise.workloads.exact import EXACT
 
 _WITHOUT_READS: Final = ("lock", TEST_COMMANDS)
 """No answer of these shows where data lies. A fencing token, for one, may come from a clock."""

@@ -4,15 +4,21 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from cluster.node_names import OWN, service_of
-from cluster.systems.compose.deployment import containers_of
-from cluster.systems.compose.programs import is_database
-from cluster.systems.dependency import Dependency
-from cluster.systems.services import has_client, is_worker, kind_of, services_of, tells_leader
-from cluster.systems.system import System
-from nemesis.episodes.entry_order import cheapest_first, entries_of
-from nemesis.episodes.everyday import Entry, Seen, Target
-from nemesis.episodes.schedule import Scope
+from reprise.cluster.node_names import OWN, service_of
+from reprise.cluster.systems.compose.deployment import containers_of
+from reprise.cluster.systems.compose.programs import is_database
+from reprise.cluster.systems.dependency import Dependency
+from reprise.cluster.systems.services import (
+    has_client,
+    is_worker,
+    kind_of,
+    services_of,
+    tells_leader,
+)
+from reprise.cluster.systems.system import System
+from reprise.nemesis.episodes.entry_order import cheapest_first, entries_of
+from reprise.nemesis.episodes.everyday import Entry, Seen, Target
+from reprise.nemesis.episodes.schedule import Scope
 
 
 def is_application(system: System) -> bool:

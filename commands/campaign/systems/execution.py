@@ -15,11 +15,11 @@ from typing import Any
 
 import msgspec
 
-from cluster.masking.written import without_passwords
-from cluster.node_names import by_service, service_of
-from cluster.systems.compose.deployment import deployment_in
-from cluster.systems.secrets_around import secrets_of_system
-from cluster.systems.services import (
+from reprise.cluster.masking.written import without_passwords
+from reprise.cluster.node_names import by_service, service_of
+from reprise.cluster.systems.compose.deployment import deployment_in
+from reprise.cluster.systems.secrets_around import secrets_of_system
+from reprise.cluster.systems.services import (
     all_nodes,
     client_nodes,
     named_groups,
@@ -27,60 +27,60 @@ from cluster.systems.services import (
     stores_of,
     without_a_leader,
 )
-from cluster.systems.system import System
-from cluster.worlds.hosts.docker.compose_host import limit_of_power_losses
-from cluster.worlds.hosts.namespaces.opened_files import OpenedFiles
-from cluster.worlds.hosts.namespaces.unprivileged import try_isolation
-from cluster.worlds.hosts.ssh.addresses import SshAccess
-from cluster.worlds.platforms import require_simulator
-from cluster.worlds.real_time.log_watch import LogWatch
-from cluster.worlds.system.programs import find_program
-from cluster.worlds.system.world import SystemWorld
-from cluster.worlds.tape import Tape
-from cluster.worlds.time_spent import SPENT
-from commands.campaign.project.copies import name_of_copy
-from commands.campaign.project.extensions import keep_files
-from commands.campaign.project.keeping import Used
-from commands.campaign.project.libraries import program_hashes
-from commands.campaign.project.masked_copies import copy_beside
-from commands.campaign.project.systems import (
+from reprise.cluster.systems.system import System
+from reprise.cluster.worlds.hosts.docker.compose_host import limit_of_power_losses
+from reprise.cluster.worlds.hosts.namespaces.opened_files import OpenedFiles
+from reprise.cluster.worlds.hosts.namespaces.unprivileged import try_isolation
+from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
+from reprise.cluster.worlds.platforms import require_simulator
+from reprise.cluster.worlds.real_time.log_watch import LogWatch
+from reprise.cluster.worlds.system.programs import find_program
+from reprise.cluster.worlds.system.world import SystemWorld
+from reprise.cluster.worlds.tape import Tape
+from reprise.cluster.worlds.time_spent import SPENT
+from reprise.commands.campaign.project.copies import name_of_copy
+from reprise.commands.campaign.project.extensions import keep_files
+from reprise.commands.campaign.project.keeping import Used
+from reprise.commands.campaign.project.libraries import program_hashes
+from reprise.commands.campaign.project.masked_copies import copy_beside
+from reprise.commands.campaign.project.systems import (
     changed_options,
     is_file,
     load_system_of,
     name_of,
 )
-from commands.campaign.run.cutting_off import for_safety
-from commands.campaign.run.outcome import Finished, judge_run, stored_text
-from commands.campaign.run.refusals import offering_another_world
-from commands.campaign.run.world_errors import world_errors
-from commands.campaign.systems.exit_rules import acceptance_of
-from commands.campaign.systems.known_client import known_methods
-from commands.campaign.systems.node_stacks import NodeStacks
-from commands.campaign.systems.observation import Observed, observe
-from commands.campaign.systems.options import name_rule, system_with_options
-from commands.campaign.systems.plan import SystemPlan, all_methods, plan_system
-from commands.campaign.systems.possible_triggers import check_triggers
-from commands.campaign.systems.real_world import real_world
-from commands.campaign.systems.resolved_run import ResolvedRun, resolve
-from commands.campaign.systems.services import check_services
-from commands.campaign.systems.stack_notes import how_to_separate, limits_of
-from commands.campaign.systems.versions import running_versions
-from commands.campaign.systems.watching import seen_in_short_run, watches_judged_runs
-from harness.checkers.run.cut_off import WAITED, longest_wait
-from harness.checkers.run.waits_sat_out import WAITED_OUT, waits_sat_out
-from harness.errors import UserMistake
-from harness.records.stuck_nodes import SeenNode, with_waits
-from harness.runner.test import triggers_of
-from harness.runner.timeouts import recovery_limits
-from harness.scenario import Scenario, workloads_in
-from harness.store import RunFolder
-from harness.triggers import chain_of
-from harness.user_files import missing_file
-from nemesis.episodes.life import CRASH_OF_ALL, STAGE
-from workloads.antithesis import TEST_COMMANDS
-from workloads.catalogue import WORKLOADS
-from workloads.on_systems import ON_SYSTEMS
-from workloads.resuming import RESUMABLE
+from reprise.commands.campaign.run.cutting_off import for_safety
+from reprise.commands.campaign.run.outcome import Finished, judge_run, stored_text
+from reprise.commands.campaign.run.refusals import offering_another_world
+from reprise.commands.campaign.run.world_errors import world_errors
+from reprise.commands.campaign.systems.exit_rules import acceptance_of
+from reprise.commands.campaign.systems.known_client import known_methods
+from reprise.commands.campaign.systems.node_stacks import NodeStacks
+from reprise.commands.campaign.systems.observation import Observed, observe
+from reprise.commands.campaign.systems.options import name_rule, system_with_options
+from reprise.commands.campaign.systems.plan import SystemPlan, all_methods, plan_system
+from reprise.commands.campaign.systems.possible_triggers import check_triggers
+from reprise.commands.campaign.systems.real_world import real_world
+from reprise.commands.campaign.systems.resolved_run import ResolvedRun, resolve
+from reprise.commands.campaign.systems.services import check_services
+from reprise.commands.campaign.systems.stack_notes import how_to_separate, limits_of
+from reprise.commands.campaign.systems.versions import running_versions
+from reprise.commands.campaign.systems.watching import seen_in_short_run, watches_judged_runs
+from reprise.harness.checkers.run.cut_off import WAITED, longest_wait
+from reprise.harness.checkers.run.waits_sat_out import WAITED_OUT, waits_sat_out
+from reprise.harness.errors import UserMistake
+from reprise.harness.records.stuck_nodes import SeenNode, with_waits
+from reprise.harness.runner.test import triggers_of
+from reprise.harness.runner.timeouts import recovery_limits
+from reprise.harness.scenario import Scenario, workloads_in
+from reprise.harness.store import RunFolder
+from reprise.harness.triggers import chain_of
+from reprise.harness.user_files import missing_file
+from reprise.nemesis.episodes.life import CRASH_OF_ALL, STAGE
+from reprise.workloads.antithesis import TEST_COMMANDS
+from reprise.workloads.catalogue import WORKLOADS
+from reprise.workloads.on_systems import ON_SYSTEMS
+from reprise.workloads.resuming import RESUMABLE
 
 
 def found_system(system: str, folder: Path) -> str:
@@ -159,7 +159,7 @@ def try_system(scenario: Scenario) -> None:
     if kind.version and kind.install:  # perhaps only its image has the program
         find_program(kind.version, kind.install)
     if scenario.simulated:
-        from cluster.worlds.hosts.simulator.simulator import try_simulator  # noqa: PLC0415 - needs Linux
+        from reprise.cluster.worlds.hosts.simulator.simulator import try_simulator  # noqa: PLC0415 - needs Linux
 
         try_simulator()
     else:

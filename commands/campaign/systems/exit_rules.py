@@ -7,19 +7,19 @@ from collections.abc import Mapping, Sequence
 from itertools import takewhile
 from typing import Final
 
-from cluster.node_names import OWN, service_of
-from cluster.systems.compose.deployment import Container, containers_of
-from cluster.systems.compose.programs import is_database
-from cluster.systems.dependency import Dependency
-from cluster.systems.last_words import is_about_outage, reports_corruption, uncaught_in
-from cluster.systems.services import is_worker, kind_of, services_of, stores_of
-from cluster.systems.system import System
-from cluster.trace import Event, Stopped
-from commands.campaign.systems.resolved_run import ResolvedRun
-from harness.checkers.acceptance import Acceptance
-from harness.checkers.exits import CRASH_SIGNALS, signal_of
-from harness.checkers.run import paired_faults
-from harness.checkers.run.rejoin import broken_at
+from reprise.cluster.node_names import OWN, service_of
+from reprise.cluster.systems.compose.deployment import Container, containers_of
+from reprise.cluster.systems.compose.programs import is_database
+from reprise.cluster.systems.dependency import Dependency
+from reprise.cluster.systems.last_words import is_about_outage, reports_corruption, uncaught_in
+from reprise.cluster.systems.services import is_worker, kind_of, services_of, stores_of
+from reprise.cluster.systems.system import System
+from reprise.cluster.trace import Event, Stopped
+from reprise.commands.campaign.systems.resolved_run import ResolvedRun
+from reprise.harness.checkers.acceptance import Acceptance
+from reprise.harness.checkers.exits import CRASH_SIGNALS, signal_of
+from reprise.harness.checkers.run import paired_faults
+from reprise.harness.checkers.run.rejoin import broken_at
 
 _TRAPS: Final = (-5, 133, -31, 159)
 """The exit codes of SIGTRAP and SIGSYS, directly and through a shell."""

@@ -4,27 +4,27 @@ from __future__ import annotations
 
 from collections.abc import Collection, Sequence
 
-from cluster.systems.system import System
-from cluster.worlds.system.abilities import abilities
-from commands.campaign.run.shared_plan import (
+from reprise.cluster.systems.system import System
+from reprise.cluster.worlds.system.abilities import abilities
+from reprise.commands.campaign.run.shared_plan import (
     exact_package,
     expand_groups,
     node_names,
     possible_nemeses,
 )
-from commands.campaign.run.world_errors import UnsupportedByWorld
-from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS
-from harness.errors import UserMistake
-from harness.fault_names import (
+from reprise.commands.campaign.run.world_errors import UnsupportedByWorld
+from reprise.commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS
+from reprise.harness.errors import UserMistake
+from reprise.harness.fault_names import (
     fault_name,
     listed_faults,
     listed_needs,
 )
-from harness.scenario import NO_NEMESIS, Scenario
-from nemesis.catalogue import NEMESES, REFERENCE_ONLY, nemeses_in
-from nemesis.episodes.schedule import EPISODES, Scope
-from nemesis.fault_arguments import check_fault_word, check_word
-from nemesis.upgrade import UpgradeNemesis
+from reprise.harness.scenario import NO_NEMESIS, Scenario
+from reprise.nemesis.catalogue import NEMESES, REFERENCE_ONLY, nemeses_in
+from reprise.nemesis.episodes.schedule import EPISODES, Scope
+from reprise.nemesis.fault_arguments import check_fault_word, check_word
+from reprise.nemesis.upgrade import UpgradeNemesis
 
 VERB_OF_NEMESIS = {
     **{name: name for name in ("kill", "power", "pause", "damage")},

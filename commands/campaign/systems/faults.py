@@ -6,36 +6,36 @@ from collections.abc import Collection
 
 import msgspec
 
-from cluster.node_names import service_of
-from cluster.systems.described import DescribedService
-from cluster.systems.services import further_nodes, services_of
-from cluster.systems.shipped import Shipped
-from cluster.systems.system import System, changes_members
-from cluster.worlds.system.abilities import abilities
-from commands.campaign.project.extensions import is_file
-from commands.campaign.run.shared_plan import (
+from reprise.cluster.node_names import service_of
+from reprise.cluster.systems.described import DescribedService
+from reprise.cluster.systems.services import further_nodes, services_of
+from reprise.cluster.systems.shipped import Shipped
+from reprise.cluster.systems.system import System, changes_members
+from reprise.cluster.worlds.system.abilities import abilities
+from reprise.commands.campaign.project.extensions import is_file
+from reprise.commands.campaign.run.shared_plan import (
     exact_package,
     random_packages,
     with_ending,
 )
-from commands.campaign.systems.everyday_list import list_for
-from commands.campaign.systems.fault_choice import VERB_OF_NEMESIS, check_faults
-from commands.campaign.systems.resolved_run import ResolvedRun
-from commands.campaign.systems.restorable import why_no_restore
-from commands.campaign.systems.services import at_services, further_scopes, last_episodes
-from commands.campaign.systems.versions import FIRST_VERSIONS
-from harness.errors import UserMistake
-from harness.generator import SECOND_NS, Generatorish
-from harness.list_entries import entry_name, fault_and_place, target_and_fault, target_name
-from harness.runner.client import Nemesis
-from harness.scenario import ALL_NEMESES, Drawn, Scenario, workloads_in
-from nemesis.catalogue import nemeses_in, strikes_of
-from nemesis.episodes.entry_order import ROLES
-from nemesis.episodes.entry_steps import everyday_episodes
-from nemesis.episodes.everyday import EVERYDAY, Entry, Seen
-from nemesis.episodes.first_power import services_hit
-from nemesis.episodes.listed_faults import FIRST_POWER_LOSS, fault_of
-from nemesis.episodes.program_schedule import (
+from reprise.commands.campaign.systems.everyday_list import list_for
+from reprise.commands.campaign.systems.fault_choice import VERB_OF_NEMESIS, check_faults
+from reprise.commands.campaign.systems.resolved_run import ResolvedRun
+from reprise.commands.campaign.systems.restorable import why_no_restore
+from reprise.commands.campaign.systems.services import at_services, further_scopes, last_episodes
+from reprise.commands.campaign.systems.versions import FIRST_VERSIONS
+from reprise.harness.errors import UserMistake
+from reprise.harness.generator import SECOND_NS, Generatorish
+from reprise.harness.list_entries import entry_name, fault_and_place, target_and_fault, target_name
+from reprise.harness.runner.client import Nemesis
+from reprise.harness.scenario import ALL_NEMESES, Drawn, Scenario, workloads_in
+from reprise.nemesis.catalogue import nemeses_in, strikes_of
+from reprise.nemesis.episodes.entry_order import ROLES
+from reprise.nemesis.episodes.entry_steps import everyday_episodes
+from reprise.nemesis.episodes.everyday import EVERYDAY, Entry, Seen
+from reprise.nemesis.episodes.first_power import services_hit
+from reprise.nemesis.episodes.listed_faults import FIRST_POWER_LOSS, fault_of
+from reprise.nemesis.episodes.program_schedule import (
     MESSAGES,
     OPENINGS,
     before_closing,
@@ -43,11 +43,11 @@ from nemesis.episodes.program_schedule import (
     last_episode,
     program_openings,
 )
-from nemesis.episodes.schedule import EPISODES, Scope
-from nemesis.episodes.steps import EPISODE, RESTORE_BACKUP, VERBS
-from nemesis.fault_arguments import check_word
-from nemesis.old_options import with_old_options
-from nemesis.package import Package
+from reprise.nemesis.episodes.schedule import EPISODES, Scope
+from reprise.nemesis.episodes.steps import EPISODE, RESTORE_BACKUP, VERBS
+from reprise.nemesis.fault_arguments import check_word
+from reprise.nemesis.old_options import with_old_options
+from reprise.nemesis.package import Package
 
 INTERVALS_S = {"kill": 2.0, "power": 2.0, "pause": 2.0, "partition": 2.0, "upgrade": 1.0}
 """The pace of the default faults (`System.faults`): the mean seconds between two faults of each

@@ -10,10 +10,10 @@ from typing import Any, Final
 
 import msgspec
 
-from harness.history.joint import plain_name, qualified, workload_of
-from harness.scenario import Scenario, workloads_in
-from workloads.catalogue import WORKLOADS
-from workloads.exact import EXACT
+from reprise.harness.history.joint import plain_name, qualified, workload_of
+from reprise.harness.scenario import Scenario, workloads_in
+from reprise.workloads.catalogue import WORKLOADS
+from reprise.workloads.exact import EXACT
 
 PROMISE: Final = "promise"
 """The option that checks something else than what the system promises."""

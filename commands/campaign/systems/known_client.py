@@ -14,12 +14,12 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import Any
 
-from cluster.systems import maelstrom
-from cluster.systems.client_methods import methods_of
-from cluster.systems.described import DescribedService
-from cluster.systems.services import has_client, services_of
-from cluster.systems.system import Node, System
-from workloads.on_systems import ON_SYSTEMS
+from reprise.cluster.systems import maelstrom
+from reprise.cluster.systems.client_methods import methods_of
+from reprise.cluster.systems.described import DescribedService
+from reprise.cluster.systems.services import has_client, services_of
+from reprise.cluster.systems.system import Node, System
+from reprise.workloads.on_systems import ON_SYSTEMS
 
 _DYNAMIC = frozenset({"setattr", "vars", "__dict__", "__setattr__", "__class__"})
 """Code with one of these names may give a client methods that its class lacks."""

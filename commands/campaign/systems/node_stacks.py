@@ -8,18 +8,18 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from cluster.worlds.disks.recording.source_lines import SourceLine, missing_tools
-from cluster.worlds.linux.process_tree import read_processes
-from cluster.worlds.linux.waiting_threads import WaitingThread, sockets_of, waiting_threads
-from cluster.worlds.look import Look, NodeView
-from commands.campaign.systems.crash_stacks import (
+from reprise.cluster.worlds.disks.recording.source_lines import SourceLine, missing_tools
+from reprise.cluster.worlds.linux.process_tree import read_processes
+from reprise.cluster.worlds.linux.waiting_threads import WaitingThread, sockets_of, waiting_threads
+from reprise.cluster.worlds.look import Look, NodeView
+from reprise.commands.campaign.systems.crash_stacks import (
     frames_of,
     masked_text,
     native_stack,
     why_no_lines,
 )
-from commands.campaign.systems.python_stacks import NoStack, python_threads, runs_python
-from harness.records.stuck_nodes import SeenNode, SeenThread
+from reprise.commands.campaign.systems.python_stacks import NoStack, python_threads, runs_python
+from reprise.harness.records.stuck_nodes import SeenNode, SeenThread
 
 STACKS_MAX: Final = 8
 """So many processes of a node get stacks, and so many threads of a compiled program."""

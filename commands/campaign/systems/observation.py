@@ -11,51 +11,60 @@ from typing import Any
 
 import msgspec
 
-from cluster.effects import EFFECTS
-from cluster.systems.refused_commands import CommandRefused
-from cluster.trace import Event, Fault
-from cluster.worlds.errors import SystemMistake, WorldFailed
-from cluster.worlds.file_tree import files_below
-from cluster.worlds.network.packet_queue import REPORTED_GAPS
-from cluster.worlds.system.programs import noted_commands
-from cluster.worlds.system.world import SystemWorld
-from cluster.worlds.tape import Tape
-from cluster.worlds.time_spent import TimeSpent
-from commands.campaign.run.cutting_off import LOOK_S, OutOfTime, is_cut, may_be_cut
-from commands.campaign.run.world_errors import world_errors
-from commands.campaign.systems.disk_control import has_control
-from commands.campaign.systems.everyday_list import is_of_dependency
-from commands.campaign.systems.exit_rules import RulesOfRun, acceptance_of
-from commands.campaign.systems.faults import untrusted_nodes
-from commands.campaign.systems.plan import SystemPlan, plan_system
-from commands.campaign.systems.resolved_run import ResolvedRun
-from commands.campaign.systems.services import naming_the_port
-from commands.campaign.systems.stack_notes import RESTART_PORTS, UNCHECKED
-from harness.checkers.run.availability import CATCH_UP
-from harness.checkers.run.cut_off import Wait, longest_wait
-from harness.checkers.run.disk_differences import DISK_DIFFERENCES, refusals_in_words
-from harness.checkers.run.late_jobs import CLOSED_PORTS, ENDED_LATE
-from harness.checkers.run.unused_disks import FILES, OUT_OF_REACH, TRUSTED_FILES, WRITES_BESIDE_DISK
-from harness.errors import SystemFailed
-from harness.history.journal import Journal
-from harness.history.operation import NEMESIS, Operation
-from harness.runner.interpreter import run as interpret
-from harness.runner.node_states import note_first_states
-from harness.scenario import TRIAL
-from harness.store import RunFolder
-from workloads import antithesis
+from reprise.cluster.effects import EFFECTS
+from reprise.cluster.systems.refused_commands import CommandRefused
+from reprise.cluster.trace import Event, Fault
+from reprise.cluster.worlds.errors import SystemMistake, WorldFailed
+from reprise.cluster.worlds.file_tree import files_below
+from reprise.cluster.worlds.network.packet_queue import REPORTED_GAPS
+from reprise.cluster.worlds.system.programs import noted_commands
+from reprise.cluster.worlds.system.world import SystemWorld
+from reprise.cluster.worlds.tape import Tape
+from reprise.cluster.worlds.time_spent import TimeSpent
+from reprise.commands.campaign.run.cutting_off import LOOK_S, OutOfTime, is_cut, may_be_cut
+from reprise.commands.campaign.run.world_errors import world_errors
+from reprise.commands.campaign.systems.disk_control import has_control
+from reprise.commands.campaign.systems.everyday_list import is_of_dependency
+from reprise.commands.campaign.systems.exit_rules import RulesOfRun, acceptance_of
+from reprise.commands.campaign.systems.faults import untrusted_nodes
+from reprise.commands.campaign.systems.plan import SystemPlan, plan_system
+from reprise.commands.campaign.systems.resolved_run import ResolvedRun
+from reprise.commands.campaign.systems.services import naming_the_port
+from reprise.commands.campaign.systems.stack_notes import RESTART_PORTS, UNCHECKED
+from reprise.harness.checkers.run.availability import CATCH_UP
+from reprise.harness.checkers.run.cut_off import Wait, longest_wait
+from reprise.harness.checkers.run.disk_differences import DISK_DIFFERENCES, refusals_in_words
+from reprise.harness.checkers.run.late_jobs import CLOSED_PORTS, ENDED_LATE
+from reprise.harness.checkers.run.unused_disks import (
+    FILES,
+    OUT_OF_REACH,
+    TRUSTED_FILES,
+    WRITES_BESIDE_DISK,
+)
+from reprise.harness.errors import SystemFailed
+from reprise.harness.history.journal import Journal
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.runner.interpreter import run as interpret
+from reprise.harness.runner.node_states import note_first_states
+from reprise.harness.scenario import TRIAL
+from reprise.harness.store import RunFolder
+from reprise.workloads import antithesis
 
 Beside = Callable[[SystemWorld], Coroutine[Any, Any, None]]
 
 _WAITS_EVERY_S = 2.0
 """Each look reads the whole history."""
 OF_EARLY_CHECKS = (
-    "harness.runner.early_failure",
-    "harness.checkers.linearizable.compiled_search",
-    "harness.checkers.transactions.judge",
+    "reprise.harness.runner.early_failure",
+    "reprise.harness.checkers.linearizable.compiled_search",
+    "reprise.harness.checkers.transactions.judge",
 )
 """Modules that load numpy. A process from which seeds are forked imports them for all."""
-OF_REAL_RUNS = (*OF_EARLY_CHECKS, "commands.public_api", "commands.campaign.systems.worker_caches")
+OF_REAL_RUNS = (
+    *OF_EARLY_CHECKS,
+    "reprise.commands.public_api",
+    "reprise.commands.campaign.systems.worker_caches",
+)
 
 
 class Observed(msgspec.Struct, frozen=True, kw_only=True):
@@ -268,7 +277,7 @@ def _end_early_if_it_fails(
     scenario = plan.scenario
     is_watched = scenario.drawn.ends_early if scenario.simulated else may_be_cut()
     if is_watched and not scenario.faults and scenario.kind != TRIAL:
-        from harness.runner.early_failure import watch_for_failure  # noqa: PLC0415 - loads numpy
+        from reprise.harness.runner.early_failure import watch_for_failure  # noqa: PLC0415 - loads numpy
 
         # Computing takes no time in a simulation.
         cpu_ns = (lambda: 0) if scenario.simulated else time.thread_time_ns

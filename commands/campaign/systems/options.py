@@ -6,31 +6,31 @@ from typing import Annotated, Any
 
 import msgspec
 
-from cluster.rules import Version
-from cluster.systems.compose.deployment import containers_of
-from cluster.systems.shipped import Shipped
-from cluster.systems.system import System
-from cluster.worlds.disks.mounted.power_disk import NameRule
-from cluster.worlds.hosts.docker.compose_host import without_volumes
-from commands.campaign.project.extensions import is_file
-from commands.campaign.project.systems import name_of, with_options
-from commands.campaign.run.images import IMAGE_OPTIONS
-from commands.campaign.run.options import CLUSTER_OPTIONS, check_options
-from commands.campaign.systems.joint_scenarios import option_types
-from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS, set_versions
-from harness.errors import UserMistake
-from harness.fault_names import (
+from reprise.cluster.rules import Version
+from reprise.cluster.systems.compose.deployment import containers_of
+from reprise.cluster.systems.shipped import Shipped
+from reprise.cluster.systems.system import System
+from reprise.cluster.worlds.disks.mounted.power_disk import NameRule
+from reprise.cluster.worlds.hosts.docker.compose_host import without_volumes
+from reprise.commands.campaign.project.extensions import is_file
+from reprise.commands.campaign.project.systems import name_of, with_options
+from reprise.commands.campaign.run.images import IMAGE_OPTIONS
+from reprise.commands.campaign.run.options import CLUSTER_OPTIONS, check_options
+from reprise.commands.campaign.systems.joint_scenarios import option_types
+from reprise.commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS, set_versions
+from reprise.harness.errors import UserMistake
+from reprise.harness.fault_names import (
     fault_name,
 )
-from harness.scenario import (
+from reprise.harness.scenario import (
     CONCURRENCY_MAX,
     PROFILE,
     SECONDS_MAX,
     WORKLOAD_RULES,
     Scenario,
 )
-from nemesis.old_options import OLD_OPTIONS
-from workloads.exact import EXACT
+from reprise.nemesis.old_options import OLD_OPTIONS
+from reprise.workloads.exact import EXACT
 
 BURST = "burst"
 """The option for how many operations begin at once. They contend also at a low rate."""

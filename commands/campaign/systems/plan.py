@@ -11,68 +11,68 @@ from typing import Any
 
 import msgspec
 
-from cluster.node_names import service_of
-from cluster.systems.compose.antithesis import templates_of
-from cluster.systems.compose.deployment import containers_of
-from cluster.systems.services import client_nodes, is_worker, kind_of, methods_at, stores_of
-from cluster.systems.system import System, has_backups
-from cluster.worlds.linux.machine_speed import processor_slowness
-from cluster.worlds.run_settings import RunSettings
-from cluster.worlds.run_signals import RunSignals
-from cluster.worlds.tape import Tape
-from commands.campaign.run.images import IMAGE_OPTIONS
-from commands.campaign.run.shared_plan import WARM_UP_NS, Planned, make_test
-from commands.campaign.systems.disk_control import control_test, has_control
-from commands.campaign.systems.faults import awaits_work, system_faults
-from commands.campaign.systems.joint_scenarios import PROMISE, with_workloads
-from commands.campaign.systems.options import BURST, OF_RUNS
-from commands.campaign.systems.replication import replication_checkers
-from commands.campaign.systems.resolved_run import ResolvedRun
-from commands.campaign.systems.services import (
+from reprise.cluster.node_names import service_of
+from reprise.cluster.systems.compose.antithesis import templates_of
+from reprise.cluster.systems.compose.deployment import containers_of
+from reprise.cluster.systems.services import client_nodes, is_worker, kind_of, methods_at, stores_of
+from reprise.cluster.systems.system import System, has_backups
+from reprise.cluster.worlds.linux.machine_speed import processor_slowness
+from reprise.cluster.worlds.run_settings import RunSettings
+from reprise.cluster.worlds.run_signals import RunSignals
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.run.images import IMAGE_OPTIONS
+from reprise.commands.campaign.run.shared_plan import WARM_UP_NS, Planned, make_test
+from reprise.commands.campaign.systems.disk_control import control_test, has_control
+from reprise.commands.campaign.systems.faults import awaits_work, system_faults
+from reprise.commands.campaign.systems.joint_scenarios import PROMISE, with_workloads
+from reprise.commands.campaign.systems.options import BURST, OF_RUNS
+from reprise.commands.campaign.systems.replication import replication_checkers
+from reprise.commands.campaign.systems.resolved_run import ResolvedRun
+from reprise.commands.campaign.systems.services import (
     excusing_exits,
     port_advice,
     with_port_advice,
 )
-from harness.checkers.checker import Checker
-from harness.checkers.run.availability import CATCH_UP
-from harness.checkers.run.first_answers import FirstAnswers
-from harness.checkers.run.late_jobs import LateJobs
-from harness.checkers.run.node_agreement import NodeAgreement
-from harness.checkers.run.recovery import AWAIT_SERVICE
-from harness.checkers.run.restores import across_restores
-from harness.checkers.run.shared_data import SharedData
-from harness.checkers.run.unused_disks import UnusedDisks
-from harness.checkers.run.wall_clocks import WallClocks
-from harness.checkers.run.wrong_answers import WrongAnswers
-from harness.errors import UserMistake
-from harness.generator import NOTHING, SECOND_NS, Generator, sleep
-from harness.history.joint import JOINABLE
-from harness.history.stores import StoreThreads
-from harness.runner.test import OVERTIME_NS, Test, Workload
-from harness.runner.timeouts import (
+from reprise.harness.checkers.checker import Checker
+from reprise.harness.checkers.run.availability import CATCH_UP
+from reprise.harness.checkers.run.first_answers import FirstAnswers
+from reprise.harness.checkers.run.late_jobs import LateJobs
+from reprise.harness.checkers.run.node_agreement import NodeAgreement
+from reprise.harness.checkers.run.recovery import AWAIT_SERVICE
+from reprise.harness.checkers.run.restores import across_restores
+from reprise.harness.checkers.run.shared_data import SharedData
+from reprise.harness.checkers.run.unused_disks import UnusedDisks
+from reprise.harness.checkers.run.wall_clocks import WallClocks
+from reprise.harness.checkers.run.wrong_answers import WrongAnswers
+from reprise.harness.errors import UserMistake
+from reprise.harness.generator import NOTHING, SECOND_NS, Generator, sleep
+from reprise.harness.history.joint import JOINABLE
+from reprise.harness.history.stores import StoreThreads
+from reprise.harness.runner.test import OVERTIME_NS, Test, Workload
+from reprise.harness.runner.timeouts import (
     ClientTimeouts,
     RecoveryLimits,
     final_timeout_ns,
     recovery_limits,
 )
-from harness.scenario import (
+from reprise.harness.scenario import (
     DISK_CONTROL,
     NO_NEMESIS,
     TRIAL,
     Scenario,
     workloads_in,
 )
-from nemesis.episodes.life import LIFE
-from nemesis.episodes.schedule import EPISODES
-from nemesis.episodes.steps import EPISODE
-from nemesis.first_answers import AnswerWatch
-from nemesis.ready import ReadyNemesis
-from workloads.antithesis import TEST_COMMANDS
-from workloads.command_order import listed_load
-from workloads.exact import EXACT, exact_load
-from workloads.joint import Part, joined, threads_each
-from workloads.listed_values import check_listed_values
-from workloads.on_systems import (
+from reprise.nemesis.episodes.life import LIFE
+from reprise.nemesis.episodes.schedule import EPISODES
+from reprise.nemesis.episodes.steps import EPISODE
+from reprise.nemesis.first_answers import AnswerWatch
+from reprise.nemesis.ready import ReadyNemesis
+from reprise.workloads.antithesis import TEST_COMMANDS
+from reprise.workloads.command_order import listed_load
+from reprise.workloads.exact import EXACT, exact_load
+from reprise.workloads.joint import Part, joined, threads_each
+from reprise.workloads.listed_values import check_listed_values
+from reprise.workloads.on_systems import (
     ON_SYSTEMS,
     Clients,
     OnSystem,
@@ -81,10 +81,10 @@ from workloads.on_systems import (
     on_system,
     variant_for,
 )
-from workloads.promise.checker import definition_in
-from workloads.promise.definition import Definition
-from workloads.promise.rules import longest_wait_ns
-from workloads.stores import StoreLoad, side_by_side
+from reprise.workloads.promise.checker import definition_in
+from reprise.workloads.promise.definition import Definition
+from reprise.workloads.promise.rules import longest_wait_ns
+from reprise.workloads.stores import StoreLoad, side_by_side
 
 READERS_SLOWER = 3
 """The readers of a joint run pause up to so many times as long in a simulation or a search, where

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.systems.services import services_of, tells_leader, without_a_leader
-from cluster.systems.system import System
-from cluster.trace import LIMIT_LIFTED
-from commands.campaign.project.systems import name_of
-from harness.errors import UserMistake, allowed_names
-from harness.fault_names import shown_word
-from harness.scenario import OnEvent, Scenario
-from harness.triggers import Trigger, chain_of
+from reprise.cluster.systems.services import services_of, tells_leader, without_a_leader
+from reprise.cluster.systems.system import System
+from reprise.cluster.trace import LIMIT_LIFTED
+from reprise.commands.campaign.project.systems import name_of
+from reprise.harness.errors import UserMistake, allowed_names
+from reprise.harness.fault_names import shown_word
+from reprise.harness.scenario import OnEvent, Scenario
+from reprise.harness.triggers import Trigger, chain_of
 
 _AT_A_LINE: Final = "`await-log all PATTERN`"
 _AT_A_RENAME: Final = "`arm-disk follower kill before rename FILES 1` and `await-crash`"

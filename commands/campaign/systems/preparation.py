@@ -14,15 +14,15 @@ from contextlib import suppress
 
 import msgspec
 
-from cluster.systems.services import services_of
-from cluster.systems.system import Service
-from cluster.worlds.hosts.simulator.moved_folders import Move
-from cluster.worlds.hosts.simulator.prepared import Archive
-from cluster.worlds.hosts.simulator.server import Ending
-from commands.campaign.systems.options import system_with_options
-from commands.campaign.systems.resolved_run import ResolvedRun, resolve
-from commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS
-from harness.scenario import Scenario, dump_scenario
+from reprise.cluster.systems.services import services_of
+from reprise.cluster.systems.system import Service
+from reprise.cluster.worlds.hosts.simulator.moved_folders import Move
+from reprise.cluster.worlds.hosts.simulator.prepared import Archive
+from reprise.cluster.worlds.hosts.simulator.server import Ending
+from reprise.commands.campaign.systems.options import system_with_options
+from reprise.commands.campaign.systems.resolved_run import ResolvedRun, resolve
+from reprise.commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS
+from reprise.harness.scenario import Scenario, dump_scenario
 
 _KEPT_MAX = 4
 _kept: dict[str, Preparation] = {}

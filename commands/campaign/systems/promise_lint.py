@@ -10,21 +10,26 @@ from contextlib import closing
 from itertools import count
 from typing import Any, Final
 
-from cluster.requests import Reply
-from cluster.systems.system import System
-from cluster.worlds.system.connection import SystemConnection
-from cluster.worlds.system.reply_cutter import ReplyCutter
-from cluster.worlds.tape import Tape
-from commands.campaign.project.extensions import register_named
-from commands.campaign.systems.lint_verdicts import REPLIES_MAX, Lost, MethodLint, problem_of
-from harness.history.joint import JOINABLE
-from harness.scenario import workloads_in
-from workloads.catalogue import WORKLOADS
-from workloads.promise.calls import Call
-from workloads.promise.checker import definition_in
-from workloads.promise.definition import Definition
-from workloads.promise.load import Load
-from workloads.promise.parts import Action
+from reprise.cluster.requests import Reply
+from reprise.cluster.systems.system import System
+from reprise.cluster.worlds.system.connection import SystemConnection
+from reprise.cluster.worlds.system.reply_cutter import ReplyCutter
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.project.extensions import register_named
+from reprise.commands.campaign.systems.lint_verdicts import (
+    REPLIES_MAX,
+    Lost,
+    MethodLint,
+    problem_of,
+)
+from reprise.harness.history.joint import JOINABLE
+from reprise.harness.scenario import workloads_in
+from reprise.workloads.catalogue import WORKLOADS
+from reprise.workloads.promise.calls import Call
+from reprise.workloads.promise.checker import definition_in
+from reprise.workloads.promise.definition import Definition
+from reprise.workloads.promise.load import Load
+from reprise.workloads.promise.parts import Action
 
 _ATTEMPTS: Final = 20
 """The application may rightly refuse some drawn arguments."""

@@ -17,7 +17,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from tempfile import NamedTemporaryFile
 
-from cluster.worlds.disks.recording.source_lines import SourceLine
+from reprise.cluster.worlds.disks.recording.source_lines import SourceLine
 
 _PYTHON = re.compile(rb"/(lib)?python(\d[\d.]*[a-z]?)?(\.so[\d.]*)?$", re.MULTILINE)
 """A copy in a virtual environment has no version in its name."""

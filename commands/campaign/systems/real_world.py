@@ -10,12 +10,12 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import Any
 
-from cluster.worlds.hosts.ssh.addresses import SshAccess
-from cluster.worlds.system.world import SystemWorld
-from commands.campaign.run.places import make_hosts
-from commands.campaign.systems.options import name_rule
-from commands.campaign.systems.resolved_run import ResolvedRun
-from commands.campaign.systems.versions import first_versions
+from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
+from reprise.cluster.worlds.system.world import SystemWorld
+from reprise.commands.campaign.run.places import make_hosts
+from reprise.commands.campaign.systems.options import name_rule
+from reprise.commands.campaign.systems.resolved_run import ResolvedRun
+from reprise.commands.campaign.systems.versions import first_versions
 
 
 def real_world(

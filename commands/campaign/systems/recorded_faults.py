@@ -12,17 +12,17 @@ from typing import Any
 
 import msgspec
 
-from cluster.command_name import CALLED
-from cluster.node_names import OWN, service_of
-from cluster.trace import Event, RoleChanged
-from harness.checkers.run.episode_facts import ENTRY
-from harness.checkers.run.recovery import AWAIT_SERVICE
-from harness.errors import UserMistake
-from harness.generator import SECOND_NS
-from harness.history.faults import healing_position, nemesis_invocations
-from harness.history.operation import NEMESIS, Operation
-from harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
-from nemesis.catalogue import ARGUMENTS, SYSTEM_FAULTS
+from reprise.cluster.command_name import CALLED
+from reprise.cluster.node_names import OWN, service_of
+from reprise.cluster.trace import Event, RoleChanged
+from reprise.harness.checkers.run.episode_facts import ENTRY
+from reprise.harness.checkers.run.recovery import AWAIT_SERVICE
+from reprise.harness.errors import UserMistake
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.history.faults import healing_position, nemesis_invocations
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
+from reprise.nemesis.catalogue import ARGUMENTS, SYSTEM_FAULTS
 
 _ROLES = ("leader", "follower")
 """Targets that are found again in each run if its leader is known; all others are the nodes that

@@ -21,23 +21,23 @@ from typing import Any
 
 import msgspec
 
-from cluster.command_name import CALLED
-from cluster.worlds.hosts.ssh.addresses import SshAccess
-from commands.campaign.project.copies import ProgramCopy, choose_copy
-from commands.campaign.run.evidence import keeping_evidence
-from commands.campaign.run.outcome import Finished
-from commands.campaign.run.replay import another_way, failure_of, other_release
-from commands.campaign.run.storing import store_finished
-from commands.campaign.systems.lives.aimed_run import execute_scenario
-from commands.campaign.systems.lives.resumed_run import execute_state
-from commands.campaign.systems.lives.states import ClusterState
-from commands.campaign.systems.recorded_faults import written_down
-from harness.checkers.finding_order import summary as summary_of
-from harness.errors import RunFailed, UserMistake
-from harness.records.failure_cause import Cause, fails_for, findings_of, other_causes
-from harness.records.shrunk import measured_rate, smallest_run
-from harness.scenario import Known, Scenario, load_scenario
-from harness.store import RunFolder
+from reprise.cluster.command_name import CALLED
+from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
+from reprise.commands.campaign.project.copies import ProgramCopy, choose_copy
+from reprise.commands.campaign.run.evidence import keeping_evidence
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.run.replay import another_way, failure_of, other_release
+from reprise.commands.campaign.run.storing import store_finished
+from reprise.commands.campaign.systems.lives.aimed_run import execute_scenario
+from reprise.commands.campaign.systems.lives.resumed_run import execute_state
+from reprise.commands.campaign.systems.lives.states import ClusterState
+from reprise.commands.campaign.systems.recorded_faults import written_down
+from reprise.harness.checkers.finding_order import summary as summary_of
+from reprise.harness.errors import RunFailed, UserMistake
+from reprise.harness.records.failure_cause import Cause, fails_for, findings_of, other_causes
+from reprise.harness.records.shrunk import measured_rate, smallest_run
+from reprise.harness.scenario import Known, Scenario, load_scenario
+from reprise.harness.store import RunFolder
 
 TIMES = 10
 """How often a run is repeated, unless the user says otherwise."""

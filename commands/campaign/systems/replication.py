@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from cluster.systems.system import has_backups
-from commands.campaign.systems.everyday_list import is_application
-from commands.campaign.systems.resolved_run import ResolvedRun
-from harness.checkers.checker import Checker, Run, Verdict
-from harness.checkers.run.majority import MajorityServes
-from harness.checkers.run.node_agreement import AGREED, REPLAYS
-from harness.checkers.run.restores import RESTORED, Restores
-from harness.checkers.run.rollbacks import WIPED, Rollbacks
-from harness.checkers.run.synced_writes import SURVIVED, SyncedWrites
-from harness.checkers.traits import Tick, Traits
-from harness.generator import SECOND_NS
-from harness.history.joint import JOINABLE
-from nemesis.catalogue import nemeses_in
+from reprise.cluster.systems.system import has_backups
+from reprise.commands.campaign.systems.everyday_list import is_application
+from reprise.commands.campaign.systems.resolved_run import ResolvedRun
+from reprise.harness.checkers.checker import Checker, Run, Verdict
+from reprise.harness.checkers.run.majority import MajorityServes
+from reprise.harness.checkers.run.node_agreement import AGREED, REPLAYS
+from reprise.harness.checkers.run.restores import RESTORED, Restores
+from reprise.harness.checkers.run.rollbacks import WIPED, Rollbacks
+from reprise.harness.checkers.run.synced_writes import SURVIVED, SyncedWrites
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.history.joint import JOINABLE
+from reprise.nemesis.catalogue import nemeses_in
 
 
 class NotTested:

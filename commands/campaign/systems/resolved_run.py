@@ -10,15 +10,15 @@ from collections.abc import Mapping
 
 import msgspec
 
-from cluster.rules import Rules
-from cluster.systems.services import further_nodes, own_nodes
-from cluster.systems.system import System, changes_members
-from commands.campaign.project.systems import load_system_of
-from commands.campaign.systems.fault_choice import check_faults
-from commands.campaign.systems.options import system_with_options
-from commands.campaign.systems.restorable import why_no_restore
-from harness.scenario import Scenario, workloads_in
-from workloads.catalogue import WORKLOADS, WorkloadEntry
+from reprise.cluster.rules import Rules
+from reprise.cluster.systems.services import further_nodes, own_nodes
+from reprise.cluster.systems.system import System, changes_members
+from reprise.commands.campaign.project.systems import load_system_of
+from reprise.commands.campaign.systems.fault_choice import check_faults
+from reprise.commands.campaign.systems.options import system_with_options
+from reprise.commands.campaign.systems.restorable import why_no_restore
+from reprise.harness.scenario import Scenario, workloads_in
+from reprise.workloads.catalogue import WORKLOADS, WorkloadEntry
 
 
 class ResolvedRun(msgspec.Struct, frozen=True, kw_only=True):

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import Final
 
-from cluster.systems.services import further_nodes
-from cluster.systems.shipped import Shipped
-from cluster.systems.system import System, has_backups
-from harness.scenario import Scenario, workloads_in
-from workloads.on_systems import ON_SYSTEMS
+from reprise.cluster.systems.services import further_nodes
+from reprise.cluster.systems.shipped import Shipped
+from reprise.cluster.systems.system import System, has_backups
+from reprise.harness.scenario import Scenario, workloads_in
+from reprise.workloads.on_systems import ON_SYSTEMS
 
 RESTORABLE: Final = tuple(name for name in ON_SYSTEMS if name != "jobs")
 """The workloads whose checkers know what a restore may take back."""

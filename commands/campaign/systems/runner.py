@@ -22,28 +22,28 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.masking.mask import Secrets
-from cluster.systems.compose.deployment import Deployment, containers_of
-from cluster.systems.compose.loading import use_only
-from cluster.worlds.hosts.simulator.fixed_world import RUN
-from cluster.worlds.hosts.simulator.hosts import SUPERVISOR, SimulatedHosts
-from cluster.worlds.hosts.simulator.server import serve
-from cluster.worlds.hosts.simulator.world import SimulatedWorld
-from cluster.worlds.linux.abi import CUT_SIGNAL
-from cluster.worlds.tape import Tape
-from commands.campaign.project.extensions import add_project, installed_in, reload
-from commands.campaign.run.cutting_off import OutOfTime
-from commands.campaign.run.world_errors import world_errors
-from commands.campaign.systems.observation import Observed, observe
-from commands.campaign.systems.plan import SystemPlan
-from commands.campaign.systems.resolved_run import resolve
-from commands.campaign.systems.services import naming_the_port
-from commands.campaign.systems.versions import first_versions
-from harness.errors import HarnessError, SystemFailed
-from harness.history.journal import Journal
-from harness.scenario import Scenario
-from harness.store import RunFolder
-from harness.user_files import mistake_in_file
+from reprise.cluster.masking.mask import Secrets
+from reprise.cluster.systems.compose.deployment import Deployment, containers_of
+from reprise.cluster.systems.compose.loading import use_only
+from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN
+from reprise.cluster.worlds.hosts.simulator.hosts import SUPERVISOR, SimulatedHosts
+from reprise.cluster.worlds.hosts.simulator.server import serve
+from reprise.cluster.worlds.hosts.simulator.world import SimulatedWorld
+from reprise.cluster.worlds.linux.abi import CUT_SIGNAL
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.project.extensions import add_project, installed_in, reload
+from reprise.commands.campaign.run.cutting_off import OutOfTime
+from reprise.commands.campaign.run.world_errors import world_errors
+from reprise.commands.campaign.systems.observation import Observed, observe
+from reprise.commands.campaign.systems.plan import SystemPlan
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.commands.campaign.systems.services import naming_the_port
+from reprise.commands.campaign.systems.versions import first_versions
+from reprise.harness.errors import HarnessError, SystemFailed
+from reprise.harness.history.journal import Journal
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import RunFolder
+from reprise.harness.user_files import mistake_in_file
 
 
 class Task(msgspec.Struct, frozen=True, kw_only=True):

@@ -9,10 +9,10 @@ from typing import Any
 
 import msgspec
 
-from cluster.node_names import OWN, service_of
-from cluster.systems.compose.deployment import containers_of
-from cluster.systems.last_words import tells_of_bug
-from cluster.systems.services import (
+from reprise.cluster.node_names import OWN, service_of
+from reprise.cluster.systems.compose.deployment import containers_of
+from reprise.cluster.systems.last_words import tells_of_bug
+from reprise.cluster.systems.services import (
     all_nodes,
     has_client,
     is_worker,
@@ -22,27 +22,27 @@ from cluster.systems.services import (
     tells_leader,
     without_a_leader,
 )
-from cluster.systems.system import Service, System
-from cluster.trace import Event, Stopped
-from cluster.worlds.errors import WorldFailed
-from commands.campaign.systems.fault_choice import VERB_OF_NEMESIS
-from commands.campaign.systems.resolved_run import ResolvedRun
-from harness.checkers.checker import Checker, Run, Verdict
-from harness.checkers.exits import CRASH_SIGNALS, signal_of
-from harness.checkers.run.circumstances import WithCircumstances
-from harness.checkers.run.stats import Stats
-from harness.checkers.run.unexpected_exits import UnexpectedExits
-from harness.checkers.traits import traits_of
-from harness.errors import UserMistake
-from harness.scenario import FaultEntry, Scenario
-from nemesis.catalogue import NEMESES, nemeses_in
-from nemesis.episodes.program_schedule import last_episode, program_episodes
-from nemesis.episodes.schedule import EPISODES, Scope
-from nemesis.episodes.steps import RESTORE_BACKUP
-from nemesis.fault_arguments import check_fault_word
-from nemesis.package import Package
-from nemesis.services import one_of, shared
-from nemesis.targets import service_word
+from reprise.cluster.systems.system import Service, System
+from reprise.cluster.trace import Event, Stopped
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.commands.campaign.systems.fault_choice import VERB_OF_NEMESIS
+from reprise.commands.campaign.systems.resolved_run import ResolvedRun
+from reprise.harness.checkers.checker import Checker, Run, Verdict
+from reprise.harness.checkers.exits import CRASH_SIGNALS, signal_of
+from reprise.harness.checkers.run.circumstances import WithCircumstances
+from reprise.harness.checkers.run.stats import Stats
+from reprise.harness.checkers.run.unexpected_exits import UnexpectedExits
+from reprise.harness.checkers.traits import traits_of
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import FaultEntry, Scenario
+from reprise.nemesis.catalogue import NEMESES, nemeses_in
+from reprise.nemesis.episodes.program_schedule import last_episode, program_episodes
+from reprise.nemesis.episodes.schedule import EPISODES, Scope
+from reprise.nemesis.episodes.steps import RESTORE_BACKUP
+from reprise.nemesis.fault_arguments import check_fault_word
+from reprise.nemesis.package import Package
+from reprise.nemesis.services import one_of, shared
+from reprise.nemesis.targets import service_word
 
 _OWN_NEMESES = ("upgrade", "downgrade", "damage")
 _OF_OPERATORS = (

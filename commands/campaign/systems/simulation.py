@@ -16,64 +16,64 @@ from typing import Any
 
 import msgspec
 
-from cluster.systems.compose.deployment import containers_of, deployment_in
-from cluster.systems.secrets_around import secrets_in_simulation, secrets_of_system
-from cluster.systems.system import System
-from cluster.worlds.activity import ACTIVITY
-from cluster.worlds.disks.mounted.backing import Losable
-from cluster.worlds.errors import WorldMissing
-from cluster.worlds.hosts.namespaces.unprivileged import require_isolation
-from cluster.worlds.hosts.simulator.armed_calls import ArmedCall
-from cluster.worlds.hosts.simulator.call_log import first_different_call
-from cluster.worlds.hosts.simulator.clock_page import why_runs_may_differ
-from cluster.worlds.hosts.simulator.departures import blame
-from cluster.worlds.hosts.simulator.hosts import PASSED_ON
-from cluster.worlds.hosts.simulator.moved_folders import Move, renamed
-from cluster.worlds.hosts.simulator.server import Ending
-from cluster.worlds.hosts.simulator.simulator import simulate
-from cluster.worlds.hosts.simulator.supervisor import Simulation
-from cluster.worlds.images.cache import images_for
-from cluster.worlds.look import Look
-from cluster.worlds.system.programs import (
+from reprise.cluster.systems.compose.deployment import containers_of, deployment_in
+from reprise.cluster.systems.secrets_around import secrets_in_simulation, secrets_of_system
+from reprise.cluster.systems.system import System
+from reprise.cluster.worlds.activity import ACTIVITY
+from reprise.cluster.worlds.disks.mounted.backing import Losable
+from reprise.cluster.worlds.errors import WorldMissing
+from reprise.cluster.worlds.hosts.namespaces.unprivileged import require_isolation
+from reprise.cluster.worlds.hosts.simulator.armed_calls import ArmedCall
+from reprise.cluster.worlds.hosts.simulator.call_log import first_different_call
+from reprise.cluster.worlds.hosts.simulator.clock_page import why_runs_may_differ
+from reprise.cluster.worlds.hosts.simulator.departures import blame
+from reprise.cluster.worlds.hosts.simulator.hosts import PASSED_ON
+from reprise.cluster.worlds.hosts.simulator.moved_folders import Move, renamed
+from reprise.cluster.worlds.hosts.simulator.server import Ending
+from reprise.cluster.worlds.hosts.simulator.simulator import simulate
+from reprise.cluster.worlds.hosts.simulator.supervisor import Simulation
+from reprise.cluster.worlds.images.cache import images_for
+from reprise.cluster.worlds.look import Look
+from reprise.cluster.worlds.system.programs import (
     program_versions,
     report_usage,
     service_versions,
     version_of,
 )
-from cluster.worlds.tape import Tape
-from commands.campaign.project.copies import relative_paths
-from commands.campaign.project.extensions import project_folders, registered_files
-from commands.campaign.project.files import hash_of
-from commands.campaign.project.keeping import Used
-from commands.campaign.project.libraries import SYSTEM_FILE, library_hashes, program_hashes
-from commands.campaign.project.moves import as_now, folders_seen
-from commands.campaign.project.systems import absolute_paths, is_file
-from commands.campaign.run.cutting_off import cut_time_s
-from commands.campaign.run.outcome import Finished
-from commands.campaign.run.process_note import client_crash
-from commands.campaign.run.refusals import offering_another_world
-from commands.campaign.run.stages import START, report_simulated, report_stage
-from commands.campaign.run.world_errors import world_errors
-from commands.campaign.systems import runner
-from commands.campaign.systems.crash_stacks import StackTaker
-from commands.campaign.systems.execution import judge_system, store_scenario, try_system
-from commands.campaign.systems.node_stacks import NodeStacks
-from commands.campaign.systems.observation import OF_EARLY_CHECKS, Observed
-from commands.campaign.systems.options import name_rule
-from commands.campaign.systems.plan import all_methods, plan_system
-from commands.campaign.systems.preparation import preparation_of
-from commands.campaign.systems.resolved_run import ResolvedRun, resolve
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import finding
-from harness.checkers.run.assertions import Assertions
-from harness.checkers.run.cut_off import Wait
-from harness.checkers.traits import Traits
-from harness.errors import UserMistake
-from harness.generator import SECOND_NS
-from harness.history.journal import Journal
-from harness.scenario import Scenario, dump_scenario
-from harness.store import RunFolder
-from harness.user_imports import importable_beside
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.project.copies import relative_paths
+from reprise.commands.campaign.project.extensions import project_folders, registered_files
+from reprise.commands.campaign.project.files import hash_of
+from reprise.commands.campaign.project.keeping import Used
+from reprise.commands.campaign.project.libraries import SYSTEM_FILE, library_hashes, program_hashes
+from reprise.commands.campaign.project.moves import as_now, folders_seen
+from reprise.commands.campaign.project.systems import absolute_paths, is_file
+from reprise.commands.campaign.run.cutting_off import cut_time_s
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.run.process_note import client_crash
+from reprise.commands.campaign.run.refusals import offering_another_world
+from reprise.commands.campaign.run.stages import START, report_simulated, report_stage
+from reprise.commands.campaign.run.world_errors import world_errors
+from reprise.commands.campaign.systems import runner
+from reprise.commands.campaign.systems.crash_stacks import StackTaker
+from reprise.commands.campaign.systems.execution import judge_system, store_scenario, try_system
+from reprise.commands.campaign.systems.node_stacks import NodeStacks
+from reprise.commands.campaign.systems.observation import OF_EARLY_CHECKS, Observed
+from reprise.commands.campaign.systems.options import name_rule
+from reprise.commands.campaign.systems.plan import all_methods, plan_system
+from reprise.commands.campaign.systems.preparation import preparation_of
+from reprise.commands.campaign.systems.resolved_run import ResolvedRun, resolve
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import finding
+from reprise.harness.checkers.run.assertions import Assertions
+from reprise.harness.checkers.run.cut_off import Wait
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.errors import UserMistake
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.history.journal import Journal
+from reprise.harness.scenario import Scenario, dump_scenario
+from reprise.harness.store import RunFolder
+from reprise.harness.user_imports import importable_beside
 
 Recorded = Mapping[str, Sequence[int]] | None
 
@@ -139,7 +139,7 @@ def run_simulator(
 def _modules_for(scenario: Scenario) -> str:
     """Return the runner's module, and those that it loads once, or each run would import them."""
     modules = [runner.__name__]
-    modules += ["reprise", "commands.public_api"] if is_file(scenario.system) else []
+    modules += ["reprise", "reprise.commands.public_api"] if is_file(scenario.system) else []
     modules += OF_EARLY_CHECKS if scenario.drawn.kind else []
     return " ".join(modules)
 

@@ -6,17 +6,17 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from math import inf
 from typing import Any, Final
 
-from cluster.node_names import service_of
-from cluster.systems.compose.deployment import containers_of
-from cluster.systems.services import stores_of
-from cluster.systems.system import System
-from harness.checkers.finding import Finding
-from harness.checkers.run.recovery import AWAIT_SERVICE
-from harness.checkers.stored_traits import stored_traits
-from harness.history.operation import NEMESIS, Operation
-from harness.run_result import RunResult
-from reports.fault_counts import fault_count
-from reports.finding_operations import named_operations
+from reprise.cluster.node_names import service_of
+from reprise.cluster.systems.compose.deployment import containers_of
+from reprise.cluster.systems.services import stores_of
+from reprise.cluster.systems.system import System
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.run.recovery import AWAIT_SERVICE
+from reprise.harness.checkers.stored_traits import stored_traits
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.run_result import RunResult
+from reprise.reports.fault_counts import fault_count
+from reprise.reports.finding_operations import named_operations
 
 UNCHECKED: Final = "unchecked"
 """In the final state of a container of which nothing tells whether it serves."""

@@ -12,28 +12,28 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.systems.compose.antithesis import templates_of
-from cluster.systems.system import System
-from cluster.worlds.errors import SystemMistake
-from commands.campaign.project.extensions import register_named
-from commands.campaign.project.systems import with_options
-from commands.campaign.run.cutting_off import OutOfTime, give_up_at
-from commands.campaign.run.evidence import keeping_evidence, keeping_logs_after_ctrl_c
-from commands.campaign.run.stages import StageTimes, listening
-from commands.campaign.run.unfinished import store_unfinished
-from commands.campaign.run.world_errors import world_errors
-from commands.campaign.systems.execution import check_system, store_scenario
-from commands.campaign.systems.known_client import known_methods
-from commands.campaign.systems.real_world import real_world
-from commands.campaign.systems.resolved_run import ResolvedRun, resolve
-from commands.campaign.systems.services import naming_the_port
-from harness.errors import RunFailed, SystemFailed, UserMistake
-from harness.history.joint import JOINABLE
-from harness.run_result import Summary
-from harness.scenario import Scenario, workloads_in
-from harness.store import RunFolder, Store, folder_name
-from workloads.antithesis import TEST_COMMANDS
-from workloads.on_systems import ON_SYSTEMS, variant_for
+from reprise.cluster.systems.compose.antithesis import templates_of
+from reprise.cluster.systems.system import System
+from reprise.cluster.worlds.errors import SystemMistake
+from reprise.commands.campaign.project.extensions import register_named
+from reprise.commands.campaign.project.systems import with_options
+from reprise.commands.campaign.run.cutting_off import OutOfTime, give_up_at
+from reprise.commands.campaign.run.evidence import keeping_evidence, keeping_logs_after_ctrl_c
+from reprise.commands.campaign.run.stages import StageTimes, listening
+from reprise.commands.campaign.run.unfinished import store_unfinished
+from reprise.commands.campaign.run.world_errors import world_errors
+from reprise.commands.campaign.systems.execution import check_system, store_scenario
+from reprise.commands.campaign.systems.known_client import known_methods
+from reprise.commands.campaign.systems.real_world import real_world
+from reprise.commands.campaign.systems.resolved_run import ResolvedRun, resolve
+from reprise.commands.campaign.systems.services import naming_the_port
+from reprise.harness.errors import RunFailed, SystemFailed, UserMistake
+from reprise.harness.history.joint import JOINABLE
+from reprise.harness.run_result import Summary
+from reprise.harness.scenario import Scenario, workloads_in
+from reprise.harness.store import RunFolder, Store, folder_name
+from reprise.workloads.antithesis import TEST_COMMANDS
+from reprise.workloads.on_systems import ON_SYSTEMS, variant_for
 
 
 class Probe(msgspec.Struct, frozen=True, kw_only=True):
@@ -123,7 +123,7 @@ def _probed(scenario: Scenario, probe: Probe) -> frozenset[str]:
 
 
 def _in_simulation(run: ResolvedRun, folder: RunFolder, until: float) -> frozenset[str]:
-    from commands.campaign.systems.simulation import client_methods  # noqa: PLC0415 - needs Linux
+    from reprise.commands.campaign.systems.simulation import client_methods  # noqa: PLC0415 - needs Linux
 
     return client_methods(run, folder, partial(give_up_at, until))
 

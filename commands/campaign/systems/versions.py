@@ -6,11 +6,11 @@ import re
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from cluster.systems.system import System
-from cluster.trace import Event, VersionStarted
-from cluster.worlds.system.programs import which
-from harness.errors import UserMistake, allowed_names
-from harness.scenario import Scenario
+from reprise.cluster.systems.system import System
+from reprise.cluster.trace import Event, VersionStarted
+from reprise.cluster.worlds.system.programs import which
+from reprise.harness.errors import UserMistake, allowed_names
+from reprise.harness.scenario import Scenario
 
 VERSIONS = "versions"
 """The option with other versions than those of the system: ``old=PROGRAM,new=PROGRAM`` or

@@ -16,23 +16,23 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.systems.compose.deployment import deployment_in
-from cluster.worlds.hosts.namespaces.opened_files import SWITCH, OpenedFiles
-from cluster.worlds.linux.open_watch import is_unnoticed
-from cluster.worlds.system.world import SystemWorld
-from cluster.worlds.tape import Tape
-from commands.campaign.project.keeping import Used, project_of
-from commands.campaign.project.systems import is_file
-from commands.campaign.run.cutting_off import OutOfTime
-from commands.campaign.run.places import ignore
-from commands.campaign.run.swept_folder import swept_folder
-from commands.campaign.systems.observation import observe
-from commands.campaign.systems.real_world import real_world
-from commands.campaign.systems.resolved_run import ResolvedRun, resolve
-from commands.campaign.systems.versions import VERSIONS
-from harness.errors import HarnessError
-from harness.scenario import At, Drawn, FaultEntry
-from harness.store import RunFolder
+from reprise.cluster.systems.compose.deployment import deployment_in
+from reprise.cluster.worlds.hosts.namespaces.opened_files import SWITCH, OpenedFiles
+from reprise.cluster.worlds.linux.open_watch import is_unnoticed
+from reprise.cluster.worlds.system.world import SystemWorld
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.project.keeping import Used, project_of
+from reprise.commands.campaign.project.systems import is_file
+from reprise.commands.campaign.run.cutting_off import OutOfTime
+from reprise.commands.campaign.run.places import ignore
+from reprise.commands.campaign.run.swept_folder import swept_folder
+from reprise.commands.campaign.systems.observation import observe
+from reprise.commands.campaign.systems.real_world import real_world
+from reprise.commands.campaign.systems.resolved_run import ResolvedRun, resolve
+from reprise.commands.campaign.systems.versions import VERSIONS
+from reprise.harness.errors import HarnessError
+from reprise.harness.scenario import At, Drawn, FaultEntry
+from reprise.harness.store import RunFolder
 
 _KILL_AT_S: Final = 0.5
 """A program opens other files when it recovers, so the short run has a restart."""

@@ -5,15 +5,15 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from cluster.systems.compose.deployment import containers_of
-from cluster.systems.services import is_only_yaml
-from cluster.systems.system import System, changes_members
-from cluster.worlds.system.abilities import abilities
-from commands.campaign.systems.faults import faults_left_out
-from commands.campaign.systems.restorable import why_no_restore
-from harness.checkers.run.assertions import never_met
-from harness.checkers.run.crash_facts import in_vain, kinds_without_effect, struck_kinds
-from harness.checkers.run.episode_facts import (
+from reprise.cluster.systems.compose.deployment import containers_of
+from reprise.cluster.systems.services import is_only_yaml
+from reprise.cluster.systems.system import System, changes_members
+from reprise.cluster.worlds.system.abilities import abilities
+from reprise.commands.campaign.systems.faults import faults_left_out
+from reprise.commands.campaign.systems.restorable import why_no_restore
+from reprise.harness.checkers.run.assertions import never_met
+from reprise.harness.checkers.run.crash_facts import in_vain, kinds_without_effect, struck_kinds
+from reprise.harness.checkers.run.episode_facts import (
     DOWNGRADED,
     ENTRIES_MISSED,
     INSTALLED,
@@ -21,15 +21,15 @@ from harness.checkers.run.episode_facts import (
     RESTORES,
     UPGRADED,
 )
-from harness.checkers.run.exit_codes import never_ended
-from harness.checkers.run.fault_effects import WRITES_TORN
-from harness.fault_names import (
+from reprise.harness.checkers.run.exit_codes import never_ended
+from reprise.harness.checkers.run.fault_effects import WRITES_TORN
+from reprise.harness.fault_names import (
     listed_faults,
 )
-from harness.list_entries import TRANSFER
-from harness.scenario import ALL_NEMESES, SURVIVABLE, Scenario
-from nemesis.episodes.schedule import EPISODES
-from workloads.on_systems import ON_SYSTEMS
+from reprise.harness.list_entries import TRANSFER
+from reprise.harness.scenario import ALL_NEMESES, SURVIVABLE, Scenario
+from reprise.nemesis.episodes.schedule import EPISODES
+from reprise.workloads.on_systems import ON_SYSTEMS
 
 _CRASHES: Final = ("kill", "power")
 _ANY_FAULT: Final = (*_CRASHES, "pause", "partition")

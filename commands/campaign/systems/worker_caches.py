@@ -5,8 +5,8 @@ Together these would add a quarter to the processor time of a crash state.
 
 from importlib import import_module
 
-from cluster.worlds.linux.machine_speed import processor_slowness
-from harness.code_version import environment
+from reprise.cluster.worlds.linux.machine_speed import processor_slowness
+from reprise.harness.code_version import environment
 
 import_module("numpy.ma")
 environment()

@@ -12,19 +12,19 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 import msgspec
 
-from commands.campaign.run.store_check import check_store
-from commands.cli.exit_codes import Exit
-from commands.cli.help_page import Group
-from commands.cli.options import jobs_option, output_options, scheduler_option, store_option
-from commands.cli.output import print_json
-from commands.cli.parameter_types import DURATION, LIST, unknown_name
-from commands.cli.progress import progress
-from harness.errors import UserMistake
-from harness.version import VERSION
+from reprise.commands.campaign.run.store_check import check_store
+from reprise.commands.cli.exit_codes import Exit
+from reprise.commands.cli.help_page import Group
+from reprise.commands.cli.options import jobs_option, output_options, scheduler_option, store_option
+from reprise.commands.cli.output import print_json
+from reprise.commands.cli.parameter_types import DURATION, LIST, unknown_name
+from reprise.commands.cli.progress import progress
+from reprise.harness.errors import UserMistake
+from reprise.harness.version import VERSION
 
 if TYPE_CHECKING:
-    from cluster.reference.bugs.bug import Bug
-    from commands.campaign.search.reference.bug_score import BugScore, Score
+    from reprise.cluster.reference.bugs.bug import Bug
+    from reprise.commands.campaign.search.reference.bug_score import BugScore, Score
 
 
 _ROOT: Final = Path(__file__).parents[2]
@@ -43,7 +43,7 @@ def list_bugs(json: bool) -> int:
     The list says what is broken, where the bug was seen, when it occurs, and which checker must
     find it.
     """
-    from cluster.reference.bugs.catalogue import CATALOGUE, PENDING
+    from reprise.cluster.reference.bugs.catalogue import CATALOGUE, PENDING
 
     if json:
         print_json(
@@ -105,9 +105,9 @@ def score_bugs(
     quiet: bool,
 ) -> int:
     """Search for every bug in simulation; exit with 1 if one is missed."""
-    from commands.campaign.search.dask_pool import dask_pool
-    from commands.campaign.search.reference.bug_score import score
-    from commands.campaign.subjects.reference.subject import USUAL
+    from reprise.commands.campaign.search.dask_pool import dask_pool
+    from reprise.commands.campaign.search.reference.bug_score import score
+    from reprise.commands.campaign.subjects.reference.subject import USUAL
 
     if seed and not blind:
         raise UserMistake("--seed is for --blind: the scenario of a bug has seeds of its own")
@@ -147,7 +147,7 @@ def score_bugs(
 
 def _selected(only: tuple[str, ...] | None) -> list[Bug]:
     """Return the named bugs, or all. Raise UserMistake for an unknown name."""
-    from cluster.reference.bugs.catalogue import CATALOGUE
+    from reprise.cluster.reference.bugs.catalogue import CATALOGUE
 
     for bug_id in only or ():
         if bug_id not in CATALOGUE:

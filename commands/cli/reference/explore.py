@@ -13,12 +13,12 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 import msgspec
 
-from commands.campaign.run.store_check import check_store
-from commands.campaign.run.timestamps import start_time_now
-from commands.campaign.subjects.known_names import known
-from commands.cli.exit_codes import exit_for
-from commands.cli.headline import headline
-from commands.cli.options import (
+from reprise.commands.campaign.run.store_check import check_store
+from reprise.commands.campaign.run.timestamps import start_time_now
+from reprise.commands.campaign.subjects.known_names import known
+from reprise.commands.cli.exit_codes import exit_for
+from reprise.commands.cli.headline import headline
+from reprise.commands.cli.options import (
     Request,
     bug_option,
     no_zeros_option,
@@ -27,18 +27,18 @@ from commands.cli.options import (
     scenario_options,
     store_option,
 )
-from commands.cli.output import print_result
-from commands.cli.progress import progress
-from commands.cli.workload_list import WorkloadCommand
-from harness.checkers.invariant_names import name_of
-from harness.errors import UserMistake
-from harness.scenario import Scenario, check_names
-from harness.store import Store, open_run
-from reports.wording import counted
+from reprise.commands.cli.output import print_result
+from reprise.commands.cli.progress import progress
+from reprise.commands.cli.workload_list import WorkloadCommand
+from reprise.harness.checkers.invariant_names import name_of
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import Scenario, check_names
+from reprise.harness.store import Store, open_run
+from reprise.reports.wording import counted
 
 if TYPE_CHECKING:
-    from commands.campaign.reference.explore.crash_pairs import Schedules
-    from commands.campaign.reference.explore.disk_images import ImageCoverage
+    from reprise.commands.campaign.reference.explore.crash_pairs import Schedules
+    from reprise.commands.campaign.reference.explore.disk_images import ImageCoverage
 
 
 USUAL_WORKLOAD: Final = "registry"
@@ -81,7 +81,7 @@ def images(*, bound: int, passes: int, **values: Any) -> int:
     Run one seed of WORKLOAD (default: registry), and start a node from every disk state that a
     power loss at a crash point could leave.
     """
-    from commands.campaign.reference.explore.disk_images import explore_images
+    from reprise.commands.campaign.reference.explore.disk_images import explore_images
 
     request, scenario = _scenario_from(values)
     with progress("starting nodes", 0, quiet=request.quiet) as bar:
@@ -145,9 +145,9 @@ def crashes(
     short run of WORKLOAD (default: registry). Stop at the first schedule that is not valid, and
     keep its run.
     """
-    from commands.campaign.reference.explore.crash_pairs import explore_crashes
-    from commands.campaign.subjects.single_run import run_seed
-    from reports.loading import write_report
+    from reprise.commands.campaign.reference.explore.crash_pairs import explore_crashes
+    from reprise.commands.campaign.subjects.single_run import run_seed
+    from reprise.reports.loading import write_report
 
     check_store(store)
     scenario = Scenario(
@@ -194,7 +194,7 @@ def _describe_crashes(explored: Schedules, scenario: Scenario, run: str) -> str:
 
 def _scenario_from(values: dict[str, Any]) -> tuple[Request, Scenario]:
     """Return the scenario to explore: in simulation, with seed 0 by default."""
-    from commands.cli.scenarios import scenarios_from
+    from reprise.commands.cli.scenarios import scenarios_from
 
     request = request_from({"worlds": (), **values})
     if request.worlds not in ((), ("sim",)):

@@ -6,9 +6,9 @@ import time
 
 import click
 
-from commands.campaign.run.world_errors import world_errors
-from commands.cli.exit_codes import Exit
-from commands.cli.help_page import Command
+from reprise.commands.campaign.run.world_errors import world_errors
+from reprise.commands.cli.exit_codes import Exit
+from reprise.commands.cli.help_page import Command
 
 
 @click.command(name="image", cls=Command, example="image")
@@ -23,8 +23,8 @@ from commands.cli.help_page import Command
 )
 def command(base: str) -> int:
     """Build the image for nodes, unless it is up to date, and print its name."""
-    from cluster.worlds.hosts.docker.daemon import connect
-    from cluster.worlds.reference.docker.image import node_image
+    from reprise.cluster.worlds.hosts.docker.daemon import connect
+    from reprise.cluster.worlds.reference.docker.image import node_image
 
     started_s = time.monotonic()
     built = []

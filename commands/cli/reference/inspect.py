@@ -8,8 +8,8 @@ from typing import Any, Final
 
 import click
 
-from commands.cli.help_page import Command
-from harness.errors import UserMistake
+from reprise.commands.cli.help_page import Command
+from reprise.harness.errors import UserMistake
 
 LINES_MAX: Final = 10
 """Lines shown of each list; ``--json`` has them all."""
@@ -26,9 +26,9 @@ def command(data_dir: Path, as_json: bool) -> int:
     Log, hard state, snapshots, rows, sidecar and stale files are read as they are: nothing is
     recovered and nothing is written.
     """
-    from cluster.reference.node.data_folder import FolderRefused, read_data_folder
-    from cluster.reference.node.inspection import inspect_disk
-    from commands.cli.output import print_json
+    from reprise.cluster.reference.node.data_folder import FolderRefused, read_data_folder
+    from reprise.cluster.reference.node.inspection import inspect_disk
+    from reprise.commands.cli.output import print_json
 
     try:
         disk = read_data_folder(data_dir)

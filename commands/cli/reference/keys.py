@@ -13,9 +13,9 @@ from typing import Any, Final
 
 import click
 
-from commands.cli.help_page import Group
-from commands.cli.reference.file_owner import take_owner
-from harness.errors import UserMistake
+from reprise.commands.cli.help_page import Group
+from reprise.commands.cli.reference.file_owner import take_owner
+from reprise.harness.errors import UserMistake
 
 EXIT_STATUS: Final = {"ok": 0, "refused": 1, "unknown": 2}
 _ADDRESS_EXAMPLE: Final = "NAME=HOST:PORT,..."
@@ -29,7 +29,7 @@ class NodesType(click.ParamType[dict[str, tuple[str, int]]]):
     def convert(
         self, value: Any, param: click.Parameter | None, ctx: click.Context | None
     ) -> dict[str, tuple[str, int]]:
-        from cluster.reference.node.start_node import parse_addresses
+        from reprise.cluster.reference.node.start_node import parse_addresses
 
         try:
             return parse_addresses(str(value))
@@ -142,9 +142,9 @@ def protect(key_file: Path, name: str) -> int:
     only decrypt. After a rotation in Vault the file still opens, but repeat this command before you
     raise min_decryption_version.
     """
-    from cluster.reference.encryption.aes_gcm import KEY_BYTES
-    from cluster.reference.node.key_file import read_key_file
-    from cluster.reference.node.key_service import unwrap_text, wrap_text
+    from reprise.cluster.reference.encryption.aes_gcm import KEY_BYTES
+    from reprise.cluster.reference.node.key_file import read_key_file
+    from reprise.cluster.reference.node.key_service import unwrap_text, wrap_text
 
     with _key_errors():
         key = read_key_file(key_file, os.environ) if key_file.exists() else os.urandom(KEY_BYTES)
@@ -178,17 +178,17 @@ def _print_reply(reply: Any, done: str) -> int:
 
 
 def _ask(nodes: dict[str, tuple[str, int]], method: str, body: dict[str, Any]) -> Any:
-    from cluster.reference.query_cli import query_leader
-    from cluster.requests import Request
+    from reprise.cluster.reference.query_cli import query_leader
+    from reprise.cluster.requests import Request
 
     return asyncio.run(query_leader(nodes, Request(f"admin.{method}", body)))
 
 
 def _new_key(key_file: Path | None) -> str:
     """Return a new data key, wrapped. Raise UserMistake."""
-    from cluster.reference.encryption.aes_gcm import KEY_BYTES, NONCE_BYTES
-    from cluster.reference.encryption.key_wrapping import wrap_key
-    from cluster.reference.node.key_file import KEY_VARIABLE, key_source
+    from reprise.cluster.reference.encryption.aes_gcm import KEY_BYTES, NONCE_BYTES
+    from reprise.cluster.reference.encryption.key_wrapping import wrap_key
+    from reprise.cluster.reference.node.key_file import KEY_VARIABLE, key_source
 
     source = key_source("" if key_file is None else str(key_file), os.environ)
     if source is None:
@@ -201,7 +201,11 @@ def _new_key(key_file: Path | None) -> str:
 @contextmanager
 def _key_errors() -> Iterator[None]:
     """Turn what reading a key raises into UserMistake."""
-    from cluster.reference.encryption.errors import BadKeySize, InsecureKekFile, KeyServiceFailed
+    from reprise.cluster.reference.encryption.errors import (
+        BadKeySize,
+        InsecureKekFile,
+        KeyServiceFailed,
+    )
 
     try:
         yield

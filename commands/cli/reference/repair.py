@@ -13,10 +13,10 @@ from typing import Any, Final
 
 import click
 
-from commands.cli.help_page import Group
-from commands.cli.reference.file_owner import take_owner
-from commands.cli.reference.keys import NodesType, key_file_option
-from harness.errors import UserMistake
+from reprise.commands.cli.help_page import Group
+from reprise.commands.cli.reference.file_owner import take_owner
+from reprise.commands.cli.reference.keys import NodesType, key_file_option
+from reprise.harness.errors import UserMistake
 
 _DATA_DIR: Final = click.argument("data_dir", type=click.Path(path_type=Path))
 _YES: Final = click.option(
@@ -48,7 +48,7 @@ def skip_entry(data_dir: Path, index: int, reason: str, key_file: Path | None, y
     They exit with code 78 there. An entry that only one replica cannot apply is never skipped:
     remove the cause, such as a full disk or a missing key, and start the node.
     """
-    from cluster.reference.node.repair import plan_skip
+    from reprise.cluster.reference.node.repair import plan_skip
 
     def plan(disk: Any) -> Any:
         return plan_skip(disk, index, reason, _try_start(disk, key_file).halt)
@@ -69,7 +69,7 @@ def set_epoch(data_dir: Path, epoch: int | None, yes: bool) -> int:
 
     Use it if the node refuses to start, with exit code 1 and LocalEpochRollback.
     """
-    from cluster.reference.node.repair import plan_epoch
+    from reprise.cluster.reference.node.repair import plan_epoch
 
     return _repair(data_dir, lambda disk: plan_epoch(disk, epoch, time.time_ns()), yes=yes)
 
@@ -89,10 +89,10 @@ def set_epoch(data_dir: Path, epoch: int | None, yes: bool) -> int:
 @_YES
 def resync_sidecar(data_dir: Path, leader: dict[str, tuple[str, int]], yes: bool) -> int:
     """Replace a lost, old or damaged keys.json by what the cluster knows."""
-    from cluster.reference.encryption.identity import full_node_id
-    from cluster.reference.node.repair import owner_of, plan_resync
-    from cluster.reference.query_cli import query_leader
-    from cluster.requests import Request
+    from reprise.cluster.reference.encryption.identity import full_node_id
+    from reprise.cluster.reference.node.repair import owner_of, plan_resync
+    from reprise.cluster.reference.query_cli import query_leader
+    from reprise.cluster.requests import Request
 
     def plan(disk: Any) -> Any:
         caller = {"caller_full_node_id": full_node_id(owner_of(disk).node)}
@@ -106,11 +106,11 @@ def resync_sidecar(data_dir: Path, leader: dict[str, tuple[str, int]], yes: bool
 
 def _repair(data_dir: Path, plan: Callable[[Any], Any], *, yes: bool) -> int:
     """Print the plan for a copy of the folder and carry it out if that is wanted."""
-    from cluster.reference.node.data_folder import FolderRefused, read_data_folder
-    from cluster.reference.node.fatal_errors import REFUSALS
-    from cluster.reference.node.repair import RepairRefused, carry_out
-    from cluster.reference.storage.disk import LockHeld
-    from cluster.reference.storage.real_disk import RealDisk
+    from reprise.cluster.reference.node.data_folder import FolderRefused, read_data_folder
+    from reprise.cluster.reference.node.fatal_errors import REFUSALS
+    from reprise.cluster.reference.node.repair import RepairRefused, carry_out
+    from reprise.cluster.reference.storage.disk import LockHeld
+    from reprise.cluster.reference.storage.real_disk import RealDisk
 
     try:
         repair = plan(read_data_folder(data_dir))
@@ -136,13 +136,13 @@ def _repair(data_dir: Path, plan: Callable[[Any], Any], *, yes: bool) -> int:
 
 def _try_start(disk: Any, key_file: Path | None) -> Any:
     """Start the node on a copy of `disk`, in memory. Raise UserMistake if its key is missing."""
-    from cluster.reference.encryption.sidecar import SIDECAR_NAME
-    from cluster.reference.machine.components import Components
-    from cluster.reference.node.config import NodeConfig
-    from cluster.reference.node.dump import copy_disk
-    from cluster.reference.node.key_file import KEY_VARIABLE, key_source
-    from cluster.reference.node.repair import keeps_versions, owner_of
-    from cluster.worlds.reference.simulator.recovery_check import check_recovery
+    from reprise.cluster.reference.encryption.sidecar import SIDECAR_NAME
+    from reprise.cluster.reference.machine.components import Components
+    from reprise.cluster.reference.node.config import NodeConfig
+    from reprise.cluster.reference.node.dump import copy_disk
+    from reprise.cluster.reference.node.key_file import KEY_VARIABLE, key_source
+    from reprise.cluster.reference.node.repair import keeps_versions, owner_of
+    from reprise.cluster.worlds.reference.simulator.recovery_check import check_recovery
 
     owner = owner_of(disk)
     encrypted = disk.exists(SIDECAR_NAME)

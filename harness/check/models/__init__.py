@@ -8,7 +8,7 @@ has the functions that make records.
 
 from typing import Final
 
-from harness.check.models import (
+from reprise.harness.check.models import (
     causal,
     counters,
     locks,
@@ -21,8 +21,8 @@ from harness.check.models import (
     transactions,
     write_order,
 )
-from harness.check.models.record import Judge
-from harness.check.operations import OperationSpec
+from reprise.harness.check.models.record import Judge
+from reprise.harness.check.operations import OperationSpec
 
 __all__ = ["CONVENTIONS", "JUDGES", "Judge"]
 

@@ -2,11 +2,11 @@
 
 from functools import partial
 
-from harness.check.models.record import across_keys
-from harness.check.operations import INTEGER, WHOLE, OperationSpec
-from harness.checkers.causal.consistency import CausalConsistency
-from harness.checkers.causal.guarantees import GUARANTEES, SessionGuarantees
-from harness.checkers.causal.versions import SessionVersions
+from reprise.harness.check.models.record import across_keys
+from reprise.harness.check.operations import INTEGER, WHOLE, OperationSpec
+from reprise.harness.checkers.causal.consistency import CausalConsistency
+from reprise.harness.checkers.causal.guarantees import GUARANTEES, SessionGuarantees
+from reprise.harness.checkers.causal.versions import SessionVersions
 
 _READ = OperationSpec(result=WHOLE)
 

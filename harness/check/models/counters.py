@@ -2,9 +2,9 @@
 
 from msgspec.structs import replace
 
-from harness.check.models.record import each_key, linearizable_model
-from harness.check.operations import ADD, INTEGER, READ, WHOLE, OperationSpec
-from harness.checkers.objects.counter_bounds import CounterBounds
+from reprise.harness.check.models.record import each_key, linearizable_model
+from reprise.harness.check.operations import ADD, INTEGER, READ, WHOLE, OperationSpec
+from reprise.harness.checkers.objects.counter_bounds import CounterBounds
 
 CONVENTIONS = {
     "counter": {

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Any
 import numpy as np
 from msgspec.structs import replace
 
-from harness.check.models.record import each_key, linearizable_model
-from harness.check.operations import (
+from reprise.harness.check.models.record import each_key, linearizable_model
+from reprise.harness.check.operations import (
     ACQUIRE,
     IGNORED,
     INTEGER,
@@ -20,16 +20,16 @@ from harness.check.operations import (
     OperationSpec,
     is_integer,
 )
-from harness.checkers.linearizable.calls import ANYONE, INFINITY
-from harness.checkers.objects.fenced_lock import FencedLock
-from harness.formats.reused_processes import PROCESS_OFFSET
-from harness.history.columns import Codes
-from harness.history.values import frozen
+from reprise.harness.checkers.linearizable.calls import ANYONE, INFINITY
+from reprise.harness.checkers.objects.fenced_lock import FencedLock
+from reprise.harness.formats.reused_processes import PROCESS_OFFSET
+from reprise.harness.history.columns import Codes
+from reprise.harness.history.values import frozen
 
 if TYPE_CHECKING:
-    from harness.check.encoding import EncodedCalls
-    from harness.check.request import Question
-    from harness.history.columns import Columns
+    from reprise.harness.check.encoding import EncodedCalls
+    from reprise.harness.check.request import Question
+    from reprise.harness.history.columns import Columns
 
 
 def _is_guarded(value: Any) -> bool:

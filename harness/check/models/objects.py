@@ -6,15 +6,15 @@ from typing import TYPE_CHECKING, Any
 
 from msgspec.structs import replace
 
-from harness.check.models.record import each_key
-from harness.check.operations import WHOLE, Form, OperationSpec, is_integer
-from harness.checkers.objects.bank import Bank, balances_of
-from harness.checkers.objects.monotonic import Monotonic
-from harness.checkers.objects.unique_ids import UniqueIds
+from reprise.harness.check.models.record import each_key
+from reprise.harness.check.operations import WHOLE, Form, OperationSpec, is_integer
+from reprise.harness.checkers.objects.bank import Bank, balances_of
+from reprise.harness.checkers.objects.monotonic import Monotonic
+from reprise.harness.checkers.objects.unique_ids import UniqueIds
 
 if TYPE_CHECKING:
-    from harness.check.request import Question
-    from harness.checkers.checker import Verdict
+    from reprise.harness.check.request import Question
+    from reprise.harness.checkers.checker import Verdict
 
 
 def _is_balances(value: Any) -> bool:

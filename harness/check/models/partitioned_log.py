@@ -2,9 +2,9 @@
 
 from typing import Any
 
-from harness.check.models.record import each_key
-from harness.check.operations import LIST, WHOLE, Form, OperationSpec
-from harness.checkers.partitioned_log.checker import LogOrder
+from reprise.harness.check.models.record import each_key
+from reprise.harness.check.operations import LIST, WHOLE, Form, OperationSpec
+from reprise.harness.checkers.partitioned_log.checker import LogOrder
 
 
 def _is_moves(value: Any) -> bool:

@@ -1,8 +1,8 @@
 """Queues and stacks: linearizable, or without lost and invented elements."""
 
-from harness.check.models.record import each_key, linearizable_model
-from harness.check.operations import INSERT, LIST, REMOVE, WHOLE, OperationSpec
-from harness.checkers.objects.total_queue import TotalQueue
+from reprise.harness.check.models.record import each_key, linearizable_model
+from reprise.harness.check.operations import INSERT, LIST, REMOVE, WHOLE, OperationSpec
+from reprise.harness.checkers.objects.total_queue import TotalQueue
 
 CONVENTIONS = {
     "queue": {

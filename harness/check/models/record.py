@@ -7,22 +7,22 @@ from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
-from harness.check.operations import ANY_INITIAL
-from harness.checkers.checker import Checker, Run, Verdict, check_safely, merge_valid
-from harness.checkers.evidence import EVIDENCE_MAX
-from harness.checkers.linearizable.sequential import MODELS as SEQUENTIAL
-from harness.checkers.linearizable.sequential import Model
-from harness.checkers.traits import Traits, traits_of
-from harness.history.journal import without_collector
-from harness.history.operation import Operation
-from harness.history.paired import other_ends
-from harness.history.values import frozen, thawed
+from reprise.harness.check.operations import ANY_INITIAL
+from reprise.harness.checkers.checker import Checker, Run, Verdict, check_safely, merge_valid
+from reprise.harness.checkers.evidence import EVIDENCE_MAX
+from reprise.harness.checkers.linearizable.sequential import MODELS as SEQUENTIAL
+from reprise.harness.checkers.linearizable.sequential import Model
+from reprise.harness.checkers.traits import Traits, traits_of
+from reprise.harness.history.journal import without_collector
+from reprise.harness.history.operation import Operation
+from reprise.harness.history.paired import other_ends
+from reprise.harness.history.values import frozen, thawed
 
 if TYPE_CHECKING:
-    from harness.check.encoding import EncodedCalls
-    from harness.check.request import Question
-    from harness.checkers.linearizable.calls import Column
-    from harness.history.columns import Columns
+    from reprise.harness.check.encoding import EncodedCalls
+    from reprise.harness.check.request import Question
+    from reprise.harness.checkers.linearizable.calls import Column
+    from reprise.harness.history.columns import Columns
 
 
 STEPS_PER_S: Final = 1_200_000
@@ -76,8 +76,8 @@ def linearizable_model(
         SEQUENTIAL[sequential] = semantics
 
     def ask(request: Question) -> Verdict:
-        from harness.check.linearizable import linearizable  # noqa: PLC0415 - other models do not need it
-        from harness.checkers.linearizable.search import Budget  # noqa: PLC0415 - as above
+        from reprise.harness.check.linearizable import linearizable  # noqa: PLC0415 - other models do not need it
+        from reprise.harness.checkers.linearizable.search import Budget  # noqa: PLC0415 - as above
 
         refused = request.refused if nil else None  # loads the columns, too
 

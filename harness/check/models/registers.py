@@ -1,7 +1,7 @@
 """Linearizable registers, one at a time or several in a transaction."""
 
-from harness.check.models.record import linearizable_model
-from harness.check.operations import CAS, READ, TRANSACTION, WHOLE, WRITE, OperationSpec
+from reprise.harness.check.models.record import linearizable_model
+from reprise.harness.check.operations import CAS, READ, TRANSACTION, WHOLE, WRITE, OperationSpec
 
 CONVENTIONS = {
     "register": {

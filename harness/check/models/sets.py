@@ -2,9 +2,9 @@
 
 from functools import partial
 
-from harness.check.models.record import each_key, linearizable_model
-from harness.check.operations import ADD, LIST, READ_LIST, WHOLE, OperationSpec
-from harness.checkers.objects.set_full import SetFull
+from reprise.harness.check.models.record import each_key, linearizable_model
+from reprise.harness.check.operations import ADD, LIST, READ_LIST, WHOLE, OperationSpec
+from reprise.harness.checkers.objects.set_full import SetFull
 
 CONVENTIONS = {
     "set": {

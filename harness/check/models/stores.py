@@ -2,8 +2,8 @@
 
 from msgspec.structs import replace
 
-from harness.check.models.record import linearizable_model
-from harness.check.operations import APPEND, READ_LIST, WHOLE, WRITE, OperationSpec
+from reprise.harness.check.models.record import linearizable_model
+from reprise.harness.check.operations import APPEND, READ_LIST, WHOLE, WRITE, OperationSpec
 
 CONVENTIONS = {
     "kv": {

@@ -4,19 +4,19 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from harness.check.models.record import Judge
-from harness.check.operations import WHOLE, OperationSpec
+from reprise.harness.check.models.record import Judge
+from reprise.harness.check.operations import WHOLE, OperationSpec
 
 if TYPE_CHECKING:
-    from harness.check.request import Question
-    from harness.checkers.checker import Verdict
+    from reprise.harness.check.request import Question
+    from reprise.harness.checkers.checker import Verdict
 
 CONVENTIONS = {"txn": {"txn": OperationSpec(argument=WHOLE, result=WHOLE)}}
 
 
 def _model(kind: str, words: str) -> Judge:
     def ask(request: Question) -> Verdict:
-        from harness.check.isolation import isolation  # noqa: PLC0415 - other models do not need it
+        from reprise.harness.check.isolation import isolation  # noqa: PLC0415 - other models do not need it
 
         return isolation(request, kind)
 

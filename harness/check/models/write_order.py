@@ -2,11 +2,11 @@
 
 from typing import Any
 
-from harness.check.models.record import each_key
-from harness.check.operations import LIST, WHOLE, Form, OperationSpec
-from harness.checkers.objects.long_fork import LongFork
-from harness.checkers.objects.subkey_order import SubkeyOrder
-from harness.checkers.objects.write_precedence import WritePrecedence
+from reprise.harness.check.models.record import each_key
+from reprise.harness.check.operations import LIST, WHOLE, Form, OperationSpec
+from reprise.harness.checkers.objects.long_fork import LongFork
+from reprise.harness.checkers.objects.subkey_order import SubkeyOrder
+from reprise.harness.checkers.objects.write_precedence import WritePrecedence
 
 
 def _is_subkeys(value: Any) -> bool:

@@ -13,8 +13,8 @@ from typing import Any
 
 import msgspec
 
-from harness.history.paired import Paired, failed_words
-from harness.history.values import frozen
+from reprise.harness.history.paired import Paired, failed_words
+from reprise.harness.history.values import frozen
 
 INITIAL, WRITE, THIN_AIR, AMBIGUOUS = -1, -2, -3, -4
 """Used in `saw`: the initial value; a write itself; a value never written; one written twice."""

@@ -20,7 +20,7 @@ import msgspec
 import numpy as np
 import numpy.typing as npt
 
-from harness.checkers.causal.accesses import INITIAL, WRITE, Accesses
+from reprise.harness.checkers.causal.accesses import INITIAL, WRITE, Accesses
 
 Integers = npt.NDArray[np.int64]
 Rows = npt.NDArray[np.uint16 | np.uint32]

@@ -13,13 +13,17 @@ from collections import Counter, deque
 from itertools import pairwise
 from typing import Any, Literal
 
-from harness.checkers.causal.accesses import AMBIGUOUS, Accesses, accesses_of
-from harness.checkers.causal.memory import PASSED_MAX, check_causal_memory
-from harness.checkers.causal.patterns import Pattern, causal_consistency_patterns, conflict_cycle
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, finding
-from harness.checkers.traits import Tick, Traits
-from harness.history.paired import paired, shown
+from reprise.harness.checkers.causal.accesses import AMBIGUOUS, Accesses, accesses_of
+from reprise.harness.checkers.causal.memory import PASSED_MAX, check_causal_memory
+from reprise.harness.checkers.causal.patterns import (
+    Pattern,
+    causal_consistency_patterns,
+    conflict_cycle,
+)
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import EVIDENCE_MAX, finding
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.history.paired import paired, shown
 
 Level = Literal["consistency", "convergence", "memory"]
 

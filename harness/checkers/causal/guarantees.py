@@ -25,7 +25,7 @@ from collections.abc import Sequence
 from itertools import pairwise
 from typing import Any, Final, Literal, get_args
 
-from harness.checkers.causal.accesses import (
+from reprise.harness.checkers.causal.accesses import (
     AMBIGUOUS,
     INITIAL,
     THIN_AIR,
@@ -33,11 +33,11 @@ from harness.checkers.causal.accesses import (
     Accesses,
     accesses_of,
 )
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import capped, finding
-from harness.checkers.objects.acyclic import topological_order
-from harness.checkers.traits import Tick, Traits
-from harness.history.paired import paired, shown
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import capped, finding
+from reprise.harness.checkers.objects.acyclic import topological_order
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.history.paired import paired, shown
 
 Guarantee = Literal[
     "read-your-writes", "monotonic-reads", "monotonic-writes", "writes-follow-reads"

@@ -20,10 +20,10 @@ from collections.abc import Iterator
 import msgspec
 import numpy as np
 
-from harness.checkers.causal.accesses import INITIAL, Accesses
-from harness.checkers.causal.clocks import Clocks
-from harness.checkers.causal.patterns import Pattern, causal_edges, causal_order
-from harness.checkers.objects.acyclic import topological_order
+from reprise.harness.checkers.causal.accesses import INITIAL, Accesses
+from reprise.harness.checkers.causal.clocks import Clocks
+from reprise.harness.checkers.causal.patterns import Pattern, causal_edges, causal_order
+from reprise.harness.checkers.objects.acyclic import topological_order
 
 PASSED_MAX = 15_000_000
 """Default limit on accesses processed by all rounds: 30 to 60 seconds."""

@@ -23,9 +23,9 @@ from collections.abc import Iterator
 import msgspec
 import numpy as np
 
-from harness.checkers.causal.accesses import INITIAL, THIN_AIR, WRITE, Accesses
-from harness.checkers.causal.clocks import Clocks, NewerWrites
-from harness.checkers.objects.acyclic import Ordered, topological_order
+from reprise.harness.checkers.causal.accesses import INITIAL, THIN_AIR, WRITE, Accesses
+from reprise.harness.checkers.causal.clocks import Clocks, NewerWrites
+from reprise.harness.checkers.objects.acyclic import Ordered, topological_order
 
 
 class Pattern(msgspec.Struct, frozen=True):

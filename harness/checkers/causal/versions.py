@@ -16,11 +16,11 @@ and is ignored.
 from collections import Counter
 from typing import Any
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import concluded, finding
-from harness.checkers.traits import Tick, Traits
-from harness.history.paired import Paired, paired, shown
-from harness.history.values import frozen
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import concluded, finding
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.history.paired import Paired, paired, shown
+from reprise.harness.history.values import frozen
 
 _RULES = {
     ("read", "write"): ("read-your-writes", "read version {1} after the session wrote {0}"),

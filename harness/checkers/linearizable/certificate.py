@@ -9,14 +9,14 @@ from collections.abc import Callable
 import msgspec
 import numpy as np
 
-from harness.checkers.linearizable.calls import Calls, Column, Kind, MonitorResult
-from harness.checkers.linearizable.counter import judge_counter, order_counter
-from harness.checkers.linearizable.growing_set import judge_growing_set, order_growing_set
-from harness.checkers.linearizable.queue import judge_queue, judge_unordered_queue
-from harness.checkers.linearizable.search import Budget
-from harness.checkers.linearizable.search_driver import search_each_key
-from harness.checkers.linearizable.stack import judge_stack
-from harness.checkers.linearizable.zones import judge_zones, order_by_zones
+from reprise.harness.checkers.linearizable.calls import Calls, Column, Kind, MonitorResult
+from reprise.harness.checkers.linearizable.counter import judge_counter, order_counter
+from reprise.harness.checkers.linearizable.growing_set import judge_growing_set, order_growing_set
+from reprise.harness.checkers.linearizable.queue import judge_queue, judge_unordered_queue
+from reprise.harness.checkers.linearizable.search import Budget
+from reprise.harness.checkers.linearizable.search_driver import search_each_key
+from reprise.harness.checkers.linearizable.stack import judge_stack
+from reprise.harness.checkers.linearizable.zones import judge_zones, order_by_zones
 
 
 class Monitor(msgspec.Struct, frozen=True):

@@ -30,7 +30,7 @@ from importlib.util import find_spec
 from pathlib import Path
 from typing import Any, TypeVar, cast
 
-from harness.checkers.linearizable.calls import Column
+from reprise.harness.checkers.linearizable.calls import Column
 
 Function = TypeVar("Function", bound=Callable[..., Any])
 

@@ -13,11 +13,11 @@ from collections.abc import Iterator, Sequence
 import msgspec
 import numpy as np
 
-from harness.checkers.linearizable.calls import INFINITY, Column
-from harness.checkers.linearizable.compiled import column
-from harness.checkers.linearizable.encoding import NOTHING, Encoded, Steps, marks
-from harness.checkers.linearizable.search import Budget
-from harness.checkers.linearizable.search_kernel import (
+from reprise.harness.checkers.linearizable.calls import INFINITY, Column
+from reprise.harness.checkers.linearizable.compiled import column
+from reprise.harness.checkers.linearizable.encoding import NOTHING, Encoded, Steps, marks
+from reprise.harness.checkers.linearizable.search import Budget
+from reprise.harness.checkers.linearizable.search_kernel import (
     FREE,
     GAIN,
     NOW_PLACES,
@@ -30,7 +30,7 @@ from harness.checkers.linearizable.search_kernel import (
     Work,
     run,
 )
-from harness.checkers.linearizable.search_memory import (
+from reprise.harness.checkers.linearizable.search_memory import (
     filled_column,
     open_steps,
     search_with_more_memory,

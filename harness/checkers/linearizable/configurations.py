@@ -12,8 +12,8 @@ step). For the rules of compiled code see `compiled`.
 
 from typing import Any, NamedTuple
 
-from harness.checkers.linearizable.compiled import compiled
-from harness.checkers.linearizable.encoding import NOTHING, Steps
+from reprise.harness.checkers.linearizable.compiled import compiled
+from reprise.harness.checkers.linearizable.encoding import NOTHING, Steps
 
 STATE, LOW, HIGH, WROTE, TRAIL, SCORE, USED = range(7)
 """Columns of a row; the words from `USED` on count crashed steps."""

@@ -18,9 +18,9 @@ import heapq
 import msgspec
 import numpy as np
 
-from harness.checkers.linearizable.calls import INFINITY, Calls, Column, Kind, MonitorResult
-from harness.checkers.linearizable.counter_increments import Add, GapFilling, fill_gaps
-from harness.checkers.linearizable.forced_order import inversions, no_keys
+from reprise.harness.checkers.linearizable.calls import INFINITY, Calls, Column, Kind, MonitorResult
+from reprise.harness.checkers.linearizable.counter_increments import Add, GapFilling, fill_gaps
+from reprise.harness.checkers.linearizable.forced_order import inversions, no_keys
 
 
 class _KeyResult(msgspec.Struct):

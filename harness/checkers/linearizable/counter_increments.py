@@ -18,7 +18,7 @@ from bisect import bisect_left
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from harness.checkers.linearizable.calls import INFINITY
+from reprise.harness.checkers.linearizable.calls import INFINITY
 
 _CONFIGURATIONS_MAX = 128
 _TRIES_MAX = 2048

@@ -25,13 +25,13 @@ from functools import partial
 import msgspec
 import numpy as np
 
-from harness.checkers.linearizable import vector_segments
-from harness.checkers.linearizable.calls import ANYONE, INFINITY, NIL, Calls, Column, Kind
-from harness.checkers.linearizable.paired_values import crashed_removals, staying_insertions
-from harness.checkers.linearizable.reentrant import REENTRANT, holds_of
-from harness.checkers.linearizable.search import SEES_ONLY, Budget
-from harness.checkers.linearizable.search_driver import LISTING, VECTORS, search_each_key
-from harness.checkers.linearizable.segments import (
+from reprise.harness.checkers.linearizable import vector_segments
+from reprise.harness.checkers.linearizable.calls import ANYONE, INFINITY, NIL, Calls, Column, Kind
+from reprise.harness.checkers.linearizable.paired_values import crashed_removals, staying_insertions
+from reprise.harness.checkers.linearizable.reentrant import REENTRANT, holds_of
+from reprise.harness.checkers.linearizable.search import SEES_ONLY, Budget
+from reprise.harness.checkers.linearizable.search_driver import LISTING, VECTORS, search_each_key
+from reprise.harness.checkers.linearizable.segments import (
     SEGMENTED_MODELS,
     RowVisibility,
     from_every_state,
@@ -39,7 +39,7 @@ from harness.checkers.linearizable.segments import (
     join_histories,
     segment,
 )
-from harness.list_shrinking import shrink_parts
+from reprise.harness.list_shrinking import shrink_parts
 
 _JIT_MODELS = ("register", "cas-register", "mutex")
 """Models whose segments just-in-time linearization can check from all states at once."""
@@ -134,7 +134,7 @@ def _has_dead_end(calls: Calls, model: str) -> tuple[bool, int]:
     """Return whether just-in-time linearization from all states reaches a dead end, and
     the cost.
     """
-    from harness.checkers.linearizable.jit_driver import CONVICTING, linearize_just_in_time  # noqa: PLC0415
+    from reprise.harness.checkers.linearizable.jit_driver import CONVICTING, linearize_just_in_time  # noqa: PLC0415
 
     if not len(calls):
         return False, 0
@@ -146,7 +146,7 @@ def _segment_at_dead_end(calls: Calls, model: str, positions: Column) -> Column 
     """Return a minimised segment that ends at the dead end of just-in-time linearization, or soon
     after.
     """
-    from harness.checkers.linearizable.jit_driver import CONVICTING, linearize_just_in_time  # noqa: PLC0415
+    from reprise.harness.checkers.linearizable.jit_driver import CONVICTING, linearize_just_in_time  # noqa: PLC0415
 
     budget = Budget()
     found = linearize_just_in_time(calls, model, budget, CONVICTING, budget.steps_max)

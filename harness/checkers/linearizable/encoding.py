@@ -17,8 +17,8 @@ from typing import Any, NamedTuple
 import msgspec
 import numpy as np
 
-from harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Kind
-from harness.checkers.linearizable.forced_order import number_values
+from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Kind
+from reprise.harness.checkers.linearizable.forced_order import number_values
 
 NOTHING = -1
 """No state needed, no state led to, no value appended."""

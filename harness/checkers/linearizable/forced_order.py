@@ -9,7 +9,7 @@ stage was called. `inversions` finds such pairs for all keys at once with a runn
 
 import numpy as np
 
-from harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Flags
+from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Flags
 
 _TABLE_FACTOR = 4
 _TABLE_MIN = 1024

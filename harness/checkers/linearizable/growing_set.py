@@ -11,8 +11,15 @@ was read. Keys in which an element is added twice are not supported.
 import msgspec
 import numpy as np
 
-from harness.checkers.linearizable.calls import INFINITY, Calls, Column, Flags, Kind, MonitorResult
-from harness.checkers.linearizable.forced_order import (
+from reprise.harness.checkers.linearizable.calls import (
+    INFINITY,
+    Calls,
+    Column,
+    Flags,
+    Kind,
+    MonitorResult,
+)
+from reprise.harness.checkers.linearizable.forced_order import (
     finite_returns,
     horizon,
     inversions,

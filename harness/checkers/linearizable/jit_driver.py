@@ -10,8 +10,8 @@ from typing import Any, Literal, NamedTuple
 import msgspec
 import numpy as np
 
-from harness.checkers.linearizable.calls import Calls, Column
-from harness.checkers.linearizable.compiled import (
+from reprise.harness.checkers.linearizable.calls import Calls, Column
+from reprise.harness.checkers.linearizable.compiled import (
     can_compile,
     column,
     compile_now,
@@ -19,7 +19,7 @@ from harness.checkers.linearizable.compiled import (
     is_usable,
     plain_steps_max,
 )
-from harness.checkers.linearizable.configurations import (
+from reprise.harness.checkers.linearizable.configurations import (
     DEAD_AT,
     FIELDS,
     FORGETS,
@@ -31,8 +31,8 @@ from harness.checkers.linearizable.configurations import (
     SearchMemory,
     work_done,
 )
-from harness.checkers.linearizable.encoding import Encoded, Steps, encode
-from harness.checkers.linearizable.jit_search import (
+from reprise.harness.checkers.linearizable.encoding import Encoded, Steps, encode
+from reprise.harness.checkers.linearizable.jit_search import (
     DEAD_END,
     EXPLAINED,
     STRIDE,
@@ -40,8 +40,8 @@ from harness.checkers.linearizable.jit_search import (
     run_jit_search,
     write_order,
 )
-from harness.checkers.linearizable.jit_step import Timeline
-from harness.checkers.linearizable.search import Budget
+from reprise.harness.checkers.linearizable.jit_step import Timeline
+from reprise.harness.checkers.linearizable.search import Budget
 
 
 class JitSettings(NamedTuple):

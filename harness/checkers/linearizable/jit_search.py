@@ -35,8 +35,8 @@ At most `OPEN_MAX` operations may be open at a time. For the rules of compiled c
 
 from typing import Any, NamedTuple
 
-from harness.checkers.linearizable.compiled import compiled, kernel
-from harness.checkers.linearizable.configurations import (
+from reprise.harness.checkers.linearizable.compiled import compiled, kernel
+from reprise.harness.checkers.linearizable.configurations import (
     COMPARED,
     DEAD_AT,
     FORGETS,
@@ -61,8 +61,8 @@ from harness.checkers.linearizable.configurations import (
     open_step,
     work_done,
 )
-from harness.checkers.linearizable.encoding import NOTHING, Steps
-from harness.checkers.linearizable.jit_step import Timeline, pass_return
+from reprise.harness.checkers.linearizable.encoding import NOTHING, Steps
+from reprise.harness.checkers.linearizable.jit_step import Timeline, pass_return
 
 EXPLAINED, DEAD_END, NO_OPINION = 1, 0, 2
 """Results for one key: an order was found, there is none, or neither is proven."""

@@ -9,8 +9,8 @@ configurations are in `configurations`. For the rules of compiled code see `comp
 
 from typing import Any, NamedTuple
 
-from harness.checkers.linearizable.compiled import compiled
-from harness.checkers.linearizable.configurations import (
+from reprise.harness.checkers.linearizable.compiled import compiled
+from reprise.harness.checkers.linearizable.configurations import (
     BUSY,
     GONE,
     HIGH,
@@ -35,7 +35,7 @@ from harness.checkers.linearizable.configurations import (
     use_crashed_step,
     work_done,
 )
-from harness.checkers.linearizable.encoding import Steps
+from reprise.harness.checkers.linearizable.encoding import Steps
 
 _POOL_PER_CONFIGURATION = 32
 """Configurations examined before one return, for each one that may be kept."""

@@ -8,15 +8,15 @@ from typing import Literal
 import msgspec
 import numpy as np
 
-from harness.checkers.checker import Valid
-from harness.checkers.linearizable.calls import Calls, Column
-from harness.checkers.linearizable.certificate import monitor_for
-from harness.checkers.linearizable.counterexample import find_counterexample
-from harness.checkers.linearizable.reentrant import REENTRANT, Holds, holds_of
-from harness.checkers.linearizable.search import Budget
-from harness.checkers.linearizable.search_driver import converted_budget, search_each_key
-from harness.checkers.linearizable.sequential import MODELS
-from harness.errors import HarnessError
+from reprise.harness.checkers.checker import Valid
+from reprise.harness.checkers.linearizable.calls import Calls, Column
+from reprise.harness.checkers.linearizable.certificate import monitor_for
+from reprise.harness.checkers.linearizable.counterexample import find_counterexample
+from reprise.harness.checkers.linearizable.reentrant import REENTRANT, Holds, holds_of
+from reprise.harness.checkers.linearizable.search import Budget
+from reprise.harness.checkers.linearizable.search_driver import converted_budget, search_each_key
+from reprise.harness.checkers.linearizable.sequential import MODELS
+from reprise.harness.errors import HarnessError
 
 DEFAULT_BUDGET = Budget()
 

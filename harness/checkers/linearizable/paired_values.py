@@ -14,8 +14,8 @@ taken any one value that stayed. `with_crashed_removals` tries one such pairing.
 import msgspec
 import numpy as np
 
-from harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Flags, Kind
-from harness.checkers.linearizable.forced_order import (
+from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Flags, Kind
+from reprise.harness.checkers.linearizable.forced_order import (
     horizon,
     no_keys,
     number_values,

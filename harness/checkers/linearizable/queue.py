@@ -34,8 +34,8 @@ other one lists the crashed removals, and more values than these can have taken.
 
 import numpy as np
 
-from harness.checkers.linearizable.calls import Calls, Flags, MonitorResult
-from harness.checkers.linearizable.paired_values import (
+from reprise.harness.checkers.linearizable.calls import Calls, Flags, MonitorResult
+from reprise.harness.checkers.linearizable.paired_values import (
     Values,
     mark_broken,
     mark_not_empty,

@@ -11,7 +11,7 @@ the lock matter, and these are the history of a plain lock.
 import msgspec
 import numpy as np
 
-from harness.checkers.linearizable.calls import ANYONE, INFINITY, Calls, Column, Flags, Kind
+from reprise.harness.checkers.linearizable.calls import ANYONE, INFINITY, Calls, Column, Flags, Kind
 
 REENTRANT = "reentrant-mutex"
 

@@ -21,8 +21,14 @@ from typing import Literal
 
 import msgspec
 
-from harness.checkers.linearizable.calls import INFINITY, Calls, Kind
-from harness.checkers.linearizable.sequential import IMPOSSIBLE, Action, Model, State, actions
+from reprise.harness.checkers.linearizable.calls import INFINITY, Calls, Kind
+from reprise.harness.checkers.linearizable.sequential import (
+    IMPOSSIBLE,
+    Action,
+    Model,
+    State,
+    actions,
+)
 
 SEES_ONLY = frozenset({Kind.READ, Kind.READ_LIST, Kind.READ_MANY, Kind.CAS_REFUSED})
 """Kinds of operations that change nothing."""

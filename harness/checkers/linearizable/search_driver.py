@@ -13,17 +13,17 @@ from typing import Any
 import msgspec
 import numpy as np
 
-from harness.checkers.linearizable.calls import Calls, Column, Kind
-from harness.checkers.linearizable.compiled import (
+from reprise.harness.checkers.linearizable.calls import Calls, Column, Kind
+from reprise.harness.checkers.linearizable.compiled import (
     can_compile,
     compile_now,
     count_steps,
     is_usable,
     plain_steps_max,
 )
-from harness.checkers.linearizable.encoding import Encoded, encode
-from harness.checkers.linearizable.search import Budget, search
-from harness.checkers.linearizable.sequential import MODELS
+from reprise.harness.checkers.linearizable.encoding import Encoded, encode
+from reprise.harness.checkers.linearizable.search import Budget, search
+from reprise.harness.checkers.linearizable.sequential import MODELS
 
 COMPILED_MODELS = ("register", "cas-register", "kv", "mutex")
 VECTORS = "multi-register"
@@ -146,12 +146,12 @@ def _search_plain(calls: Calls, keys: Column, model: str, budget: Budget) -> Key
 
 def _search_compiled(calls: Calls, keys: Column, model: str, budget: Budget) -> KeyResults:
     if model == VECTORS:
-        from harness.checkers.linearizable.vector_search import search_vectors  # noqa: PLC0415
+        from reprise.harness.checkers.linearizable.vector_search import search_vectors  # noqa: PLC0415
 
         return KeyResults(keys=keys, **search_vectors(calls, budget)._asdict())
     # Most histories need no search.
-    from harness.checkers.linearizable.compiled_search import search_keys  # noqa: PLC0415
-    from harness.checkers.linearizable.search_kernel import ILLEGAL, LEGAL  # noqa: PLC0415
+    from reprise.harness.checkers.linearizable.compiled_search import search_keys  # noqa: PLC0415
+    from reprise.harness.checkers.linearizable.search_kernel import ILLEGAL, LEGAL  # noqa: PLC0415
 
     encoded = encode(calls, model)
     count = len(keys)
@@ -204,7 +204,7 @@ class _Results:
 
     def add(self, found: Any, which: Column) -> None:
         """Add the results of a compiled search for the keys `which`."""
-        from harness.checkers.linearizable.search_kernel import ILLEGAL, LEGAL  # noqa: PLC0415
+        from reprise.harness.checkers.linearizable.search_kernel import ILLEGAL, LEGAL  # noqa: PLC0415
 
         ended = found.ended[which]
         self.valid[which] = np.where(ended == LEGAL, 1, np.where(ended == ILLEGAL, 0, -1))
@@ -217,7 +217,10 @@ def _search_just_in_time(
     calls: Calls, key: int, model: str, budget: Budget, results: _Results
 ) -> None:
     """Try just-in-time linearization on a key that the short search could not settle."""
-    from harness.checkers.linearizable.jit_driver import WIDE_BREADTHS, linearize_just_in_time  # noqa: PLC0415
+    from reprise.harness.checkers.linearizable.jit_driver import (  # noqa: PLC0415
+        WIDE_BREADTHS,
+        linearize_just_in_time,
+    )
 
     rows = np.flatnonzero(calls.key == key)
     calls_of_key = msgspec.structs.replace(

@@ -23,9 +23,9 @@ For the rules of compiled code see `compiled`.
 
 from typing import Any, NamedTuple
 
-from harness.checkers.linearizable.calls import INFINITY
-from harness.checkers.linearizable.compiled import compiled, kernel
-from harness.checkers.linearizable.encoding import NOTHING, Steps
+from reprise.harness.checkers.linearizable.calls import INFINITY
+from reprise.harness.checkers.linearizable.compiled import compiled, kernel
+from reprise.harness.checkers.linearizable.encoding import NOTHING, Steps
 
 LEGAL, ILLEGAL, OUT_OF_STEPS, OUT_OF_ROOM = 1, 0, 2, 3
 """Results of the search of one key."""

@@ -11,8 +11,8 @@ from typing import Any, Final
 
 import numpy as np
 
-from harness.checkers.linearizable.calls import Column
-from harness.checkers.linearizable.compiled import column
+from reprise.harness.checkers.linearizable.calls import Column
+from reprise.harness.checkers.linearizable.compiled import column
 
 _ROOM_FIRST: Final = 1 << 12
 _ROOM_FACTOR: Final = 16

@@ -13,7 +13,7 @@ a linearization of all rows without them is then one of the rest.
 import msgspec
 import numpy as np
 
-from harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Flags, Kind
+from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Flags, Kind
 
 SEGMENTED_MODELS = ("register", "cas-register", "refusing-register", "mutex")
 """Models in which a single operation can produce any state."""

@@ -12,7 +12,7 @@ from typing import Any
 
 import msgspec
 
-from harness.checkers.linearizable.calls import ANYONE, INFINITY, NIL, Calls, Kind
+from reprise.harness.checkers.linearizable.calls import ANYONE, INFINITY, NIL, Calls, Kind
 
 IMPOSSIBLE = object()
 """The next state of an action whose result does not fit."""

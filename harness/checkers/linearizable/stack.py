@@ -30,9 +30,15 @@ import heapq
 
 import numpy as np
 
-from harness.checkers.linearizable.calls import INFINITY, Calls, Column, Flags, MonitorResult
-from harness.checkers.linearizable.forced_order import horizon, no_keys, on_one_line
-from harness.checkers.linearizable.paired_values import (
+from reprise.harness.checkers.linearizable.calls import (
+    INFINITY,
+    Calls,
+    Column,
+    Flags,
+    MonitorResult,
+)
+from reprise.harness.checkers.linearizable.forced_order import horizon, no_keys, on_one_line
+from reprise.harness.checkers.linearizable.paired_values import (
     Values,
     covering_intervals,
     crashed_removals,

@@ -16,12 +16,12 @@ import msgspec
 import numpy as np
 from msgspec.structs import replace
 
-from harness.checkers.linearizable.calls import ANYONE, INFINITY, NIL, Calls, Column, Kind
-from harness.checkers.linearizable.judge import Judgement, judge
-from harness.checkers.linearizable.reentrant import REENTRANT
-from harness.checkers.linearizable.search import Budget
-from harness.checkers.linearizable.search_driver import LISTING, VECTORS
-from harness.checkers.linearizable.vectors import register_accesses
+from reprise.harness.checkers.linearizable.calls import ANYONE, INFINITY, NIL, Calls, Column, Kind
+from reprise.harness.checkers.linearizable.judge import Judgement, judge
+from reprise.harness.checkers.linearizable.reentrant import REENTRANT
+from reprise.harness.checkers.linearizable.search import Budget
+from reprise.harness.checkers.linearizable.search_driver import LISTING, VECTORS
+from reprise.harness.checkers.linearizable.vectors import register_accesses
 
 STARTS_MAX: Final = 256
 """Starts that are tried for a key; if there are more and none of these fits, it is unknown."""

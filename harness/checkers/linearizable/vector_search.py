@@ -12,16 +12,16 @@ from typing import NamedTuple
 
 import numpy as np
 
-from harness.checkers.linearizable.calls import Calls, Column
-from harness.checkers.linearizable.compiled import column
-from harness.checkers.linearizable.encoding import marks
-from harness.checkers.linearizable.search import Budget
-from harness.checkers.linearizable.search_memory import (
+from reprise.harness.checkers.linearizable.calls import Calls, Column
+from reprise.harness.checkers.linearizable.compiled import column
+from reprise.harness.checkers.linearizable.encoding import marks
+from reprise.harness.checkers.linearizable.search import Budget
+from reprise.harness.checkers.linearizable.search_memory import (
     filled_column,
     open_steps,
     search_with_more_memory,
 )
-from harness.checkers.linearizable.vector_kernel import (
+from reprise.harness.checkers.linearizable.vector_kernel import (
     ILLEGAL,
     LEGAL,
     NOW_PLACES,
@@ -31,7 +31,7 @@ from harness.checkers.linearizable.vector_kernel import (
     Work,
     run,
 )
-from harness.checkers.linearizable.vectors import Encoded, Steps, encode
+from reprise.harness.checkers.linearizable.vectors import Encoded, Steps, encode
 
 
 class VectorsFound(NamedTuple):

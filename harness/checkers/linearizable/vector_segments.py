@@ -12,8 +12,8 @@ whole history has none.
 import msgspec
 import numpy as np
 
-from harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Kind
-from harness.checkers.linearizable.vectors import register_accesses
+from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Kind
+from reprise.harness.checkers.linearizable.vectors import register_accesses
 
 _FRONT = 2
 """Positions that the added write takes up."""

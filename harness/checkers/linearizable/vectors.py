@@ -18,8 +18,8 @@ from typing import Any, NamedTuple
 import msgspec
 import numpy as np
 
-from harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Flags, Kind
-from harness.checkers.linearizable.encoding import marks
+from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Flags, Kind
+from reprise.harness.checkers.linearizable.encoding import marks
 
 
 class Steps(NamedTuple):

@@ -8,8 +8,8 @@ execute the operations in this order with exactly these results.
 
 from collections.abc import Sequence
 
-from harness.checkers.linearizable.calls import INFINITY, Calls
-from harness.checkers.linearizable.sequential import IMPOSSIBLE, MODELS, actions
+from reprise.harness.checkers.linearizable.calls import INFINITY, Calls
+from reprise.harness.checkers.linearizable.sequential import IMPOSSIBLE, MODELS, actions
 
 
 def problem_with(calls: Calls, model: str, order: Sequence[int]) -> str:

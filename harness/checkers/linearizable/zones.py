@@ -22,8 +22,15 @@ the initial value, are not supported.
 import msgspec
 import numpy as np
 
-from harness.checkers.linearizable.calls import INFINITY, Calls, Column, Flags, Kind, MonitorResult
-from harness.checkers.linearizable.forced_order import (
+from reprise.harness.checkers.linearizable.calls import (
+    INFINITY,
+    Calls,
+    Column,
+    Flags,
+    Kind,
+    MonitorResult,
+)
+from reprise.harness.checkers.linearizable.forced_order import (
     horizon,
     inversions,
     no_keys,

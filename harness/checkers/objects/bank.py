@@ -23,11 +23,11 @@ from typing import Any
 
 import msgspec
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import capped, finding, untested
-from harness.checkers.traits import Tick, Traits
-from harness.history.paired import NEVER, Paired, paired, shown
-from harness.history.values import frozen
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import capped, finding, untested
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.history.paired import NEVER, Paired, paired, shown
+from reprise.harness.history.values import frozen
 
 TRANSFERS_SHOWN_MAX = 6
 """Transfers named in one finding."""

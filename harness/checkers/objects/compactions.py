@@ -9,8 +9,8 @@ from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Sequence
 from itertools import accumulate
 
-from harness.history.operation import NEMESIS, Operation
-from harness.history.paired import NEVER, Paired
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.paired import NEVER, Paired
 
 _ADVICE = " (a system that compacts by itself, or after compact returns, promises retained-events)"
 

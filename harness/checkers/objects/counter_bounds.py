@@ -14,10 +14,10 @@ from typing import Any
 
 import msgspec
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import concluded, finding
-from harness.checkers.traits import Tick, Traits
-from harness.history.paired import Paired, paired, shown
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import concluded, finding
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.history.paired import Paired, paired, shown
 
 
 class _Reading(msgspec.Struct, frozen=True):

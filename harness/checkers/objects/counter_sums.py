@@ -13,10 +13,10 @@ from typing import NamedTuple
 
 from msgspec.structs import replace
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import finding, obstructed
-from harness.checkers.objects.counter_bounds import CounterBounds
-from harness.history.paired import Paired, paired, shown
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import finding, obstructed
+from reprise.harness.checkers.objects.counter_bounds import CounterBounds
+from reprise.harness.history.paired import Paired, paired, shown
 
 _MANY = 300
 """So many unknown increments are taken to add up to anything but less than the smallest."""

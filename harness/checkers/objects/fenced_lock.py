@@ -24,11 +24,11 @@ from collections.abc import Iterator
 from itertools import accumulate
 from typing import Any
 
-from cluster.requests import NO_CLIENT
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import concluded, finding, untested
-from harness.checkers.traits import Tick, Traits
-from harness.history.paired import Paired, paired, shown
+from reprise.cluster.requests import NO_CLIENT
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import concluded, finding, untested
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.history.paired import Paired, paired, shown
 
 
 class FencedLock:

@@ -8,14 +8,14 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from cluster.requests import MISMATCH
-from harness.checkers.checker import Checker, Run, Verdict
-from harness.checkers.evidence import capped, finding, untested
-from harness.checkers.objects.bank import balances_of
-from harness.checkers.run.read_back import end_of_faults
-from harness.checkers.run.rejoin import broken_at
-from harness.checkers.traits import traits_of
-from harness.history.paired import Paired, paired, shown
+from reprise.cluster.requests import MISMATCH
+from reprise.harness.checkers.checker import Checker, Run, Verdict
+from reprise.harness.checkers.evidence import capped, finding, untested
+from reprise.harness.checkers.objects.bank import balances_of
+from reprise.harness.checkers.run.read_back import end_of_faults
+from reprise.harness.checkers.run.rejoin import broken_at
+from reprise.harness.checkers.traits import traits_of
+from reprise.harness.history.paired import Paired, paired, shown
 
 Rule = Callable[[str, Run], Iterator[dict[str, Any]]]
 """Yields the findings of the checker with this name."""

@@ -10,12 +10,16 @@ from collections.abc import Sequence
 from functools import cache
 from typing import Any
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import concluded, finding
-from harness.checkers.objects.bank import Bank, balances_of
-from harness.checkers.objects.transfer_subsets import Transfer, has_subset, impossible_accounts
-from harness.checkers.run.availability import CATCH_UP
-from harness.history.paired import Paired, paired, shown
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import concluded, finding
+from reprise.harness.checkers.objects.bank import Bank, balances_of
+from reprise.harness.checkers.objects.transfer_subsets import (
+    Transfer,
+    has_subset,
+    impossible_accounts,
+)
+from reprise.harness.checkers.run.availability import CATCH_UP
+from reprise.harness.history.paired import Paired, paired, shown
 
 
 class LastBalances(Bank):

@@ -9,13 +9,13 @@ from collections import defaultdict
 from collections.abc import Sequence
 from typing import Any, NamedTuple
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import concluded, finding
-from harness.checkers.run.rejoin import broken_at
-from harness.checkers.traits import Tick, Traits
-from harness.history.joint import plain_name, workload_of
-from harness.history.operation import READ_BACK, SPARE_DELETE, SPARE_WRITE
-from harness.history.paired import NEVER, Paired, paired, shown
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import concluded, finding
+from reprise.harness.checkers.run.rejoin import broken_at
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.history.joint import plain_name, workload_of
+from reprise.harness.history.operation import READ_BACK, SPARE_DELETE, SPARE_WRITE
+from reprise.harness.history.paired import NEVER, Paired, paired, shown
 
 _CHANGES = ("write", "delete", SPARE_WRITE, SPARE_DELETE)
 

@@ -9,16 +9,16 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from itertools import pairwise
 from typing import Any, Final, NamedTuple
 
-from harness.checkers.checker import Run
-from harness.checkers.evidence import finding
-from harness.checkers.objects.bank import balances_of
-from harness.checkers.objects.further_rules import Rule
-from harness.checkers.objects.transfer_subsets import has_subset
-from harness.checkers.run.read_back import end_of_faults
-from harness.checkers.run.restores import restores_in
-from harness.history.paired import NEVER, Paired, paired, shown
-from harness.history.restored import were_acknowledged
-from harness.history.values import frozen
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.evidence import finding
+from reprise.harness.checkers.objects.bank import balances_of
+from reprise.harness.checkers.objects.further_rules import Rule
+from reprise.harness.checkers.objects.transfer_subsets import has_subset
+from reprise.harness.checkers.run.read_back import end_of_faults
+from reprise.harness.checkers.run.restores import restores_in
+from reprise.harness.history.paired import NEVER, Paired, paired, shown
+from reprise.harness.history.restored import were_acknowledged
+from reprise.harness.history.values import frozen
 
 
 class _Timeline(NamedTuple):

@@ -17,11 +17,11 @@ from typing import Any
 
 import msgspec
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, capped, finding
-from harness.checkers.traits import Tick, Traits
-from harness.history.paired import Paired, paired, shown
-from harness.history.values import frozen, thawed
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import EVIDENCE_MAX, capped, finding
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.history.paired import Paired, paired, shown
+from reprise.harness.history.values import frozen, thawed
 
 
 class _Reading(msgspec.Struct, frozen=True):

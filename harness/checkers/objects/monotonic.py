@@ -13,12 +13,12 @@ from collections.abc import Iterator
 from itertools import pairwise
 from typing import Any
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import finding, untested
-from harness.checkers.objects.acyclic import topological_order
-from harness.checkers.traits import Tick, Traits
-from harness.history.paired import Paired, paired, shown
-from harness.history.values import frozen
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import finding, untested
+from reprise.harness.checkers.objects.acyclic import topological_order
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.history.paired import Paired, paired, shown
+from reprise.harness.history.values import frozen
 
 
 class Monotonic:

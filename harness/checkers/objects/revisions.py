@@ -5,10 +5,10 @@ others that have a revision are writes.
 
 from typing import Any
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, finding, obstructed, untested
-from harness.checkers.traits import Tick, Traits
-from harness.history.operation import REVISION, Operation
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import EVIDENCE_MAX, finding, obstructed, untested
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.history.operation import REVISION, Operation
 
 
 class Revisions:

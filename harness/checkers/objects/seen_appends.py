@@ -7,10 +7,10 @@ commit has read committed.
 from collections.abc import Sequence
 from typing import Any
 
-from harness.checkers.checker import Checker, Run, Verdict
-from harness.checkers.evidence import untested
-from harness.checkers.traits import traits_of
-from harness.history.paired import NEVER, Paired, paired
+from reprise.harness.checkers.checker import Checker, Run, Verdict
+from reprise.harness.checkers.evidence import untested
+from reprise.harness.checkers.traits import traits_of
+from reprise.harness.history.paired import NEVER, Paired, paired
 
 
 class SeenAppends:

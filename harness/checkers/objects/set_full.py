@@ -21,12 +21,12 @@ Reads are compared as whole sets, in C; elements already decided by a later read
 from collections import Counter
 from typing import Any
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import concluded, finding
-from harness.checkers.run.stats import quantiles
-from harness.checkers.traits import Tick, Traits
-from harness.history.paired import NEVER, Paired, failed_words, paired, shown
-from harness.history.values import frozen, frozen_all, thawed
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import concluded, finding
+from reprise.harness.checkers.run.stats import quantiles
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.history.paired import NEVER, Paired, failed_words, paired, shown
+from reprise.harness.history.values import frozen, frozen_all, thawed
 
 _NEVER_ACKNOWLEDGED = "read and then lost, never acknowledged"
 

@@ -11,10 +11,10 @@ Operations: ``write`` k (or ``add``; the client derives the subkeys), ``read`` k
 from itertools import pairwise
 from typing import Any
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, concluded, finding
-from harness.checkers.traits import Traits
-from harness.history.paired import Paired, paired, shown
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import EVIDENCE_MAX, concluded, finding
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.history.paired import Paired, paired, shown
 
 
 def _has_gap(seen: list[Any]) -> bool:

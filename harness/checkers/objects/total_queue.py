@@ -18,11 +18,11 @@ delivers an element again until its consumer acknowledges it (`redelivers`).
 from collections import Counter
 from typing import Any
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import capped, finding, untested
-from harness.checkers.traits import Tick, Traits
-from harness.history.paired import Paired, failed_words, paired, shown
-from harness.history.values import frozen, frozen_all, thawed
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import capped, finding, untested
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.history.paired import Paired, failed_words, paired, shown
+from reprise.harness.history.values import frozen, frozen_all, thawed
 
 
 class _Counts:

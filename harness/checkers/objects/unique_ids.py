@@ -5,11 +5,11 @@ Crashed operations are ignored, as their identifiers are unknown.
 
 from typing import Any
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, concluded, finding
-from harness.checkers.traits import Tick, Traits
-from harness.history.paired import Paired, paired, shown
-from harness.history.values import frozen, thawed
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import EVIDENCE_MAX, concluded, finding
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.history.paired import Paired, paired, shown
+from reprise.harness.history.values import frozen, thawed
 
 
 class UniqueIds:

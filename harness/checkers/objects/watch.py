@@ -20,11 +20,11 @@ from typing import Any, Literal
 
 import msgspec
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import concluded, finding
-from harness.checkers.objects.compactions import acknowledged_changes, false_compactions
-from harness.checkers.traits import Tick, Traits
-from harness.history.paired import Paired, paired, shown
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import concluded, finding
+from reprise.harness.checkers.objects.compactions import acknowledged_changes, false_compactions
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.history.paired import Paired, paired, shown
 
 
 class _Change(msgspec.Struct, frozen=True):

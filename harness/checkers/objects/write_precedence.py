@@ -12,11 +12,11 @@ invoked, ended before that one was. So the time is proportional to the size of t
 from bisect import bisect_left
 from typing import Any
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import concluded, finding
-from harness.checkers.traits import Traits
-from harness.history.paired import Paired, paired, shown
-from harness.history.values import frozen, frozen_all, thawed
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import concluded, finding
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.history.paired import Paired, paired, shown
+from reprise.harness.history.values import frozen, frozen_all, thawed
 
 SHOWN_MAX = 8
 """Missing writes named in one finding."""

@@ -23,11 +23,11 @@ from typing import Any, Final
 
 import msgspec
 
-from harness.checkers.objects.acyclic import topological_order
-from harness.checkers.partitioned_log.messages import LogOperation, Message
-from harness.checkers.partitioned_log.orders import Log
-from harness.history.paired import Paired
-from harness.history.values import thawed
+from reprise.harness.checkers.objects.acyclic import topological_order
+from reprise.harness.checkers.partitioned_log.messages import LogOperation, Message
+from reprise.harness.checkers.partitioned_log.orders import Log
+from reprise.harness.history.paired import Paired
+from reprise.harness.history.values import thawed
 
 
 class LogAnomaly(msgspec.Struct, frozen=True):

@@ -12,13 +12,13 @@ verdict is unknown. Jepsen counts it as lost, as its workload polls to the end.
 from collections import Counter
 from typing import Final
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, finding
-from harness.checkers.partitioned_log.anomalies import ANOMALIES, LogAnomaly
-from harness.checkers.partitioned_log.messages import log_operations
-from harness.checkers.partitioned_log.orders import reconstruct_log
-from harness.checkers.traits import Traits
-from harness.history.paired import paired, shown
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import EVIDENCE_MAX, finding
+from reprise.harness.checkers.partitioned_log.anomalies import ANOMALIES, LogAnomaly
+from reprise.harness.checkers.partitioned_log.messages import log_operations
+from reprise.harness.checkers.partitioned_log.orders import reconstruct_log
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.history.paired import paired, shown
 
 ALLOWED: Final = frozenset(["int-send-skip"])
 """Anomalies that are never a violation."""

@@ -16,8 +16,8 @@ from typing import Any, Final
 
 import msgspec
 
-from harness.history.paired import Paired
-from harness.history.values import ATOMS, frozen
+from reprise.harness.history.paired import Paired
+from reprise.harness.history.values import ATOMS, frozen
 
 MOVING: Final = ("send", "poll", "txn")
 """Operations that send or poll messages."""

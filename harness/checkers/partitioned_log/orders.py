@@ -14,7 +14,7 @@ from typing import Any
 
 import msgspec
 
-from harness.checkers.partitioned_log.messages import LogOperation, Message
+from reprise.harness.checkers.partitioned_log.messages import LogOperation, Message
 
 
 class Order(msgspec.Struct, frozen=True):

@@ -18,15 +18,15 @@ from collections.abc import Iterator, Mapping, Sequence
 from math import inf
 from typing import Final, NamedTuple
 
-from cluster.trace import Event, FalseClaim, Installed, Started, Stopped
-from harness.checkers.checker import Verdict
-from harness.checkers.finding import Finding
-from harness.checkers.finding_order import moment, signed_causes
-from harness.checkers.invariant_names import CODES
-from harness.checkers.reference.meanings import GUARANTEE_OF_RULE, LOSSES, meaning_of
-from harness.checkers.signature import Cause, cause_in
-from harness.checkers.trace_views import rare_events
-from harness.checkers.traits import Traits
+from reprise.cluster.trace import Event, FalseClaim, Installed, Started, Stopped
+from reprise.harness.checkers.checker import Verdict
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.finding_order import moment, signed_causes
+from reprise.harness.checkers.invariant_names import CODES
+from reprise.harness.checkers.reference.meanings import GUARANTEE_OF_RULE, LOSSES, meaning_of
+from reprise.harness.checkers.signature import Cause, cause_in
+from reprise.harness.checkers.trace_views import rare_events
+from reprise.harness.checkers.traits import Traits
 
 _WRONG_STATE: Final = frozenset(
     CODES[name]

@@ -1,8 +1,8 @@
 """Reports the livelock that ended a simulated run of the reference cluster."""
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import finding
-from harness.checkers.traits import Traits
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import finding
+from reprise.harness.checkers.traits import Traits
 
 
 class LivelockFound:

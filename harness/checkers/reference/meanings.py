@@ -5,8 +5,8 @@ docs/reference-cluster.md#invariants has the exact rules. A new invariant needs 
 
 from typing import Final
 
-from harness.checkers.finding import STIMULUS, Finding
-from harness.checkers.invariant_names import CODES, name_of
+from reprise.harness.checkers.finding import STIMULUS, Finding
+from reprise.harness.checkers.invariant_names import CODES, name_of
 
 _OF_INVARIANTS: Final = {
     "replay-changes-nothing": "replays of an equal epoch must change nothing",

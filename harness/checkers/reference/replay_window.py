@@ -11,10 +11,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any, Final
 
-from cluster.trace import Applied, Event, Fault, HitPoint, Stopped
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.run.struck_faults import CRASHES
-from harness.checkers.traits import Tick, Traits
+from reprise.cluster.trace import Applied, Event, Fault, HitPoint, Stopped
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.run.struck_faults import CRASHES
+from reprise.harness.checkers.traits import Tick, Traits
 
 KILLS_IN_WINDOW: Final = "kills_before_snapshot"
 REPLAYED_AFTER_KILLS: Final = "entries_replayed_after_kills"

@@ -8,13 +8,13 @@ that the scenario expects (option ``expect_halt``), unless the node has other Ra
 
 from typing import Any
 
-from cluster.trace import Event, Fault, Halted, HitPoint, Started, Stopped
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.disk_faults import is_disk_fault
-from harness.checkers.evidence import LastCrash, finding
-from harness.checkers.reference.registry.reference_model import HALT_KINDS
-from harness.checkers.trace_views import rare_events
-from harness.checkers.traits import Traits
+from reprise.cluster.trace import Event, Fault, Halted, HitPoint, Started, Stopped
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.disk_faults import is_disk_fault
+from reprise.harness.checkers.evidence import LastCrash, finding
+from reprise.harness.checkers.reference.registry.reference_model import HALT_KINDS
+from reprise.harness.checkers.trace_views import rare_events
+from reprise.harness.checkers.traits import Traits
 
 FAILING_STARTS_MAX = 2
 """Consecutive failing starts at one entry that are not yet a loop."""

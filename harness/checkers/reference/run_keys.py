@@ -12,9 +12,9 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.reference.encryption.aes_gcm import KEY_BYTES, NONCE_BYTES, decrypt, encrypt
-from cluster.reference.encryption.errors import EncryptionApplyError
-from cluster.reference.encryption.key_wrapping import unwrap_key, wrap_key
+from reprise.cluster.reference.encryption.aes_gcm import KEY_BYTES, NONCE_BYTES, decrypt, encrypt
+from reprise.cluster.reference.encryption.errors import EncryptionApplyError
+from reprise.cluster.reference.encryption.key_wrapping import unwrap_key, wrap_key
 
 
 def _derived(what: str, size: int) -> bytes:

@@ -8,16 +8,16 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import finding, obstructed, untested
-from harness.checkers.run.kinds import Kind, is_answer
-from harness.checkers.run.missing_reads import missing_for_a_while
-from harness.checkers.run.read_back import all_can_serve, end_of_faults
-from harness.checkers.traits import Traits
-from harness.history.operation import NEMESIS, WRITE_AGAIN, Operation
-from harness.history.promised import ARGS, RESULT, is_call, is_read
-from harness.history.shown import brief
-from harness.history.values import frozen
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import finding, obstructed, untested
+from reprise.harness.checkers.run.kinds import Kind, is_answer
+from reprise.harness.checkers.run.missing_reads import missing_for_a_while
+from reprise.harness.checkers.run.read_back import all_can_serve, end_of_faults
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.history.operation import NEMESIS, WRITE_AGAIN, Operation
+from reprise.harness.history.promised import ARGS, RESULT, is_call, is_read
+from reprise.harness.history.shown import brief
+from reprise.harness.history.values import frozen
 
 ANSWERED: Final = "_kinds_answered"
 UNANSWERED: Final = "_kinds_unanswered"

@@ -8,12 +8,12 @@ What must happen in some run, not in each, is only counted; `never_met` words it
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from cluster.telling_line import without_particulars
-from cluster.trace import Asserted, AssertionsUnread, Event, Fault, Started
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, concluded, finding
-from harness.checkers.run.rejoin import broken_at
-from harness.checkers.traits import Tick, Traits
+from reprise.cluster.telling_line import without_particulars
+from reprise.cluster.trace import Asserted, AssertionsUnread, Event, Fault, Started
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import EVIDENCE_MAX, concluded, finding
+from reprise.harness.checkers.run.rejoin import broken_at
+from reprise.harness.checkers.traits import Tick, Traits
 
 _NEVER_SHOWN = 10
 

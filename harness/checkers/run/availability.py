@@ -12,10 +12,10 @@ from collections.abc import Sequence
 from itertools import takewhile
 from typing import Any
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import finding, untested
-from harness.checkers.traits import Traits
-from harness.history.operation import NEMESIS, Operation
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import finding, untested
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.history.operation import NEMESIS, Operation
 
 _SECOND_NS = 1_000_000_000
 RECOVERY_LIMIT_NS = 15 * _SECOND_NS

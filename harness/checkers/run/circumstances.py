@@ -14,16 +14,16 @@ from typing import Any
 
 import msgspec
 
-from cluster.node_names import is_majority
-from cluster.old_disks import OLD_DISK, WIPED_DISK
-from cluster.trace import Event, Fault, Repaired, Stopped, WorkLost, ZerosLeft
-from harness.checkers.checker import Checker, Run, Verdict
-from harness.checkers.disk_faults import is_disk_fault, is_file_damage
-from harness.checkers.finding import Finding
-from harness.checkers.run.struck_faults import failed_stops
-from harness.checkers.traits import traits_of
-from harness.history.operation import Operation
-from harness.history.paired import NEVER, Paired, paired
+from reprise.cluster.node_names import is_majority
+from reprise.cluster.old_disks import OLD_DISK, WIPED_DISK
+from reprise.cluster.trace import Event, Fault, Repaired, Stopped, WorkLost, ZerosLeft
+from reprise.harness.checkers.checker import Checker, Run, Verdict
+from reprise.harness.checkers.disk_faults import is_disk_fault, is_file_damage
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.run.struck_faults import failed_stops
+from reprise.harness.checkers.traits import traits_of
+from reprise.harness.history.operation import Operation
+from reprise.harness.history.paired import NEVER, Paired, paired
 
 CIRCUMSTANCES, UNSYNCED = "circumstances", "unsynced"
 """The fields that a finding gets: words, and a list of files."""

@@ -9,15 +9,15 @@ from collections import defaultdict
 from collections.abc import Collection, Iterator, Sequence
 from typing import Final
 
-from cluster.requests import FAILED_ASSERT, MISSING, UNCAUGHT
-from cluster.trace import LIMIT_LIFTED, Event, Fault, RoleChanged, Started, Stopped
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import obstructed
-from harness.checkers.run.paired_faults import paired_faults
-from harness.checkers.traits import Traits
-from harness.history.joint import plain_name
-from harness.history.operation import NEMESIS, Operation
-from harness.history.writes import is_acknowledged_write, only_reads
+from reprise.cluster.requests import FAILED_ASSERT, MISSING, UNCAUGHT
+from reprise.cluster.trace import LIMIT_LIFTED, Event, Fault, RoleChanged, Started, Stopped
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import obstructed
+from reprise.harness.checkers.run.paired_faults import paired_faults
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.history.joint import plain_name
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.writes import is_acknowledged_write, only_reads
 
 REFUSALS_MAX: Final = 12
 """Contention and bad luck explain fewer refusals without a success."""

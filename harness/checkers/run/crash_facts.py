@@ -8,8 +8,8 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import Any
 
-from cluster.node_names import service_of
-from cluster.trace import (
+from reprise.cluster.node_names import service_of
+from reprise.cluster.trace import (
     Event,
     Fault,
     Halted,
@@ -21,17 +21,17 @@ from cluster.trace import (
     Stopped,
     Transferred,
 )
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.memberships import joined_by_change
-from harness.checkers.run.fault_effects import (
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.memberships import joined_by_change
+from reprise.harness.checkers.run.fault_effects import (
     TEAR,
     WITHOUT_EFFECT,
     WRITES_TORN,
     effects_of,
     without_effect,
 )
-from harness.checkers.run.paired_faults import is_fault
-from harness.checkers.run.struck_faults import (
+from reprise.harness.checkers.run.paired_faults import is_fault
+from reprise.harness.checkers.run.struck_faults import (
     AT_POINT_ONLY,
     AT_POINTS,
     CRASHES,
@@ -40,8 +40,8 @@ from harness.checkers.run.struck_faults import (
     struck_counts,
     struck_faults,
 )
-from harness.checkers.trace_views import rare_events
-from harness.checkers.traits import Traits
+from reprise.harness.checkers.trace_views import rare_events
+from reprise.harness.checkers.traits import Traits
 
 _EXIT_FACTS = {"halt": "halted_exits", "error": "error_exits"}
 

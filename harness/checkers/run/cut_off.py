@@ -7,12 +7,12 @@ a run that had long waited for a node or a key is no healthy one that merely lac
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import untested
-from harness.checkers.run.availability import CATCH_UP
-from harness.checkers.run.recovery import AWAIT_SERVICE
-from harness.checkers.traits import Traits
-from harness.history.operation import COMPARE, NEMESIS, WRITE_AGAIN, Operation
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import untested
+from reprise.harness.checkers.run.availability import CATCH_UP
+from reprise.harness.checkers.run.recovery import AWAIT_SERVICE
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.history.operation import COMPARE, NEMESIS, WRITE_AGAIN, Operation
 
 BUDGET: Final = "budget"
 """The checker that the results of such a run name."""

@@ -6,11 +6,11 @@ A client that talks to a server outside the run, or acknowledges by itself, pass
 from bisect import bisect_left
 from collections.abc import Collection, Sequence
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import obstructed
-from harness.checkers.run.fault_effects import effects_of
-from harness.checkers.traits import Traits
-from harness.history.paired import Paired, paired
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import obstructed
+from reprise.harness.checkers.run.fault_effects import effects_of
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.history.paired import Paired, paired
 
 
 class DeadReplies:

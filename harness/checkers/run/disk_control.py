@@ -12,17 +12,17 @@ import reprlib
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from cluster.requests import MISSING
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import obstructed, untested
-from harness.checkers.run.availability import CATCH_UP
-from harness.checkers.run.unused_disks import some_files
-from harness.checkers.traits import Traits
-from harness.history.joint import plain_name, workload_of
-from harness.history.operation import NEMESIS, READ_BACK, Operation
-from harness.history.values import frozen
-from harness.history.writes import may_have_written
-from harness.scenario import workloads_in
+from reprise.cluster.requests import MISSING
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import obstructed, untested
+from reprise.harness.checkers.run.availability import CATCH_UP
+from reprise.harness.checkers.run.unused_disks import some_files
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.history.joint import plain_name, workload_of
+from reprise.harness.history.operation import NEMESIS, READ_BACK, Operation
+from reprise.harness.history.values import frozen
+from reprise.harness.history.writes import may_have_written
+from reprise.harness.scenario import workloads_in
 
 KEEP_FILES: Final = "keep-files"
 PUT_DISKS_BACK: Final = "put-disks-back"

@@ -6,8 +6,8 @@ The failure may follow from that refusal, which is Reprise's and not the program
 from collections.abc import Mapping, Sequence
 from typing import Any, Final
 
-from harness.checkers.checker import Verdict
-from harness.checkers.finding import Finding
+from reprise.harness.checkers.checker import Verdict
+from reprise.harness.checkers.finding import Finding
 
 DISK_DIFFERENCES: Final = "disk_differences"
 """In the final state of a node, if it has any: these calls."""

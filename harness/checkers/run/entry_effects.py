@@ -6,14 +6,20 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Literal, get_args
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.run import episode_facts as names
-from harness.checkers.run.episode_facts import COUNTS, ENTRY, INSTALLS, PLACES
-from harness.checkers.run.missed_faults import begun_faults, has_each_step_struck
-from harness.checkers.run.struck_faults import StruckFault, struck_faults
-from harness.checkers.traits import Traits
-from harness.history.operation import NEMESIS
-from harness.list_entries import IDLE, ChildPlace, fault_and_place, is_in_install, target_and_fault
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.run import episode_facts as names
+from reprise.harness.checkers.run.episode_facts import COUNTS, ENTRY, INSTALLS, PLACES
+from reprise.harness.checkers.run.missed_faults import begun_faults, has_each_step_struck
+from reprise.harness.checkers.run.struck_faults import StruckFault, struck_faults
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.history.operation import NEMESIS
+from reprise.harness.list_entries import (
+    IDLE,
+    ChildPlace,
+    fault_and_place,
+    is_in_install,
+    target_and_fault,
+)
 
 Struck = Literal[
     "kill",

@@ -6,16 +6,16 @@ nothing, a pass would mean nothing: the verdict is unknown. Other checkers judge
 
 from collections.abc import Sequence
 
-from cluster.crash_points import point_phrase
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import finding
-from harness.checkers.run.missed_faults import begun_faults, why_missed
-from harness.checkers.run.struck_faults import struck_faults
-from harness.checkers.traits import Traits
-from harness.fault_names import fault_name, shown_word
-from harness.history.operation import Operation
-from harness.scenario import THERE, After, At, FaultEntry, InOrder
-from harness.triggers import Trigger, conditions_of
+from reprise.cluster.crash_points import point_phrase
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import finding
+from reprise.harness.checkers.run.missed_faults import begun_faults, why_missed
+from reprise.harness.checkers.run.struck_faults import struck_faults
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.fault_names import fault_name, shown_word
+from reprise.harness.history.operation import Operation
+from reprise.harness.scenario import THERE, After, At, FaultEntry, InOrder
+from reprise.harness.triggers import Trigger, conditions_of
 
 
 class ExactFaults:

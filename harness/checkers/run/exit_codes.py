@@ -10,14 +10,14 @@ from collections import Counter
 from collections.abc import Collection, Mapping
 from typing import Any, Final
 
-from cluster.trace import LIMIT_LIFTED, Event, Fault, Stopped
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import concluded, finding, obstructed
-from harness.checkers.run.rejoin import broken_at
-from harness.checkers.signature import signed_fields
-from harness.checkers.traits import Tick, Traits
-from harness.history.faults import healing_position
-from harness.history.operation import NEMESIS, Operation
+from reprise.cluster.trace import LIMIT_LIFTED, Event, Fault, Stopped
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import concluded, finding, obstructed
+from reprise.harness.checkers.run.rejoin import broken_at
+from reprise.harness.checkers.signature import signed_fields
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.history.faults import healing_position
+from reprise.harness.history.operation import NEMESIS, Operation
 
 EXIT_CODE: Final = "exit_code"
 TOO_SLOW: Final = "it did not end in time; raise final_timeout_s"

@@ -2,9 +2,9 @@
 
 from collections import Counter
 
-from cluster.effects import EFFECTS, Effects
-from cluster.trace import Fault
-from harness.checkers.checker import Run
+from reprise.cluster.effects import EFFECTS, Effects
+from reprise.cluster.trace import Fault
+from reprise.harness.checkers.checker import Run
 
 WITHOUT_EFFECT, WRITES_TORN = "faults_without_effect", "writes_torn"
 """Facts: a table by action, and a count."""

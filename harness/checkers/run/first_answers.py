@@ -8,13 +8,13 @@ from collections.abc import Iterator, Sequence
 from math import ceil
 from typing import Final
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import obstructed, untested
-from harness.checkers.run.kinds import is_answer
-from harness.checkers.run.recovery import AWAIT_SERVICE, TIMEOUT
-from harness.checkers.traits import Traits
-from harness.history.operation import Operation
-from harness.history.promised import is_call
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import obstructed, untested
+from reprise.harness.checkers.run.kinds import is_answer
+from reprise.harness.checkers.run.recovery import AWAIT_SERVICE, TIMEOUT
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.history.operation import Operation
+from reprise.harness.history.promised import is_call
 
 UNANSWERED: Final = "unanswered"
 """The field of ``await-service`` that lists the operations without an answer."""

@@ -5,10 +5,10 @@ from collections.abc import Collection, Iterable, Iterator
 from math import inf
 from typing import Final, NamedTuple
 
-from cluster.node_names import is_majority
-from cluster.trace import DRIFT_ENDED, LIMIT_LIFTED, Event, Fault, Started, Stopped
-from harness.checkers.disk_faults import DISK_HEALED, is_file_damage
-from harness.checkers.run.paired_faults import is_fault
+from reprise.cluster.node_names import is_majority
+from reprise.cluster.trace import DRIFT_ENDED, LIMIT_LIFTED, Event, Fault, Started, Stopped
+from reprise.harness.checkers.disk_faults import DISK_HEALED, is_file_damage
+from reprise.harness.checkers.run.paired_faults import is_fault
 
 _UNDOES: Final = {
     "heal": ("degrade", "cut-clients"),

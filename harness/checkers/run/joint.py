@@ -5,9 +5,9 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from harness.checkers.checker import Checker, Run, Verdict, check_safely, merge_valid
-from harness.checkers.traits import traits_of
-from harness.history.joint import part_of
+from reprise.harness.checkers.checker import Checker, Run, Verdict, check_safely, merge_valid
+from reprise.harness.checkers.traits import traits_of
+from reprise.harness.history.joint import part_of
 
 WORKLOAD = "workload"
 """The field of a finding that names its workload."""

@@ -2,8 +2,8 @@
 
 import msgspec
 
-from cluster.requests import EXPECTED_REFUSAL, LOCK_IS_HELD, MISMATCH, TOKEN_REFUSED
-from harness.history.operation import Operation
+from reprise.cluster.requests import EXPECTED_REFUSAL, LOCK_IS_HELD, MISMATCH, TOKEN_REFUSED
+from reprise.harness.history.operation import Operation
 
 
 class Kind(msgspec.Struct, frozen=True):

@@ -6,9 +6,9 @@ them. Only its user can tell whether that was a job or a setup, or a server that
 
 from collections.abc import Iterator
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import obstructed
-from harness.checkers.traits import Traits
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import obstructed
+from reprise.harness.checkers.traits import Traits
 
 ENDED_LATE = "ended_late"
 """In the final state of a node that has ended so."""

@@ -8,16 +8,16 @@ which a node ends while another that it needs is away.
 from collections.abc import Collection, Iterator, Sequence
 from typing import Any
 
-from cluster.backtraces import Crash
-from cluster.telling_line import follows_from, is_error
-from cluster.trace import Backtrace, Event, Logged, Stopped
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import capped, finding
-from harness.checkers.exits import ExitSigner, excused_exits, message_of
-from harness.checkers.run.rejoin import broken_at
-from harness.checkers.signature import error_and_place, signed_fields
-from harness.checkers.traits import Traits
-from harness.log_gist import gist
+from reprise.cluster.backtraces import Crash
+from reprise.cluster.telling_line import follows_from, is_error
+from reprise.cluster.trace import Backtrace, Event, Logged, Stopped
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import capped, finding
+from reprise.harness.checkers.exits import ExitSigner, excused_exits, message_of
+from reprise.harness.checkers.run.rejoin import broken_at
+from reprise.harness.checkers.signature import error_and_place, signed_fields
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.log_gist import gist
 
 _Fields = dict[str, Any]
 _Process = tuple[str, int]

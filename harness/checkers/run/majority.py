@@ -9,13 +9,13 @@ from math import inf
 from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import concluded, finding, obstructed
-from harness.checkers.run.healthy_majority import Span, majority_spans
-from harness.checkers.trace_views import rare_events
-from harness.checkers.traits import Tick, Traits
-from harness.history.operation import Operation
-from harness.history.writes import (
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import concluded, finding, obstructed
+from reprise.harness.checkers.run.healthy_majority import Span, majority_spans
+from reprise.harness.checkers.trace_views import rare_events
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.history.operation import Operation
+from reprise.harness.history.writes import (
     is_acknowledged_write,
     is_unserved_write,
     may_be_unserved_write,

@@ -9,9 +9,9 @@ from typing import Any, Final
 
 import msgspec
 
-from harness.checkers.checker import Verdict
-from harness.checkers.run.circumstances import CIRCUMSTANCES
-from harness.history.operation import NEMESIS, Operation
+from reprise.harness.checkers.checker import Verdict
+from reprise.harness.checkers.run.circumstances import CIRCUMSTANCES
+from reprise.harness.history.operation import NEMESIS, Operation
 
 AT_MESSAGES: Final = "at_messages"
 """The key in the completion of an episode that has the time and the words of each such crash."""

@@ -11,14 +11,14 @@ from collections import deque
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple
 
-from cluster.trace import Started
-from harness.checkers.checker import Run
-from harness.checkers.run.healthy_majority import undisturbed
-from harness.checkers.run.struck_faults import CRASHES, MEMBERSHIP_CHANGE, StruckFault
-from harness.checkers.trace_views import rare_events
-from harness.fault_names import shown_step
-from harness.history.operation import NEMESIS, Operation
-from harness.history.writes import only_reads
+from reprise.cluster.trace import Started
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.run.healthy_majority import undisturbed
+from reprise.harness.checkers.run.struck_faults import CRASHES, MEMBERSHIP_CHANGE, StruckFault
+from reprise.harness.checkers.trace_views import rare_events
+from reprise.harness.fault_names import shown_step
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.writes import only_reads
 
 FAILED_STEPS: Final = "failed_steps"
 """The field of an episode with each step that no fault kept from working, and its error."""

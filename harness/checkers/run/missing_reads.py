@@ -8,13 +8,13 @@ from collections import defaultdict
 from collections.abc import Sequence
 from typing import Any, Final
 
-from cluster.requests import MISSING
-from harness.checkers.checker import Run
-from harness.checkers.run.kinds import Kind
-from harness.checkers.run.rejoin import broken_at
-from harness.history.paired import Paired, paired
-from harness.history.promised import ARGS, RESULT, call_words, is_call
-from harness.history.values import frozen
+from reprise.cluster.requests import MISSING
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.run.kinds import Kind
+from reprise.harness.checkers.run.rejoin import broken_at
+from reprise.harness.history.paired import Paired, paired
+from reprise.harness.history.promised import ARGS, RESULT, call_words, is_call
+from reprise.harness.history.values import frozen
 
 _ALL_DATA: Final = object()
 """The subject of a read without arguments, and one of each write."""

@@ -7,14 +7,14 @@ system. One that had none by chance is only left out of the count.
 
 from collections.abc import Collection, Mapping
 
-from cluster.trace import HitPoint
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import finding
-from harness.checkers.run.crash_facts import KINDS_OF_FAULT
-from harness.checkers.run.fault_effects import effects_of, may_use_disk, without_effect
-from harness.checkers.traits import Traits
-from harness.fault_names import shown_word
-from harness.history.operation import NEMESIS, Operation
+from reprise.cluster.trace import HitPoint
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import finding
+from reprise.harness.checkers.run.crash_facts import KINDS_OF_FAULT
+from reprise.harness.checkers.run.fault_effects import effects_of, may_use_disk, without_effect
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.fault_names import shown_word
+from reprise.harness.history.operation import NEMESIS, Operation
 
 _CRASH_POINT = "crash-point"
 

@@ -12,17 +12,17 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from itertools import pairwise, takewhile
 from typing import Any, Final, NamedTuple
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import finding, obstructed, untested
-from harness.checkers.run.episode_facts import INSTALLS
-from harness.checkers.run.healthy_majority import takes_part
-from harness.checkers.run.replica_outlook import AFTERWARDS, outlook
-from harness.checkers.run.replica_past import crashes_between, gone_through, removed
-from harness.checkers.trace_views import rare_events
-from harness.checkers.traits import Tick, Traits
-from harness.history.joint import plain_name, workload_of
-from harness.history.operation import COMPARE, NEMESIS, Operation
-from harness.history.writes import is_acknowledged_write
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import finding, obstructed, untested
+from reprise.harness.checkers.run.episode_facts import INSTALLS
+from reprise.harness.checkers.run.healthy_majority import takes_part
+from reprise.harness.checkers.run.replica_outlook import AFTERWARDS, outlook
+from reprise.harness.checkers.run.replica_past import crashes_between, gone_through, removed
+from reprise.harness.checkers.trace_views import rare_events
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.history.joint import plain_name, workload_of
+from reprise.harness.history.operation import COMPARE, NEMESIS, Operation
+from reprise.harness.history.writes import is_acknowledged_write
 
 COMPARED: Final = "compared"
 """The field of an episode that lists its comparisons."""

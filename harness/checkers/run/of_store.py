@@ -10,9 +10,9 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from harness.checkers.checker import Checker, Run, Verdict, check_safely
-from harness.checkers.traits import Tick, traits_of
-from harness.history.stores import StoreThreads
+from reprise.harness.checkers.checker import Checker, Run, Verdict, check_safely
+from reprise.harness.checkers.traits import Tick, traits_of
+from reprise.harness.history.stores import StoreThreads
 
 _FACT_IN_TICK: Final = re.compile(r"(?<=\{)\w+")
 

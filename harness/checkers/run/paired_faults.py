@@ -8,8 +8,8 @@ from typing import Final
 
 import msgspec
 
-from cluster.trace import DRIFT_ENDED, LIMIT_LIFTED, Event, Fault, Started, Stopped
-from harness.checkers.disk_faults import is_file_damage
+from reprise.cluster.trace import DRIFT_ENDED, LIMIT_LIFTED, Event, Fault, Started, Stopped
+from reprise.harness.checkers.disk_faults import is_file_damage
 
 _KIND_OF_WORD: Final = {
     "kill": "processes",

@@ -8,16 +8,16 @@ or a node that answers nothing at all is reported by `harness.checkers.run.recov
 from collections.abc import Sequence
 from typing import Any, Final
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import concluded, finding, obstructed, untested
-from harness.checkers.run.availability import CATCH_UP
-from harness.checkers.run.recovery import served_everywhere
-from harness.checkers.run.rejoin import broken_at
-from harness.checkers.traits import Tick, Traits
-from harness.history.joint import plain_name, workload_of
-from harness.history.operation import READ_BACK, Operation
-from harness.history.promised import call_words, is_call, is_read
-from harness.history.shown import brief
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import concluded, finding, obstructed, untested
+from reprise.harness.checkers.run.availability import CATCH_UP
+from reprise.harness.checkers.run.recovery import served_everywhere
+from reprise.harness.checkers.run.rejoin import broken_at
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.history.joint import plain_name, workload_of
+from reprise.harness.history.operation import READ_BACK, Operation
+from reprise.harness.history.promised import call_words, is_call, is_read
+from reprise.harness.history.shown import brief
 
 _READS: Final = ("read", "txn", "watch", "dequeue", READ_BACK)
 

@@ -14,20 +14,20 @@ from typing import Any
 
 import msgspec
 
-from cluster.node_names import is_majority, service_of
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import finding, obstructed, untested
-from harness.checkers.finding import Finding
-from harness.checkers.invariant_names import name_of
-from harness.checkers.run.availability import (
+from reprise.cluster.node_names import is_majority, service_of
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import finding, obstructed, untested
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.invariant_names import name_of
+from reprise.harness.checkers.run.availability import (
     CATCH_UP,
     RECOVERY_LIMIT_NS,
     Availability,
     healed_at_ns,
 )
-from harness.checkers.run.rejoin import broken_at, damaged_nodes
-from harness.checkers.traits import Traits
-from harness.history.operation import COMPARE, NEMESIS, READ_BACK, WRITE_AGAIN, Operation
+from reprise.harness.checkers.run.rejoin import broken_at, damaged_nodes
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.history.operation import COMPARE, NEMESIS, READ_BACK, WRITE_AGAIN, Operation
 
 AWAIT_SERVICE = "await-service"
 """The wait of the nemesis before its first fault."""

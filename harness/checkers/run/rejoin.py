@@ -10,16 +10,16 @@ from itertools import takewhile
 from math import inf
 from typing import Any
 
-from cluster.trace import Event, Fault, Repaired, Started, Stopped
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.disk_faults import DISK_HEALED, is_disk_fault, is_file_damage
-from harness.checkers.evidence import capped, finding
-from harness.checkers.exits import ExitSigner, exit_that_keeps_down
-from harness.checkers.run.availability import CATCH_UP
-from harness.checkers.signature import error_and_place
-from harness.checkers.traits import Traits
-from harness.history.operation import NEMESIS, Operation
-from harness.log_gist import gist
+from reprise.cluster.trace import Event, Fault, Repaired, Started, Stopped
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.disk_faults import DISK_HEALED, is_disk_fault, is_file_damage
+from reprise.harness.checkers.evidence import capped, finding
+from reprise.harness.checkers.exits import ExitSigner, exit_that_keeps_down
+from reprise.harness.checkers.run.availability import CATCH_UP
+from reprise.harness.checkers.signature import error_and_place
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.log_gist import gist
 
 CANNOT_START = "it fails at every start"
 """The reason for a node that the run stopped waiting for before the limit."""

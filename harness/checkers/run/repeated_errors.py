@@ -9,10 +9,10 @@ from typing import Any
 
 import msgspec
 
-from cluster.trace import Backtrace, Event
-from harness.checkers.checker import Verdict
-from harness.checkers.traits import Traits
-from harness.log_gist import gist
+from reprise.cluster.trace import Backtrace, Event
+from reprise.harness.checkers.checker import Verdict
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.log_gist import gist
 
 
 def with_repeated_error(verdict: Verdict, traits: Traits, trace: Sequence[Event]) -> Verdict:

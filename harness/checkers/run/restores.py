@@ -6,16 +6,16 @@ from typing import Any, Final
 
 from msgspec.structs import replace
 
-from cluster.trace import Event, Restored, Stopped
-from harness.checkers.checker import Checker, Run, Verdict, check_safely
-from harness.checkers.finding import STIMULUS, Finding
-from harness.checkers.run.synced_writes import Loss, read_back
-from harness.checkers.trace_views import rare_events
-from harness.checkers.traits import Tick, Traits, traits_of
-from harness.history.joint import plain_name, workload_of
-from harness.history.operation import NEMESIS
-from harness.history.restored import Window, taken_back
-from harness.history.writes import is_acknowledged_write
+from reprise.cluster.trace import Event, Restored, Stopped
+from reprise.harness.checkers.checker import Checker, Run, Verdict, check_safely
+from reprise.harness.checkers.finding import STIMULUS, Finding
+from reprise.harness.checkers.run.synced_writes import Loss, read_back
+from reprise.harness.checkers.trace_views import rare_events
+from reprise.harness.checkers.traits import Tick, Traits, traits_of
+from reprise.harness.history.joint import plain_name, workload_of
+from reprise.harness.history.operation import NEMESIS
+from reprise.harness.history.restored import Window, taken_back
+from reprise.harness.history.writes import is_acknowledged_write
 
 RESTORED: Final = "backups restored"
 _SECOND_NS: Final = 1_000_000_000

@@ -9,15 +9,15 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Any, Final, NamedTuple
 
-from cluster.old_disks import MUST_CATCH_UP, MUST_REFUSE, OLD_DISK, WIPED_DISK
-from cluster.trace import Fault, Started, Stopped
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.disk_faults import DISK_HEALED
-from harness.checkers.evidence import concluded, finding, obstructed
-from harness.checkers.trace_views import rare_events
-from harness.checkers.traits import Tick, Traits
-from harness.history.writes import may_have_written
-from harness.log_gist import gist
+from reprise.cluster.old_disks import MUST_CATCH_UP, MUST_REFUSE, OLD_DISK, WIPED_DISK
+from reprise.cluster.trace import Fault, Started, Stopped
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.disk_faults import DISK_HEALED
+from reprise.harness.checkers.evidence import concluded, finding, obstructed
+from reprise.harness.checkers.trace_views import rare_events
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.history.writes import may_have_written
+from reprise.harness.log_gist import gist
 
 
 class Disk(NamedTuple):

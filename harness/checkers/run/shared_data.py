@@ -10,10 +10,10 @@ from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.traits import Traits
-from harness.history.joint import plain_name, workload_of
-from harness.history.operation import Operation
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.history.joint import plain_name, workload_of
+from reprise.harness.history.operation import Operation
 
 DISTURBED: Final = "workloads_disturbed"
 """The fact with the workloads whose findings shared data can explain."""

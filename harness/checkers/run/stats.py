@@ -8,13 +8,13 @@ from collections.abc import Sequence
 from itertools import takewhile
 from typing import Any
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import obstructed, untested
-from harness.checkers.run.availability import CATCH_UP
-from harness.checkers.run.recovery import AWAIT_SERVICE
-from harness.checkers.run.rejoin import broken_at
-from harness.checkers.traits import Traits
-from harness.history.operation import NEMESIS, Operation
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import obstructed, untested
+from reprise.harness.checkers.run.availability import CATCH_UP
+from reprise.harness.checkers.run.recovery import AWAIT_SERVICE
+from reprise.harness.checkers.run.rejoin import broken_at
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.history.operation import NEMESIS, Operation
 
 NEVER_SUCCEEDED = "never_succeeded"
 """The field of the finding that lists these kinds of operation."""

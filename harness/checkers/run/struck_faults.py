@@ -11,11 +11,11 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.trace import Event, Fault, HitPoint, Reconfigured, Stopped
-from harness.checkers.checker import Run
-from harness.checkers.run.fault_effects import idle_faults
-from harness.checkers.run.paired_faults import is_fault
-from harness.checkers.trace_views import rare_events
+from reprise.cluster.trace import Event, Fault, HitPoint, Reconfigured, Stopped
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.run.fault_effects import idle_faults
+from reprise.harness.checkers.run.paired_faults import is_fault
+from reprise.harness.checkers.trace_views import rare_events
 
 STRUCK: Final = "faults_struck"
 """The field of the results with the record, and the fact that counts it by kind."""

@@ -5,10 +5,10 @@ it: a lock that a crash left behind is enough. The operation ``write-again`` tri
 (`workloads.stuck_keys`), and records the keys that are stuck.
 """
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import finding
-from harness.checkers.traits import Traits
-from harness.history.operation import WRITE_AGAIN
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import finding
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.history.operation import WRITE_AGAIN
 
 
 class StuckKeys:

@@ -7,14 +7,14 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Sequence
 from typing import Final, NamedTuple
 
-from cluster.node_names import is_majority
-from cluster.trace import Started, Stopped
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.trace_views import rare_events
-from harness.checkers.traits import Tick, Traits
-from harness.history.joint import plain_name, workload_of
-from harness.history.operation import NEMESIS, READ_BACK, Operation
-from harness.history.promised import is_call
+from reprise.cluster.node_names import is_majority
+from reprise.cluster.trace import Started, Stopped
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.trace_views import rare_events
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.history.joint import plain_name, workload_of
+from reprise.harness.history.operation import NEMESIS, READ_BACK, Operation
+from reprise.harness.history.promised import is_call
 
 SURVIVED: Final = "synced writes survived"
 

@@ -10,15 +10,20 @@ Halts are checked in `registry.checker`.
 from collections import Counter
 from typing import Any
 
-from cluster.node_names import service_of
-from cluster.old_disks import PROMISED_DISKS
-from cluster.trace import Fault, HitPoint, Started, Stopped
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.disk_faults import DISK_HEALED, ROW_CORRUPT, is_disk_fault, is_file_damage
-from harness.checkers.evidence import LastCrash, capped, finding
-from harness.checkers.exits import ExitSigner, excused_exits, message_of
-from harness.checkers.trace_views import rare_events
-from harness.checkers.traits import Traits
+from reprise.cluster.node_names import service_of
+from reprise.cluster.old_disks import PROMISED_DISKS
+from reprise.cluster.trace import Fault, HitPoint, Started, Stopped
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.disk_faults import (
+    DISK_HEALED,
+    ROW_CORRUPT,
+    is_disk_fault,
+    is_file_damage,
+)
+from reprise.harness.checkers.evidence import LastCrash, capped, finding
+from reprise.harness.checkers.exits import ExitSigner, excused_exits, message_of
+from reprise.harness.checkers.trace_views import rare_events
+from reprise.harness.checkers.traits import Traits
 
 EXITS_EXCUSED = "exits_during_outages"
 """The fact that counts the exits of nodes while another that they need was away."""

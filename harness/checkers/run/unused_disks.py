@@ -7,12 +7,12 @@ shown by the disk control (`harness.checkers.run.disk_control`), which such a pa
 from collections import Counter, defaultdict
 from typing import Any
 
-from cluster.node_names import service_of
-from cluster.old_disks import OLD_DISK, WIPED_DISK
-from cluster.trace import Event, Fault, Restored, Stopped, WorkLost
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import untested
-from harness.checkers.traits import Traits
+from reprise.cluster.node_names import service_of
+from reprise.cluster.old_disks import OLD_DISK, WIPED_DISK
+from reprise.cluster.trace import Event, Fault, Restored, Stopped, WorkLost
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import untested
+from reprise.harness.checkers.traits import Traits
 
 NOT_FSYNCED = "not_fsynced"
 NEEDS_CONTROL = "needs_disk_control"

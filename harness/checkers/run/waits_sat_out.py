@@ -6,10 +6,10 @@ Such a wait has proved nothing, and it costs the same time in every further seed
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from harness.checkers.run.availability import CATCH_UP
-from harness.checkers.run.cut_off import AWAITED
-from harness.history.joint import plain_name
-from harness.history.operation import NEMESIS, Operation
+from reprise.harness.checkers.run.availability import CATCH_UP
+from reprise.harness.checkers.run.cut_off import AWAITED
+from reprise.harness.history.joint import plain_name
+from reprise.harness.history.operation import NEMESIS, Operation
 
 WAITED_OUT: Final = "waited_out"
 """The fact that counts them, by their words."""

@@ -14,11 +14,11 @@ set a clock wrong.
 from collections.abc import Iterator
 from typing import Any
 
-from cluster.trace import Fault
-from harness.checkers.checker import Run, Valid, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, finding
-from harness.checkers.traits import Traits
-from harness.history.operation import NEMESIS
+from reprise.cluster.trace import Fault
+from reprise.harness.checkers.checker import Run, Valid, Verdict
+from reprise.harness.checkers.evidence import EVIDENCE_MAX, finding
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.history.operation import NEMESIS
 
 _JUMP_NS = 100_000_000
 

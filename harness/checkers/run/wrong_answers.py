@@ -2,12 +2,12 @@
 
 from typing import Any
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, finding
-from harness.checkers.run.joint import WORKLOAD
-from harness.checkers.traits import Traits
-from harness.history.joint import workload_of
-from harness.history.operation import WRONG_ANSWER, Operation
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import EVIDENCE_MAX, finding
+from reprise.harness.checkers.run.joint import WORKLOAD
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.history.joint import workload_of
+from reprise.harness.history.operation import WRONG_ANSWER, Operation
 
 
 class WrongAnswers:

@@ -11,8 +11,8 @@ from typing import Any
 import msgspec
 import numpy as np
 
-from harness.checkers.evidence import finding
-from harness.checkers.transactions.graph import (
+from reprise.harness.checkers.evidence import finding
+from reprise.harness.checkers.transactions.graph import (
     KIND_NAMES,
     PROCESS,
     REALTIME,
@@ -22,8 +22,8 @@ from harness.checkers.transactions.graph import (
     WW,
     Graph,
 )
-from harness.checkers.transactions.history import INFINITY, WRITE, Flags, Transactions
-from harness.checkers.transactions.versions import NO_MICRO_OPERATION
+from reprise.harness.checkers.transactions.history import INFINITY, WRITE, Flags, Transactions
+from reprise.harness.checkers.transactions.versions import NO_MICRO_OPERATION
 
 _ELEMENTS_SHOWN_MAX = 8
 """Elements of a list in a sentence: the last ones, as they distinguish versions."""

@@ -13,8 +13,8 @@ pass it backward too, so a node that no backward edge spans is on no cycle.
 import msgspec
 import numpy as np
 
-from harness.checkers.transactions.graph import Edges, Graph
-from harness.checkers.transactions.history import INFINITY, Flags, Integers, Transactions
+from reprise.harness.checkers.transactions.graph import Edges, Graph
+from reprise.harness.checkers.transactions.history import INFINITY, Flags, Integers, Transactions
 
 _ROUNDS_MAX = 64
 """Rounds of the guess; chains of dependent, overlapping transactions are rarely longer."""

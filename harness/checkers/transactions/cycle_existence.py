@@ -19,8 +19,8 @@ from typing import Final
 
 import numpy as np
 
-from harness.checkers.transactions.cycle_candidates import components
-from harness.checkers.transactions.graph import (
+from reprise.harness.checkers.transactions.cycle_candidates import components
+from reprise.harness.checkers.transactions.graph import (
     BARRIER,
     FAN,
     PROCESS,
@@ -31,7 +31,7 @@ from harness.checkers.transactions.graph import (
     WW,
     Edges,
 )
-from harness.checkers.transactions.history import Flags
+from reprise.harness.checkers.transactions.history import Flags
 
 _STARTS_MAX = 8
 """Nodes of a component from which a short cycle is searched."""

@@ -27,10 +27,10 @@ excluded model is missed.
 import msgspec
 import numpy as np
 
-from harness.checkers.transactions.anomalies import NAMED_MAX, Anomaly, Step
-from harness.checkers.transactions.cycle_candidates import CycleCandidates, components
-from harness.checkers.transactions.cycle_existence import find_any_cycle
-from harness.checkers.transactions.graph import (
+from reprise.harness.checkers.transactions.anomalies import NAMED_MAX, Anomaly, Step
+from reprise.harness.checkers.transactions.cycle_candidates import CycleCandidates, components
+from reprise.harness.checkers.transactions.cycle_existence import find_any_cycle
+from reprise.harness.checkers.transactions.graph import (
     BARRIER,
     FAN,
     PROCESS,
@@ -42,9 +42,9 @@ from harness.checkers.transactions.graph import (
     with_process_order,
     with_real_time,
 )
-from harness.checkers.transactions.history import Flags, Integers, Transactions
-from harness.checkers.transactions.lattice import ENDINGS
-from harness.checkers.transactions.path_automaton import (
+from reprise.harness.checkers.transactions.history import Flags, Integers, Transactions
+from reprise.harness.checkers.transactions.lattice import ENDINGS
+from reprise.harness.checkers.transactions.path_automaton import (
     CLASS_NAMES,
     CLASSES,
     DATA,

@@ -19,8 +19,14 @@ from __future__ import annotations
 import msgspec
 import numpy as np
 
-from harness.checkers.transactions.history import INFINITY, Bytes, Flags, Integers, Transactions
-from harness.checkers.transactions.versions import NO_MICRO_OPERATION, spans
+from reprise.harness.checkers.transactions.history import (
+    INFINITY,
+    Bytes,
+    Flags,
+    Integers,
+    Transactions,
+)
+from reprise.harness.checkers.transactions.versions import NO_MICRO_OPERATION, spans
 
 WW, WR, RW, PROCESS, REALTIME, VISIBLE, FAN, BARRIER = range(8)
 KIND_NAMES = ("ww", "wr", "rw", "process", "realtime", "visible")

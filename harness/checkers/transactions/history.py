@@ -19,11 +19,11 @@ import msgspec
 import numpy as np
 import numpy.typing as npt
 
-from harness.checkers.transactions.reported import Reported, contradiction
-from harness.history.answers import first_unfitting
-from harness.history.columns import Misfit, without_collector
-from harness.history.operation import NEMESIS, Operation
-from harness.history.values import Parenthesised
+from reprise.harness.checkers.transactions.reported import Reported, contradiction
+from reprise.harness.history.answers import first_unfitting
+from reprise.harness.history.columns import Misfit, without_collector
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.values import Parenthesised
 
 Integers = npt.NDArray[np.int64]
 Bytes = npt.NDArray[np.int8]

@@ -16,21 +16,29 @@ from typing import Any
 
 import msgspec
 
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, finding
-from harness.checkers.traits import Tick, Traits
-from harness.checkers.transactions import list_append, rw_register, weak_lists, weak_registers
-from harness.checkers.transactions.anomalies import (
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import EVIDENCE_MAX, finding
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.checkers.transactions import (
+    list_append,
+    rw_register,
+    weak_lists,
+    weak_registers,
+)
+from reprise.harness.checkers.transactions.anomalies import (
     Anomaly,
     Inferred,
     describe_micro_operation,
     evidence,
     no_order_anomaly,
 )
-from harness.checkers.transactions.cycle_candidates import CycleCandidates, find_cycle_candidates
-from harness.checkers.transactions.cycles import find_cycles
-from harness.checkers.transactions.history import OK, Transactions, load
-from harness.checkers.transactions.lattice import (
+from reprise.harness.checkers.transactions.cycle_candidates import (
+    CycleCandidates,
+    find_cycle_candidates,
+)
+from reprise.harness.checkers.transactions.cycles import find_cycles
+from reprise.harness.checkers.transactions.history import OK, Transactions, load
+from reprise.harness.checkers.transactions.lattice import (
     DEFAULT_MODEL,
     ENDINGS,
     canonical_model,
@@ -38,18 +46,23 @@ from harness.checkers.transactions.lattice import (
     implied_by,
     ruled_out,
 )
-from harness.checkers.transactions.list_versions import order_of, reads_of
-from harness.checkers.transactions.named_anomalies import (
+from reprise.harness.checkers.transactions.list_versions import order_of, reads_of
+from reprise.harness.checkers.transactions.named_anomalies import (
     add_special_names,
     find_special_cycles,
     merge_cycles,
 )
-from harness.checkers.transactions.picture import picture_fields
-from harness.checkers.transactions.rw_register import KeyOrder
-from harness.checkers.transactions.version_choices import Choices, of_lists, of_registers
-from harness.checkers.transactions.version_search import EDGES_MAX, WRITERS_MAX, Searched, search
-from harness.checkers.transactions.version_witness import witness
-from harness.checkers.transactions.versions import Writes
+from reprise.harness.checkers.transactions.picture import picture_fields
+from reprise.harness.checkers.transactions.rw_register import KeyOrder
+from reprise.harness.checkers.transactions.version_choices import Choices, of_lists, of_registers
+from reprise.harness.checkers.transactions.version_search import (
+    EDGES_MAX,
+    WRITERS_MAX,
+    Searched,
+    search,
+)
+from reprise.harness.checkers.transactions.version_witness import witness
+from reprise.harness.checkers.transactions.versions import Writes
 
 _NAME = "isolation"
 WITNESS_FROM = 2_000

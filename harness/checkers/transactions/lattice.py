@@ -9,9 +9,9 @@ from collections.abc import Iterable, Mapping
 
 import msgspec
 
-from harness.checkers.transactions.models import ALIASES, INSTEAD
-from harness.checkers.transactions.models import MODELS as _TABLE
-from harness.errors import UserMistake
+from reprise.harness.checkers.transactions.models import ALIASES, INSTEAD
+from reprise.harness.checkers.transactions.models import MODELS as _TABLE
+from reprise.harness.errors import UserMistake
 
 DEFAULT_MODEL = "strict-serializable"
 

@@ -15,7 +15,7 @@ from collections.abc import Iterator
 
 import numpy as np
 
-from harness.checkers.transactions.anomalies import (
+from reprise.harness.checkers.transactions.anomalies import (
     NAMED_MAX,
     Anomaly,
     Inferred,
@@ -27,8 +27,8 @@ from harness.checkers.transactions.anomalies import (
     rows_of,
     shortened_list,
 )
-from harness.checkers.transactions.graph import RW, WR, WW, EdgeBuilder, Graph
-from harness.checkers.transactions.history import (
+from reprise.harness.checkers.transactions.graph import RW, WR, WW, EdgeBuilder, Graph
+from reprise.harness.checkers.transactions.history import (
     FAIL,
     INFO,
     OK,
@@ -38,13 +38,19 @@ from harness.checkers.transactions.history import (
     Integers,
     Transactions,
 )
-from harness.checkers.transactions.list_versions import (
+from reprise.harness.checkers.transactions.list_versions import (
     Order,
     Reads,
     last_foreign_writers,
     last_writers,
 )
-from harness.checkers.transactions.versions import NO_MICRO_OPERATION, Groups, Writes, group, spans
+from reprise.harness.checkers.transactions.versions import (
+    NO_MICRO_OPERATION,
+    Groups,
+    Writes,
+    group,
+    spans,
+)
 
 
 def infer(transactions: Transactions, writes: Writes, order: Order, reads: Reads) -> Inferred:

@@ -7,8 +7,8 @@ element. All functions work on whole columns and are linear in the number of ele
 import msgspec
 import numpy as np
 
-from harness.checkers.transactions.history import OK, READ, Flags, Integers, Transactions
-from harness.checkers.transactions.versions import NO_MICRO_OPERATION, Writes
+from reprise.harness.checkers.transactions.history import OK, READ, Flags, Integers, Transactions
+from reprise.harness.checkers.transactions.versions import NO_MICRO_OPERATION, Writes
 
 _ELEMENTS_AT_ONCE = 1 << 22
 """Elements compared in one step, which limits the size of temporary columns."""

@@ -18,13 +18,13 @@ from collections.abc import Callable, Iterable
 import msgspec
 import numpy as np
 
-from harness.checkers.transactions.anomalies import Anomaly, Step
-from harness.checkers.transactions.cycle_candidates import CycleCandidates
-from harness.checkers.transactions.cycles import FoundCycles, find_cycles
-from harness.checkers.transactions.graph import FAN, RW, WR, WW
-from harness.checkers.transactions.history import WRITE, Flags, Transactions
-from harness.checkers.transactions.lattice import ENDINGS, ruled_out
-from harness.checkers.transactions.path_automaton import PREFIX_NAMES, order_of
+from reprise.harness.checkers.transactions.anomalies import Anomaly, Step
+from reprise.harness.checkers.transactions.cycle_candidates import CycleCandidates
+from reprise.harness.checkers.transactions.cycles import FoundCycles, find_cycles
+from reprise.harness.checkers.transactions.graph import FAN, RW, WR, WW
+from reprise.harness.checkers.transactions.history import WRITE, Flags, Transactions
+from reprise.harness.checkers.transactions.lattice import ENDINGS, ruled_out
+from reprise.harness.checkers.transactions.path_automaton import PREFIX_NAMES, order_of
 
 
 def add_special_names(cycles: Iterable[Anomaly], transactions: Transactions) -> list[Anomaly]:

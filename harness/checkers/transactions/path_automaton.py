@@ -14,8 +14,17 @@ from typing import Final, TypeVar
 
 import msgspec
 
-from harness.checkers.transactions.graph import BARRIER, FAN, PROCESS, REALTIME, RW, VISIBLE, WR, WW
-from harness.checkers.transactions.lattice import ENDINGS
+from reprise.harness.checkers.transactions.graph import (
+    BARRIER,
+    FAN,
+    PROCESS,
+    REALTIME,
+    RW,
+    VISIBLE,
+    WR,
+    WW,
+)
+from reprise.harness.checkers.transactions.lattice import ENDINGS
 
 DATA: Final = (WW, WR, RW, VISIBLE, FAN)
 """Kinds of edges that follow from data dependencies."""

@@ -8,9 +8,9 @@ is not needed to distinguish them.
 import math
 from html import escape
 
-from harness.checkers.transactions.anomalies import Anomaly, Step, label
-from harness.checkers.transactions.graph import KIND_NAMES
-from harness.checkers.transactions.history import Transactions
+from reprise.harness.checkers.transactions.anomalies import Anomaly, Step, label
+from reprise.harness.checkers.transactions.graph import KIND_NAMES
+from reprise.harness.checkers.transactions.history import Transactions
 
 _BOX_WIDTH = 190
 _BOX_HEIGHT = 44

@@ -27,7 +27,7 @@ from typing import Literal
 import msgspec
 import numpy as np
 
-from harness.checkers.transactions.anomalies import (
+from reprise.harness.checkers.transactions.anomalies import (
     NAMED_MAX,
     Anomaly,
     Inferred,
@@ -37,9 +37,9 @@ from harness.checkers.transactions.anomalies import (
     labels,
     rows_of,
 )
-from harness.checkers.transactions.cycle_candidates import components, find_cycle_candidates
-from harness.checkers.transactions.graph import RW, WR, WW, EdgeBuilder, Graph
-from harness.checkers.transactions.history import (
+from reprise.harness.checkers.transactions.cycle_candidates import components, find_cycle_candidates
+from reprise.harness.checkers.transactions.graph import RW, WR, WW, EdgeBuilder, Graph
+from reprise.harness.checkers.transactions.history import (
     FAIL,
     INFINITY,
     NIL,
@@ -51,7 +51,13 @@ from harness.checkers.transactions.history import (
     Integers,
     Transactions,
 )
-from harness.checkers.transactions.versions import NO_MICRO_OPERATION, Groups, Writes, group, spans
+from reprise.harness.checkers.transactions.versions import (
+    NO_MICRO_OPERATION,
+    Groups,
+    Writes,
+    group,
+    spans,
+)
 
 KeyOrder = Literal["unknown", "process", "realtime"]
 """The order that the store claims for the operations on each single key; real

@@ -18,9 +18,9 @@ from typing import Protocol
 import msgspec
 import numpy as np
 
-from harness.checkers.transactions import list_append, rw_register
-from harness.checkers.transactions.graph import Graph
-from harness.checkers.transactions.history import (
+from reprise.harness.checkers.transactions import list_append, rw_register
+from reprise.harness.checkers.transactions.graph import Graph
+from reprise.harness.checkers.transactions.history import (
     INFO,
     OK,
     READ,
@@ -29,10 +29,10 @@ from harness.checkers.transactions.history import (
     Integers,
     Transactions,
 )
-from harness.checkers.transactions.list_versions import Order, Reads, last_writers
-from harness.checkers.transactions.rw_register import Versions
-from harness.checkers.transactions.version_guess import guess
-from harness.checkers.transactions.versions import NO_MICRO_OPERATION, spans
+from reprise.harness.checkers.transactions.list_versions import Order, Reads, last_writers
+from reprise.harness.checkers.transactions.rw_register import Versions
+from reprise.harness.checkers.transactions.version_guess import guess
+from reprise.harness.checkers.transactions.versions import NO_MICRO_OPERATION, spans
 
 Orders = Mapping[int, list[int]]
 """Key -> transactions in the order of their versions."""

@@ -21,11 +21,11 @@ from itertools import pairwise
 import msgspec
 import numpy as np
 
-from harness.checkers.transactions.cycle_candidates import possible_positions
-from harness.checkers.transactions.graph import Graph
-from harness.checkers.transactions.history import Flags, Integers, Transactions
-from harness.checkers.transactions.rw_register import Versions, dependencies
-from harness.checkers.transactions.versions import NO_MICRO_OPERATION, spans
+from reprise.harness.checkers.transactions.cycle_candidates import possible_positions
+from reprise.harness.checkers.transactions.graph import Graph
+from reprise.harness.checkers.transactions.history import Flags, Integers, Transactions
+from reprise.harness.checkers.transactions.rw_register import Versions, dependencies
+from reprise.harness.checkers.transactions.versions import NO_MICRO_OPERATION, spans
 
 _ROUNDS = 16
 """Maximum rounds of ordering versions by windows and narrowing the windows again."""

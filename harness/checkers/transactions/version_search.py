@@ -18,14 +18,17 @@ from typing import Any, Literal
 
 import msgspec
 
-from harness.checkers.transactions.anomalies import Anomaly
-from harness.checkers.transactions.cycle_candidates import CycleCandidates, find_cycle_candidates
-from harness.checkers.transactions.cycles import find_cycles
-from harness.checkers.transactions.graph import RW, WW
-from harness.checkers.transactions.history import Transactions
-from harness.checkers.transactions.named_anomalies import add_special_names
-from harness.checkers.transactions.path_automaton import CLASS_NAMES, PREFIX_NAMES
-from harness.checkers.transactions.version_choices import Choices, Orders
+from reprise.harness.checkers.transactions.anomalies import Anomaly
+from reprise.harness.checkers.transactions.cycle_candidates import (
+    CycleCandidates,
+    find_cycle_candidates,
+)
+from reprise.harness.checkers.transactions.cycles import find_cycles
+from reprise.harness.checkers.transactions.graph import RW, WW
+from reprise.harness.checkers.transactions.history import Transactions
+from reprise.harness.checkers.transactions.named_anomalies import add_special_names
+from reprise.harness.checkers.transactions.path_automaton import CLASS_NAMES, PREFIX_NAMES
+from reprise.harness.checkers.transactions.version_choices import Choices, Orders
 
 EDGES_MAX = 50_000_000
 """Default budget in edges: about a minute at most."""

@@ -14,13 +14,20 @@ version order.
 import msgspec
 import numpy as np
 
-from harness.checkers.linearizable import calls as linearizable
-from harness.checkers.linearizable.calls import Calls, Kind
-from harness.checkers.linearizable.search import Budget
-from harness.checkers.linearizable.vectors import independent_keys
-from harness.checkers.transactions.history import FAIL, INFO, OK, WRITE, Integers, Transactions
-from harness.checkers.transactions.rw_register import Versions
-from harness.checkers.transactions.versions import NO_MICRO_OPERATION
+from reprise.harness.checkers.linearizable import calls as linearizable
+from reprise.harness.checkers.linearizable.calls import Calls, Kind
+from reprise.harness.checkers.linearizable.search import Budget
+from reprise.harness.checkers.linearizable.vectors import independent_keys
+from reprise.harness.checkers.transactions.history import (
+    FAIL,
+    INFO,
+    OK,
+    WRITE,
+    Integers,
+    Transactions,
+)
+from reprise.harness.checkers.transactions.rw_register import Versions
+from reprise.harness.checkers.transactions.versions import NO_MICRO_OPERATION
 
 _STEPS_EACH = 10
 """Search steps allowed for each transaction of the largest group; without backtracking it takes
@@ -40,8 +47,8 @@ def witness(transactions: Transactions, versions: Versions) -> Integers | None:
     as that transaction would have to precede the next one.
     """
     # Most histories need no witness.
-    from harness.checkers.linearizable.compiled import PLAIN_ROWS_MAX, compile_now  # noqa: PLC0415
-    from harness.checkers.linearizable.vector_search import search_vectors  # noqa: PLC0415
+    from reprise.harness.checkers.linearizable.compiled import PLAIN_ROWS_MAX, compile_now  # noqa: PLC0415
+    from reprise.harness.checkers.linearizable.vector_search import search_vectors  # noqa: PLC0415
 
     if _continues_after_info(transactions):
         return None

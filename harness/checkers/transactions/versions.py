@@ -6,7 +6,14 @@ Both are needed for every element of a history, so both work on whole columns.
 import msgspec
 import numpy as np
 
-from harness.checkers.transactions.history import INFO, READ, WRITE, Flags, Integers, Transactions
+from reprise.harness.checkers.transactions.history import (
+    INFO,
+    READ,
+    WRITE,
+    Flags,
+    Integers,
+    Transactions,
+)
 
 NO_MICRO_OPERATION = -1
 """Stands for: no micro-operation."""

@@ -22,11 +22,11 @@ from graphlib import CycleError, TopologicalSorter
 import msgspec
 import numpy as np
 
-from harness.checkers.transactions.anomalies import NAMED_MAX, Anomaly, Step
-from harness.checkers.transactions.graph import PROCESS, RW, WR
-from harness.checkers.transactions.history import INFO, OK, WRITE, Integers, Transactions
-from harness.checkers.transactions.list_versions import Order, Reads
-from harness.checkers.transactions.versions import NO_MICRO_OPERATION
+from reprise.harness.checkers.transactions.anomalies import NAMED_MAX, Anomaly, Step
+from reprise.harness.checkers.transactions.graph import PROCESS, RW, WR
+from reprise.harness.checkers.transactions.history import INFO, OK, WRITE, Integers, Transactions
+from reprise.harness.checkers.transactions.list_versions import Order, Reads
+from reprise.harness.checkers.transactions.versions import NO_MICRO_OPERATION
 
 _ROWS_MAX = 20_000
 """Transactions whose predecessors are kept, with one bit for each pair (50 megabytes)."""

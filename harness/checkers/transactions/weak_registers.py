@@ -30,18 +30,21 @@ from graphlib import CycleError, TopologicalSorter
 import msgspec
 import numpy as np
 
-from harness.checkers.transactions.anomalies import (
+from reprise.harness.checkers.transactions.anomalies import (
     NAMED_MAX,
     Anomaly,
     describe_micro_operation,
     label,
 )
-from harness.checkers.transactions.cycle_candidates import find_cycle_candidates, forward_order
-from harness.checkers.transactions.cycles import find_cycles
-from harness.checkers.transactions.graph import VISIBLE, WR, EdgeBuilder
-from harness.checkers.transactions.history import FAIL, OK, READ, WRITE, Transactions
-from harness.checkers.transactions.rw_register import Versions
-from harness.checkers.transactions.versions import NO_MICRO_OPERATION
+from reprise.harness.checkers.transactions.cycle_candidates import (
+    find_cycle_candidates,
+    forward_order,
+)
+from reprise.harness.checkers.transactions.cycles import find_cycles
+from reprise.harness.checkers.transactions.graph import VISIBLE, WR, EdgeBuilder
+from reprise.harness.checkers.transactions.history import FAIL, OK, READ, WRITE, Transactions
+from reprise.harness.checkers.transactions.rw_register import Versions
+from reprise.harness.checkers.transactions.versions import NO_MICRO_OPERATION
 
 _CLOCK_CELLS_MAX = 1 << 27
 """Entries of all vector clocks together (a gigabyte); causality of larger histories is

@@ -8,10 +8,10 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from harness.check.run_checker import Linearizability
-from harness.checkers.checker import Run
-from harness.history.operation import Operation
-from harness.history.paired import NEVER, paired
+from reprise.harness.check.run_checker import Linearizability
+from reprise.harness.checkers.checker import Run
+from reprise.harness.history.operation import Operation
+from reprise.harness.history.paired import NEVER, paired
 
 IMPOSSIBLE = object()
 

@@ -10,17 +10,21 @@ import numpy as np
 import pytest
 from call_histories import brute_force, drawn, history, joined, window_from_any_state
 
-from harness.checkers.linearizable import counter_increments
-from harness.checkers.linearizable.calls import Kind
-from harness.checkers.linearizable.certificate import MONITORS, order_of
-from harness.checkers.linearizable.counter import judge_counter
-from harness.checkers.linearizable.counterexample import find_counterexample
-from harness.checkers.linearizable.jit_driver import BREADTHS, JitSettings, linearize_just_in_time
-from harness.checkers.linearizable.judge import judge
-from harness.checkers.linearizable.search import Budget, search
-from harness.checkers.linearizable.search_driver import search_each_key
-from harness.checkers.linearizable.sequential import MODELS
-from harness.checkers.linearizable.verify import problem_with
+from reprise.harness.checkers.linearizable import counter_increments
+from reprise.harness.checkers.linearizable.calls import Kind
+from reprise.harness.checkers.linearizable.certificate import MONITORS, order_of
+from reprise.harness.checkers.linearizable.counter import judge_counter
+from reprise.harness.checkers.linearizable.counterexample import find_counterexample
+from reprise.harness.checkers.linearizable.jit_driver import (
+    BREADTHS,
+    JitSettings,
+    linearize_just_in_time,
+)
+from reprise.harness.checkers.linearizable.judge import judge
+from reprise.harness.checkers.linearizable.search import Budget, search
+from reprise.harness.checkers.linearizable.search_driver import search_each_key
+from reprise.harness.checkers.linearizable.sequential import MODELS
+from reprise.harness.checkers.linearizable.verify import problem_with
 
 HISTORIES = 120
 OPERATIONS_MAX = 7

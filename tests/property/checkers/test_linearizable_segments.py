@@ -8,19 +8,19 @@ import numpy as np
 import pytest
 from call_histories import history, joined
 
-from harness.checkers.linearizable import vector_segments
-from harness.checkers.linearizable.calls import INFINITY, Calls, Kind
-from harness.checkers.linearizable.counterexample import find_counterexample
-from harness.checkers.linearizable.search import Budget, search
-from harness.checkers.linearizable.search_driver import VECTORS, search_each_key
-from harness.checkers.linearizable.segments import (
+from reprise.harness.checkers.linearizable import vector_segments
+from reprise.harness.checkers.linearizable.calls import INFINITY, Calls, Kind
+from reprise.harness.checkers.linearizable.counterexample import find_counterexample
+from reprise.harness.checkers.linearizable.search import Budget, search
+from reprise.harness.checkers.linearizable.search_driver import VECTORS, search_each_key
+from reprise.harness.checkers.linearizable.segments import (
     SEGMENTED_MODELS,
     RowVisibility,
     from_every_state,
     history_until,
     segment,
 )
-from harness.checkers.linearizable.sequential import MODELS
+from reprise.harness.checkers.linearizable.sequential import MODELS
 
 BUDGET = Budget()
 OPERATIONS = 14

@@ -9,7 +9,7 @@ import random
 import pytest
 from object_checkers import CHECKERS, disagreement
 
-from harness.checkers.causal import clocks
+from reprise.harness.checkers.causal import clocks
 
 HISTORIES = 500
 

@@ -11,12 +11,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from harness.check.encoding import calls_of
-from harness.check.linearizable import linearizable
-from harness.check.models import CONVENTIONS
-from harness.checkers.linearizable.search import Budget
-from harness.history.columns import NEVER, columns_of
-from harness.history.operation import Operation
+from reprise.harness.check.encoding import calls_of
+from reprise.harness.check.linearizable import linearizable
+from reprise.harness.check.models import CONVENTIONS
+from reprise.harness.checkers.linearizable.search import Budget
+from reprise.harness.history.columns import NEVER, columns_of
+from reprise.harness.history.operation import Operation
 
 VALUES = st.integers(0, 2)
 REGISTER = st.one_of(

@@ -8,7 +8,7 @@ import pytest
 from transaction_histories import at_once, verdict
 from transaction_oracle import disagreement, drawn
 
-from harness.checkers.transactions import cycles
+from reprise.harness.checkers.transactions import cycles
 
 
 @pytest.fixture(autouse=True)

@@ -9,8 +9,8 @@ from hypothesis import assume, given, settings
 from hypothesis import strategies as st
 from transaction_histories import histories, names, verdict
 
-from harness.checkers.transactions import weak_registers as weak
-from harness.history.operation import Operation
+from reprise.harness.checkers.transactions import weak_registers as weak
+from reprise.harness.history.operation import Operation
 
 WEAK = {
     "monotonic-atomic-view-cycle": "monotonic",

@@ -6,9 +6,9 @@ import numpy as np
 import pytest
 from call_histories import brute_force, joined
 
-from harness.checkers.linearizable.calls import INFINITY, NIL, Kind
-from harness.checkers.linearizable.certificate import MONITORS
-from harness.checkers.linearizable.counterexample import find_counterexample
+from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Kind
+from reprise.harness.checkers.linearizable.certificate import MONITORS
+from reprise.harness.checkers.linearizable.counterexample import find_counterexample
 
 pytestmark = pytest.mark.slow
 

@@ -7,12 +7,12 @@ import pytest
 from call_histories import HOLDS_MAX, brute_force, drawn, joined
 from msgspec.structs import replace
 
-from harness.checkers.linearizable.calls import ANYONE, INFINITY, Kind
-from harness.checkers.linearizable.judge import judge
-from harness.checkers.linearizable.reentrant import holds_of
-from harness.checkers.linearizable.search import Budget
-from harness.checkers.linearizable.sequential import MODELS
-from harness.checkers.linearizable.unknown_start import STARTS, judge_from_any_start
+from reprise.harness.checkers.linearizable.calls import ANYONE, INFINITY, Kind
+from reprise.harness.checkers.linearizable.judge import judge
+from reprise.harness.checkers.linearizable.reentrant import holds_of
+from reprise.harness.checkers.linearizable.search import Budget
+from reprise.harness.checkers.linearizable.sequential import MODELS
+from reprise.harness.checkers.linearizable.unknown_start import STARTS, judge_from_any_start
 
 VALUES = range(10)
 

@@ -19,13 +19,13 @@ from transaction_histories import (
     verdict,
 )
 
-from harness.checkers.linearizable import vector_search
-from harness.checkers.transactions import judge
-from harness.checkers.transactions.history import load
-from harness.checkers.transactions.lattice import MODELS
-from harness.checkers.transactions.rw_register import versions_of
-from harness.checkers.transactions.version_witness import witness
-from harness.checkers.transactions.versions import Writes
+from reprise.harness.checkers.linearizable import vector_search
+from reprise.harness.checkers.transactions import judge
+from reprise.harness.checkers.transactions.history import load
+from reprise.harness.checkers.transactions.lattice import MODELS
+from reprise.harness.checkers.transactions.rw_register import versions_of
+from reprise.harness.checkers.transactions.version_witness import witness
+from reprise.harness.checkers.transactions.versions import Writes
 
 
 def places_of(history):

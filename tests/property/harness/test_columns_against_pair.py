@@ -12,15 +12,15 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.check.models import CONVENTIONS
-from harness.formats import jepsen_edn, jsonl
-from harness.formats.edn import EdnDamaged, read_form, write_form
-from harness.formats.reused_processes import renumber_processes
-from harness.formats.source import Source
-from harness.history.columns import NEVER, Misfit, columns, events_from
-from harness.history.journal import HistoryDamaged, HistoryInvalid, pair
-from harness.history.operation import NEMESIS, Operation
-from harness.history.values import (
+from reprise.harness.check.models import CONVENTIONS
+from reprise.harness.formats import jepsen_edn, jsonl
+from reprise.harness.formats.edn import EdnDamaged, read_form, write_form
+from reprise.harness.formats.reused_processes import renumber_processes
+from reprise.harness.formats.source import Source
+from reprise.harness.history.columns import NEVER, Misfit, columns, events_from
+from reprise.harness.history.journal import HistoryDamaged, HistoryInvalid, pair
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.values import (
     Character,
     Keyword,
     Parenthesised,

@@ -10,10 +10,10 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from harness.check.models import CONVENTIONS
-from harness.formats.catalogue import FORMATS, detect, load_columns, load_operations
-from harness.history.conventions import independent
-from harness.history.journal import HistoryDamaged
+from reprise.harness.check.models import CONVENTIONS
+from reprise.harness.formats.catalogue import FORMATS, detect, load_columns, load_operations
+from reprise.harness.history.conventions import independent
+from reprise.harness.history.journal import HistoryDamaged
 
 GOLDEN = Path(__file__).parents[2] / "unit/formats/golden"
 PATHS = [*sorted(GOLDEN.iterdir()), GOLDEN.parent / "binary/history.bincode"]

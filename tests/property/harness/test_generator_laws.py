@@ -9,7 +9,7 @@ from generator_runs import Draws, imperfect, quick
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.generator import (
+from reprise.harness.generator import (
     Generator,
     any_of,
     clients,
@@ -35,8 +35,8 @@ from harness.generator import (
     time_limit,
     until_ok,
 )
-from harness.history.journal import pair
-from harness.history.operation import Operation
+from reprise.harness.history.journal import pair
+from reprise.harness.history.operation import Operation
 
 leaves: st.SearchStrategy[Any] = st.sampled_from(
     [None, {"f": "a"}, {"f": "b", "value": 1}, [{"f": "c"}, {"f": "d"}]]

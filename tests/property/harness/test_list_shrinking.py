@@ -3,7 +3,7 @@
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.list_shrinking import shorter_lists, shrink_list
+from reprise.harness.list_shrinking import shorter_lists, shrink_list
 
 
 @given(st.lists(st.integers(0, 9), max_size=16), st.randoms(use_true_random=True))

@@ -11,12 +11,12 @@ from hypothesis import strategies as st
 
 pytest.importorskip("numba")
 
-from harness.formats import edn_scanned, jepsen_edn, jsonl
-from harness.formats.scanning import NotScannable, scan_events
-from harness.formats.source import Source
-from harness.history.columns import Events, Misfit, events_from
-from harness.history.journal import HistoryDamaged
-from reports.results.events import events_of
+from reprise.harness.formats import edn_scanned, jepsen_edn, jsonl
+from reprise.harness.formats.scanning import NotScannable, scan_events
+from reprise.harness.formats.source import Source
+from reprise.harness.history.columns import Events, Misfit, events_from
+from reprise.harness.history.journal import HistoryDamaged
+from reprise.reports.results.events import events_of
 
 EDN = [
     "{:index 0, :time 5, :type :invoke, :process 0, :f :read, :value nil}",

@@ -9,8 +9,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from harness.history.operation import Kind
-from harness.scenario import (
+from reprise.harness.history.operation import Kind
+from reprise.harness.scenario import (
     NO_NEMESIS,
     SECONDS_MAX,
     After,
@@ -21,7 +21,7 @@ from harness.scenario import (
     dump_scenario,
     load_scenario,
 )
-from harness.toml_writer import dumps
+from reprise.harness.toml_writer import dumps
 
 names = st.text(min_size=1, max_size=8)
 nemeses = st.lists(names, max_size=3).filter(

@@ -20,21 +20,21 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from commands.campaign.run.cutting_off import OutOfTime
-from commands.campaign.run.executor import CallEnd, Executor
-from commands.campaign.run.worker_process import WorkerDied
-from commands.campaign.search import job, loop, many_seeds, runner
-from commands.campaign.search.attempt_result import result_of
-from commands.campaign.search.determinism_check import NotDeterministic
-from commands.campaign.search.planner import Planner, SearchMode
-from commands.cli import search as command
-from harness.checkers.run.shared_data import DISTURBED
-from harness.checkers.run.unused_disks import NEEDS_CONTROL
-from harness.errors import RunFailed
-from harness.records.cause_groups import signatures_in
-from harness.run_result import RunResult
-from harness.scenario import Scenario
-from harness.store import Store, open_run
+from reprise.commands.campaign.run.cutting_off import OutOfTime
+from reprise.commands.campaign.run.executor import CallEnd, Executor
+from reprise.commands.campaign.run.worker_process import WorkerDied
+from reprise.commands.campaign.search import job, loop, many_seeds, runner
+from reprise.commands.campaign.search.attempt_result import result_of
+from reprise.commands.campaign.search.determinism_check import NotDeterministic
+from reprise.commands.campaign.search.planner import Planner, SearchMode
+from reprise.commands.cli import search as command
+from reprise.harness.checkers.run.shared_data import DISTURBED
+from reprise.harness.checkers.run.unused_disks import NEEDS_CONTROL
+from reprise.harness.errors import RunFailed
+from reprise.harness.records.cause_groups import signatures_in
+from reprise.harness.run_result import RunResult
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import Store, open_run
 
 OWN = str(Path(__file__).parents[2] / "support/elusive/system.py")
 SUBJECTS = {
@@ -195,7 +195,7 @@ def searched(folder, subject, runs, *, jobs=2, interrupt_s=inf, **options) -> Sc
         patch.setattr(runner.Runner, "store_unchecked", script.keep_unchecked)
         patch.setattr(loop, "confirm", script.confirm)
         patch.setattr(loop, "losses_that_matter", lambda *_: "")
-        patch.setattr("reports.loading.write_report", lambda _: None)
+        patch.setattr("reprise.reports.loading.write_report", lambda _: None)
         try:
             found = job.run_seeds(scenario, script.store, "now", progress=job.ignore, **options)
         except job.DidNotStart as error:

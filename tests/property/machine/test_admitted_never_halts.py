@@ -10,11 +10,11 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from machine_lab import Lab, registration_payload
 
-from cluster.reference.encryption.payloads import Registration
-from cluster.reference.machine.entries import encode_entry
-from cluster.reference.machine.halt_check import HaltCheck, RegistrationRefused
-from cluster.reference.machine.kv_requests import KvRequest, encode_kv
-from cluster.reference.raft.messages import Entry
+from reprise.cluster.reference.encryption.payloads import Registration
+from reprise.cluster.reference.machine.entries import encode_entry
+from reprise.cluster.reference.machine.halt_check import HaltCheck, RegistrationRefused
+from reprise.cluster.reference.machine.kv_requests import KvRequest, encode_kv
+from reprise.cluster.reference.raft.messages import Entry
 
 NODES = [0x10000, 0x20000, 0x1_0001]
 PROPOSALS = st.tuples(st.integers(1, 2), st.sampled_from(NODES), st.integers(0, 4))

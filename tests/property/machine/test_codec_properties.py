@@ -5,19 +5,24 @@ from hypothesis import given
 from hypothesis import strategies as st
 from machine_lab import reader
 
-from cluster.reference.encryption import payloads
-from cluster.reference.encryption.errors import EncryptionApplyError
-from cluster.reference.encryption.payloads import Bootstrap, Registration, Rotation
-from cluster.reference.encryption.registry_rows import (
+from reprise.cluster.reference.encryption import payloads
+from reprise.cluster.reference.encryption.errors import EncryptionApplyError
+from reprise.cluster.reference.encryption.payloads import Bootstrap, Registration, Rotation
+from reprise.cluster.reference.encryption.registry_rows import (
     RegistryRow,
     decode_key,
     decode_row,
     encode_row,
     registry_key,
 )
-from cluster.reference.machine.entries import body_of, encode_entry, opcode_of, proposal_id_of
-from cluster.reference.machine.kv_requests import KvRequest, decode_kv, encode_kv
-from cluster.reference.machine.snapshot_stream import (
+from reprise.cluster.reference.machine.entries import (
+    body_of,
+    encode_entry,
+    opcode_of,
+    proposal_id_of,
+)
+from reprise.cluster.reference.machine.kv_requests import KvRequest, decode_kv, encode_kv
+from reprise.cluster.reference.machine.snapshot_stream import (
     SnapshotError,
     SnapshotHeader,
     encode_dump,

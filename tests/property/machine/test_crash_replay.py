@@ -11,10 +11,10 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from machine_lab import NODE, Lab, LabProbe, Platter, registration_payload
 
-from cluster.reference.machine.entries import encode_entry, encode_lease_payload
-from cluster.reference.machine.kv_requests import KvRequest, encode_kv
-from cluster.reference.probe import Crash
-from cluster.reference.raft.messages import Entry
+from reprise.cluster.reference.machine.entries import encode_entry, encode_lease_payload
+from reprise.cluster.reference.machine.kv_requests import KvRequest, encode_kv
+from reprise.cluster.reference.probe import Crash
+from reprise.cluster.reference.raft.messages import Entry
 
 POINTS = [
     "reg.before_get",

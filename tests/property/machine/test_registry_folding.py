@@ -8,7 +8,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from machine_lab import Lab
 
-from cluster.reference.encryption.registry_rows import decode_key, decode_row
+from reprise.cluster.reference.encryption.registry_rows import decode_key, decode_row
 
 NODES = [0x10000, 0x20000, 0x1_0001, 0x2_0001]
 """Two pairs that share their low 16 bits."""

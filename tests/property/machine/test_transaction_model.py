@@ -9,7 +9,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 from machine_lab import Lab
 
-from cluster.reference.machine.kv_requests import is_read_only, micro_operations
+from reprise.cluster.reference.machine.kv_requests import is_read_only, micro_operations
 
 KEYS = "abc"
 numbers = st.integers(-2, 2)

@@ -8,8 +8,8 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from machine_lab import Lab
 
-from cluster.reference.machine.entries import encode_lease_payload
-from cluster.reference.machine.kv_requests import KvRequest, MicroOperation, encode_kv
+from reprise.cluster.reference.machine.entries import encode_lease_payload
+from reprise.cluster.reference.machine.kv_requests import KvRequest, MicroOperation, encode_kv
 
 KEYS = "ab"
 MS = 1 << 16

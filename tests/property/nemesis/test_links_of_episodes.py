@@ -12,12 +12,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from cluster.rules import NEWEST, Rules
-from cluster.worlds.tape import Stream
-from nemesis.episodes.faults import Faults
-from nemesis.episodes.program_schedule import draw_program_episode, possible_openings
-from nemesis.episodes.schedule import Scope
-from nemesis.partition import links_of
+from reprise.cluster.rules import NEWEST, Rules
+from reprise.cluster.worlds.tape import Stream
+from reprise.nemesis.episodes.faults import Faults
+from reprise.nemesis.episodes.program_schedule import draw_program_episode, possible_openings
+from reprise.nemesis.episodes.schedule import Scope
+from reprise.nemesis.partition import links_of
 
 
 class World:

@@ -10,10 +10,10 @@ import random
 import pytest
 from raft_chaos import Chaos
 
-from cluster.reference.bugs.commit_bugs import ChangesBeforeOwnCommit, ChangesOverlap
-from cluster.reference.raft.core import Raft
-from cluster.reference.raft.messages import SnapshotMeta
-from cluster.reference.raft.quorum import majority_value
+from reprise.cluster.reference.bugs.commit_bugs import ChangesBeforeOwnCommit, ChangesOverlap
+from reprise.cluster.reference.raft.core import Raft
+from reprise.cluster.reference.raft.messages import SnapshotMeta
+from reprise.cluster.reference.raft.quorum import majority_value
 
 SPARES = 4
 ACTS = 600

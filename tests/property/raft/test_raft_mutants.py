@@ -7,8 +7,8 @@ import random
 import pytest
 from raft_chaos import Chaos
 
-from cluster.reference.raft.core import Raft
-from cluster.reference.raft.messages import AppendReply, VoteReply
+from reprise.cluster.reference.raft.core import Raft
+from reprise.cluster.reference.raft.messages import AppendReply, VoteReply
 
 SEEDS = 3000
 LATE_SEEDS = {"ReadsWithoutAsking": 846}

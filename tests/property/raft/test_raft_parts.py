@@ -4,10 +4,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.reference.raft.log import NO_TERM, Log
-from cluster.reference.raft.messages import Entry
-from cluster.reference.raft.progress import Progress
-from cluster.reference.raft.quorum import majority_value, vote_result
+from reprise.cluster.reference.raft.log import NO_TERM, Log
+from reprise.cluster.reference.raft.messages import Entry
+from reprise.cluster.reference.raft.progress import Progress
+from reprise.cluster.reference.raft.quorum import majority_value, vote_result
 
 VOTERS = tuple(f"n{number}" for number in range(1, 8))
 

@@ -11,12 +11,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from cluster.worlds.disks.mounted.backing import Backing
-from cluster.worlds.disks.mounted.device import Device, DeviceFault
-from cluster.worlds.disks.mounted.recorder import Recorder
-from cluster.worlds.disks.mounted.volume import Volume
-from cluster.worlds.reference.processes.ledgers import image_of
-from harness.checkers.reference.durability.expected_image import LedgerImage, compare
+from reprise.cluster.worlds.disks.mounted.backing import Backing
+from reprise.cluster.worlds.disks.mounted.device import Device, DeviceFault
+from reprise.cluster.worlds.disks.mounted.recorder import Recorder
+from reprise.cluster.worlds.disks.mounted.volume import Volume
+from reprise.cluster.worlds.reference.processes.ledgers import image_of
+from reprise.harness.checkers.reference.durability.expected_image import LedgerImage, compare
 
 FILES = ("a", "d/a", "d/b")
 

@@ -10,11 +10,11 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from cluster.worlds.disks.mounted import timeline
-from cluster.worlds.disks.mounted.backing import Backing
-from cluster.worlds.disks.mounted.device import Device
-from cluster.worlds.disks.mounted.recorder import Recorder
-from cluster.worlds.disks.mounted.volume import Volume
+from reprise.cluster.worlds.disks.mounted import timeline
+from reprise.cluster.worlds.disks.mounted.backing import Backing
+from reprise.cluster.worlds.disks.mounted.device import Device
+from reprise.cluster.worlds.disks.mounted.recorder import Recorder
+from reprise.cluster.worlds.disks.mounted.volume import Volume
 
 pytestmark = pytest.mark.slow
 

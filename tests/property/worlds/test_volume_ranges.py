@@ -13,10 +13,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.worlds.disks.mounted.backing import Backing
-from cluster.worlds.disks.mounted.device import Device
-from cluster.worlds.disks.mounted.recorder import Recorder
-from cluster.worlds.disks.mounted.volume import Volume
+from reprise.cluster.worlds.disks.mounted.backing import Backing
+from reprise.cluster.worlds.disks.mounted.device import Device
+from reprise.cluster.worlds.disks.mounted.recorder import Recorder
+from reprise.cluster.worlds.disks.mounted.volume import Volume
 
 PAGE, SECTOR = 4096, 512
 PLACES = st.builds(

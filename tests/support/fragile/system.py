@@ -4,8 +4,8 @@ import socket
 import sys
 from pathlib import Path
 
-from commands.templates.system import NewName
 from reprise import System
+from reprise.commands.templates.system import NewName
 
 MISTAKES = {
     "trusts an old clean stop": "clean_restarts",

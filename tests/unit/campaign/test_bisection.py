@@ -9,18 +9,18 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from commands.campaign.bisect import rules
-from commands.campaign.bisect.bisection import bisect
-from commands.campaign.bisect.clone import cloned, commit_range
-from commands.campaign.bisect.commit_runs import Question
-from commands.campaign.bisect.commit_tester import CommitTester
-from commands.campaign.bisect.rules import mark_of
-from commands.campaign.run.cutting_off import OutOfTime
-from harness.checkers.signature import Cause
-from harness.errors import UserMistake
-from harness.records import bisection
-from harness.records.bisection import Runs
-from harness.records.confidence import chance_of_missing, clean_runs_needed
+from reprise.commands.campaign.bisect import rules
+from reprise.commands.campaign.bisect.bisection import bisect
+from reprise.commands.campaign.bisect.clone import cloned, commit_range
+from reprise.commands.campaign.bisect.commit_runs import Question
+from reprise.commands.campaign.bisect.commit_tester import CommitTester
+from reprise.commands.campaign.bisect.rules import mark_of
+from reprise.commands.campaign.run.cutting_off import OutOfTime
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.errors import UserMistake
+from reprise.harness.records import bisection
+from reprise.harness.records.bisection import Runs
+from reprise.harness.records.confidence import chance_of_missing, clean_runs_needed
 
 pytestmark = pytest.mark.slow
 

@@ -4,9 +4,9 @@ import subprocess
 
 import pytest
 
-from commands.campaign.project.commits import commit_in
-from commands.campaign.project.tracked import tracked_files
-from harness.errors import RunFailed
+from reprise.commands.campaign.project.commits import commit_in
+from reprise.commands.campaign.project.tracked import tracked_files
+from reprise.harness.errors import RunFailed
 
 
 @pytest.mark.parametrize("ask", [commit_in, tracked_files])

@@ -4,15 +4,15 @@ import subprocess
 
 import pytest
 
-from commands.campaign.bisect.bisection import cure_of
-from commands.campaign.bisect.hunks import Edit, smaller_cures
-from commands.campaign.bisect.reverts import Reverts
-from commands.campaign.reference.wrong_step import Visit, last_visit
-from commands.campaign.run.cutting_off import OutOfTime
-from harness.records import bisection
-from harness.records.bisection import Cure, Runs
-from harness.records.changes import Hunk, hunk_between, lines_today
-from reports.guilt import cure_sentence
+from reprise.commands.campaign.bisect.bisection import cure_of
+from reprise.commands.campaign.bisect.hunks import Edit, smaller_cures
+from reprise.commands.campaign.bisect.reverts import Reverts
+from reprise.commands.campaign.reference.wrong_step import Visit, last_visit
+from reprise.commands.campaign.run.cutting_off import OutOfTime
+from reprise.harness.records import bisection
+from reprise.harness.records.bisection import Cure, Runs
+from reprise.harness.records.changes import Hunk, hunk_between, lines_today
+from reprise.reports.guilt import cure_sentence
 
 EDITS = tuple(Edit("f", range(at, at + 1), range(at, at + 1)) for at in range(0, 120, 10))
 

@@ -4,10 +4,10 @@ import shlex
 
 import pytest
 
-from commands.campaign.repeating.neighbours import NEIGHBOURS_MAX, deciding_run
-from harness.checkers.run.episode_facts import IN_PLACE_OF_CRASH, UNTIL_CRASH
-from harness.records.fix_evidence import NO_FAULTS, UNPROVEN
-from harness.scenario import At, FaultEntry, Scenario
+from reprise.commands.campaign.repeating.neighbours import NEIGHBOURS_MAX, deciding_run
+from reprise.harness.checkers.run.episode_facts import IN_PLACE_OF_CRASH, UNTIL_CRASH
+from reprise.harness.records.fix_evidence import NO_FAULTS, UNPROVEN
+from reprise.harness.scenario import At, FaultEntry, Scenario
 
 MISSED = "write snapshot 2"
 BEFORE = {"write log": 3, "fsync log": 3, "write snapshot": 1}

@@ -2,8 +2,8 @@
 
 import pytest
 
-from commands.campaign.bisect.todays_files import todays_files
-from harness.records.project import Project
+from reprise.commands.campaign.bisect.todays_files import todays_files
+from reprise.harness.records.project import Project
 
 TEXTS = {
     "system.py": "import client",

@@ -4,8 +4,8 @@ unknown.
 
 from checker_traces import TraceBuilder, invariants
 
-from cluster.trace import Installed, SnapshotTaken
-from harness.checkers.reference.raft.replica_agreement import Agreement
+from reprise.cluster.trace import Installed, SnapshotTaken
+from reprise.harness.checkers.reference.raft.replica_agreement import Agreement
 
 
 def judged(builder: TraceBuilder, states=None):

@@ -8,20 +8,20 @@ from typing import Any
 import msgspec
 import pytest
 
-from cluster.trace import Event, Fault, Logged, Stopped, WorkLost
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.objects.counter_bounds import CounterBounds
-from harness.checkers.objects.counter_sums import CounterSums
-from harness.checkers.objects.revisions import Revisions
-from harness.checkers.objects.set_full import SetFull
-from harness.checkers.run.availability import CATCH_UP
-from harness.checkers.run.circumstances import WithCircumstances
-from harness.checkers.run.logged_errors import LoggedErrors
-from harness.checkers.run.node_agreement import NodeAgreement, differences
-from harness.checkers.signature import cause_in
-from harness.history.operation import NEMESIS, Operation
-from harness.verdict import judge
-from workloads.system_promises import with_further_rules
+from reprise.cluster.trace import Event, Fault, Logged, Stopped, WorkLost
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.objects.counter_bounds import CounterBounds
+from reprise.harness.checkers.objects.counter_sums import CounterSums
+from reprise.harness.checkers.objects.revisions import Revisions
+from reprise.harness.checkers.objects.set_full import SetFull
+from reprise.harness.checkers.run.availability import CATCH_UP
+from reprise.harness.checkers.run.circumstances import WithCircumstances
+from reprise.harness.checkers.run.logged_errors import LoggedErrors
+from reprise.harness.checkers.run.node_agreement import NodeAgreement, differences
+from reprise.harness.checkers.signature import cause_in
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.verdict import judge
+from reprise.workloads.system_promises import with_further_rules
 
 NODES = ("n1", "n2", "n3")
 

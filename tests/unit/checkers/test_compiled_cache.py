@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
-from harness.checkers.linearizable import compiled
-from harness.checkers.linearizable.compiled import SOURCES, delete_stale_cache
+from reprise.harness.checkers.linearizable import compiled
+from reprise.harness.checkers.linearizable.compiled import SOURCES, delete_stale_cache
 
 FOLDER = Path(compiled.__file__).parent
 

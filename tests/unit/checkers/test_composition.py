@@ -7,20 +7,20 @@ from cheating_store import Store, run_store
 from memory_system import InMemory
 
 import reprise
-from commands.campaign.systems.services import excusing_exits
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.composition import compose_checkers
-from harness.checkers.evidence import finding, obstructed, untested
-from harness.checkers.run.joint import ForEachWorkload
-from harness.checkers.run.stats import Stats
-from harness.checkers.stored_traits import stored_traits
-from harness.errors import UserMistake
-from harness.history.operation import NEMESIS, Operation
-from harness.records.failure_cause import signatures_of
-from harness.verdict import judge, results, safety_checkers
-from reports.findings import Context, cards
-from reports.guarantees import guarantees
-from workloads.on_systems import ANY_METHODS, ON_SYSTEMS, Clients, on_system
+from reprise.commands.campaign.systems.services import excusing_exits
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.composition import compose_checkers
+from reprise.harness.checkers.evidence import finding, obstructed, untested
+from reprise.harness.checkers.run.joint import ForEachWorkload
+from reprise.harness.checkers.run.stats import Stats
+from reprise.harness.checkers.stored_traits import stored_traits
+from reprise.harness.errors import UserMistake
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.records.failure_cause import signatures_of
+from reprise.harness.verdict import judge, results, safety_checkers
+from reprise.reports.findings import Context, cards
+from reprise.reports.guarantees import guarantees
+from reprise.workloads.on_systems import ANY_METHODS, ON_SYSTEMS, Clients, on_system
 
 RUN = Run(nodes=("n1",), history=[], trace=[], options={}, final_state={})
 BROKEN = Verdict(valid=False, evidence=[finding("any", "unique", "ticket 1 repeats")])

@@ -3,20 +3,20 @@
 import pytest
 from checker_traces import ROLLBACK, TraceBuilder, invariants, registration
 
-from cluster.crash_points import point_phrase
-from cluster.reference.encryption.payloads import encode_registration
-from cluster.reference.machine.entries import encode_entry
-from cluster.reference.machine.kv_requests import KvRequest, encode_batch
-from cluster.trace import Fault, Installed, SnapshotTaken
-from harness.checkers.evidence import LastCrash
-from harness.checkers.reference.raft.committed_log import (
+from reprise.cluster.crash_points import point_phrase
+from reprise.cluster.reference.encryption.payloads import encode_registration
+from reprise.cluster.reference.machine.entries import encode_entry
+from reprise.cluster.reference.machine.kv_requests import KvRequest, encode_batch
+from reprise.cluster.trace import Fault, Installed, SnapshotTaken
+from reprise.harness.checkers.evidence import LastCrash
+from reprise.harness.checkers.reference.raft.committed_log import (
     UNKNOWN,
     committed_logs,
     encryption_entries,
     kv_requests,
 )
-from harness.checkers.reference.restart_loop import RestartLoop
-from harness.checkers.run.crash_facts import CrashFacts
+from reprise.harness.checkers.reference.restart_loop import RestartLoop
+from reprise.harness.checkers.run.crash_facts import CrashFacts
 
 
 def test_crash_facts_count_what_happened():

@@ -2,12 +2,12 @@
 
 import pytest
 
-from harness.check.durable_registers import DurableRegisters
-from harness.checkers.checker import Run
-from harness.checkers.objects.set_full import SetFull
-from harness.checkers.objects.total_queue import TotalQueue
-from harness.checkers.run.cut_off import Wait, longest_wait
-from harness.history.operation import NEMESIS, Operation
+from reprise.harness.check.durable_registers import DurableRegisters
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.objects.set_full import SetFull
+from reprise.harness.checkers.objects.total_queue import TotalQueue
+from reprise.harness.checkers.run.cut_off import Wait, longest_wait
+from reprise.harness.history.operation import NEMESIS, Operation
 
 SECOND_NS = 10**9
 

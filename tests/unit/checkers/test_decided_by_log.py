@@ -5,10 +5,10 @@ this.
 import msgspec
 from checker_traces import TraceBuilder, history
 
-from cluster.reference.machine.entries import encode_entry
-from cluster.reference.machine.kv_requests import KvRequest, encode_kv
-from harness.check.run_checker import Linearizability
-from harness.checkers.reference.raft.log_outcomes import outcomes_from_log
+from reprise.cluster.reference.machine.entries import encode_entry
+from reprise.cluster.reference.machine.kv_requests import KvRequest, encode_kv
+from reprise.harness.check.run_checker import Linearizability
+from reprise.harness.checkers.reference.raft.log_outcomes import outcomes_from_log
 
 WRITE_OF_5 = ('1 invoke write ["x",5]', '1 info write ["x",5]')
 READ_OF_5 = ('2 invoke read ["x",null]', '2 ok read ["x",5]')

@@ -3,7 +3,7 @@
 import pytest
 from checker_traces import TraceBuilder
 
-from cluster.trace import (
+from reprise.cluster.trace import (
     Committed,
     Installed,
     ReadAnswered,
@@ -14,7 +14,7 @@ from cluster.trace import (
     Started,
     VoteDecided,
 )
-from harness.checkers.reference.raft.invariants import RaftInvariants
+from reprise.harness.checkers.reference.raft.invariants import RaftInvariants
 
 LOGS = {"last_index": 5, "last_term": 1, "candidate_index": 5, "candidate_term": 1}
 

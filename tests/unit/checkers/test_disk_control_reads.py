@@ -2,9 +2,9 @@
 
 from types import SimpleNamespace
 
-from harness.checkers.run.availability import CATCH_UP
-from harness.checkers.run.disk_control import DiskControl
-from harness.history.operation import NEMESIS, Operation
+from reprise.harness.checkers.run.availability import CATCH_UP
+from reprise.harness.checkers.run.disk_control import DiskControl
+from reprise.harness.history.operation import NEMESIS, Operation
 
 
 def verdict_with(*reads):
@@ -16,10 +16,12 @@ def verdict_with(*reads):
 
 
 def test_a_control_without_reads_is_unknown():
+    """It has not seen the data go."""
     assert verdict_with().valid == "unknown"
 
 
 def test_a_control_whose_read_finds_nothing_passes():
+    """The data went with the disks."""
     read = {"process": 0, "f": "read"}
 
     verdict = verdict_with(

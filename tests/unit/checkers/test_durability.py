@@ -6,9 +6,9 @@ import pytest
 from checker_traces import TraceBuilder, history, invariants, registration
 from msgspec.structs import replace
 
-from cluster.reference.encryption.registry_rows import registry_key
-from cluster.trace import FalseClaim, Fault, Installed
-from harness.checkers.reference.durability.acknowledged import Durability
+from reprise.cluster.reference.encryption.registry_rows import registry_key
+from reprise.cluster.trace import FalseClaim, Fault, Installed
+from reprise.harness.checkers.reference.durability.acknowledged import Durability
 
 WRITE = ("0 invoke write [1,5]", "0 ok write [1,5]")
 

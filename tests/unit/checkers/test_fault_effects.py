@@ -3,14 +3,14 @@
 import pytest
 from system_runs import MS, NODES, fault
 
-from cluster.effects import EFFECTS, Effects
-from cluster.worlds.disks.file_roles import is_diagnostic, is_named_as_no_data
-from harness.checkers.checker import Run
-from harness.checkers.run.crash_facts import CrashFacts, in_vain
-from harness.checkers.run.dead_replies import DeadReplies
-from harness.checkers.run.named_faults import NamedFaults
-from harness.checkers.run.unused_disks import FILES
-from harness.history.operation import NEMESIS, Operation
+from reprise.cluster.effects import EFFECTS, Effects
+from reprise.cluster.worlds.disks.file_roles import is_diagnostic, is_named_as_no_data
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.run.crash_facts import CrashFacts, in_vain
+from reprise.harness.checkers.run.dead_replies import DeadReplies
+from reprise.harness.checkers.run.named_faults import NamedFaults
+from reprise.harness.checkers.run.unused_disks import FILES
+from reprise.harness.history.operation import NEMESIS, Operation
 
 
 def run_with(*effects, trace=(), history=()):

@@ -1,6 +1,6 @@
 """Findings are ordered by what they mean, and grouped by kind."""
 
-from harness.checkers.finding_order import finding_kinds, summary
+from reprise.harness.checkers.finding_order import finding_kinds, summary
 
 
 def checker(*evidence, valid=False):

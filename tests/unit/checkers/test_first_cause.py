@@ -4,27 +4,27 @@ import re
 
 import pytest
 
-from cluster.reference.encryption.registry import StateStoreRegistry
-from cluster.trace import FalseClaim, Installed, Started, Stopped
-from commands.campaign.nightly.observer import causes_in
-from commands.campaign.reference.simulation import simulate
-from commands.campaign.search.attempt_result import result_of
-from commands.campaign.search.planner import Attempt
-from commands.cli import main
-from harness.checkers.acceptance import Acceptance
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import finding
-from harness.checkers.invariant_names import NAMES
-from harness.checkers.reference import meanings
-from harness.checkers.reference.first_cause import explain_findings
-from harness.checkers.signature import Cause
-from harness.checkers.traits import Traits
-from harness.records.failure_cause import fails_for, signatures_of
-from harness.records.night_causes import Memory, after_night
-from harness.records.night_evidence import Observation, SeenCause
-from harness.records.signs import signs_of
-from harness.scenario import Scenario
-from harness.verdict import judge, results
+from reprise.cluster.reference.encryption.registry import StateStoreRegistry
+from reprise.cluster.trace import FalseClaim, Installed, Started, Stopped
+from reprise.commands.campaign.nightly.observer import causes_in
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.commands.campaign.search.attempt_result import result_of
+from reprise.commands.campaign.search.planner import Attempt
+from reprise.commands.cli import main
+from reprise.harness.checkers.acceptance import Acceptance
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import finding
+from reprise.harness.checkers.invariant_names import NAMES
+from reprise.harness.checkers.reference import meanings
+from reprise.harness.checkers.reference.first_cause import explain_findings
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.records.failure_cause import fails_for, signatures_of
+from reprise.harness.records.night_causes import Memory, after_night
+from reprise.harness.records.night_evidence import Observation, SeenCause
+from reprise.harness.records.signs import signs_of
+from reprise.harness.scenario import Scenario
+from reprise.harness.verdict import judge, results
 
 
 class Reports:

@@ -6,11 +6,11 @@ import pytest
 from checker_traces import history, only
 from msgspec.structs import replace
 
-from harness.check.durable_registers import DurableRegisters
-from harness.check.run_checker import Linearizability, LinearizableObject
-from harness.checkers.objects.counter_sums import CounterSums
-from harness.checkers.objects.set_full import SetFull
-from harness.history.operation import Operation
+from reprise.harness.check.durable_registers import DurableRegisters
+from reprise.harness.check.run_checker import Linearizability, LinearizableObject
+from reprise.harness.checkers.objects.counter_sums import CounterSums
+from reprise.harness.checkers.objects.set_full import SetFull
+from reprise.harness.history.operation import Operation
 
 
 def in_turn(*calls):
@@ -61,7 +61,7 @@ def test_a_history_of_registers_is_right_until_the_answer_that_is_blamed(values)
 @pytest.mark.parametrize("checker", [Linearizability(), DurableRegisters()])
 def test_the_limit_on_findings_keeps_the_key_that_was_wrong_first(checker, monkeypatch):
     """That key was the last to be written."""
-    monkeypatch.setattr("harness.check.linearizable.EVIDENCE_MAX", 1)
+    monkeypatch.setattr("reprise.harness.check.linearizable.EVIDENCE_MAX", 1)
     events = in_turn("write [1,5]", "write [2,6]", "read [2,null]", "read [1,null]")
 
     assert [found["key"] for found in checker.check(only(events)).evidence] == [2]

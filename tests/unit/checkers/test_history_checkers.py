@@ -3,9 +3,9 @@
 import pytest
 from checker_traces import history, invariants, only
 
-from harness.checkers.objects.set_full import SetFull
-from harness.checkers.run.availability import Availability
-from harness.checkers.run.stats import Stats, quantile
+from reprise.harness.checkers.objects.set_full import SetFull
+from reprise.harness.checkers.run.availability import Availability
+from reprise.harness.checkers.run.stats import Stats, quantile
 
 
 def as_set(*lines, linearizable=True):

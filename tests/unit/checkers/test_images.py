@@ -7,22 +7,22 @@ from typing import Any
 import msgspec
 import pytest
 
-from cluster.reference.encryption.identity import full_node_id, node16
-from cluster.reference.encryption.payloads import Bootstrap, Registration
-from cluster.reference.encryption.registry_rows import RegistryRow, encode_row, registry_key
-from cluster.reference.machine.entries import (
+from reprise.cluster.reference.encryption.identity import full_node_id, node16
+from reprise.cluster.reference.encryption.payloads import Bootstrap, Registration
+from reprise.cluster.reference.encryption.registry_rows import RegistryRow, encode_row, registry_key
+from reprise.cluster.reference.machine.entries import (
     encode_bootstrap_payload,
     encode_entry,
     encode_registration_payload,
 )
-from cluster.trace import Appended, Applied, Committed, KeysStored
-from harness.checkers.reference.durability.disk_images import (
+from reprise.cluster.trace import Appended, Applied, Committed, KeysStored
+from reprise.harness.checkers.reference.durability.disk_images import (
     AcknowledgedState,
     CheckedImage,
     ImageChecker,
     StartResult,
 )
-from harness.checkers.reference.run_keys import wrapped_data_key
+from reprise.harness.checkers.reference.run_keys import wrapped_data_key
 
 WRITER = full_node_id("w")
 KEY = (1, node16(WRITER))

@@ -8,15 +8,15 @@ from pathlib import Path
 
 import pytest
 
-from cluster.worlds.linux.archives import unpack
-from harness.checkers.evidence import finding
-from harness.checkers.finding_order import summary
-from harness.checkers.invariant_names import NAMES
-from harness.checkers.old_causes import cause_from_stored
-from harness.records.cause_groups import cause_of
-from harness.records.failure_cause import main_cause
-from harness.store import Store
-from reports.loading import write_report
+from reprise.cluster.worlds.linux.archives import unpack
+from reprise.harness.checkers.evidence import finding
+from reprise.harness.checkers.finding_order import summary
+from reprise.harness.checkers.invariant_names import NAMES
+from reprise.harness.checkers.old_causes import cause_from_stored
+from reprise.harness.records.cause_groups import cause_of
+from reprise.harness.records.failure_cause import main_cause
+from reprise.harness.store import Store
+from reprise.reports.loading import write_report
 
 ROOT = Path(__file__).parents[3]
 

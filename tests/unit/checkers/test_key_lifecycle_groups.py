@@ -6,12 +6,20 @@ from typing import Any
 
 import pytest
 
-from cluster.reference.machine.entries import encode_entry
-from cluster.reference.machine.kv_requests import KvRequest, encode_kv
-from cluster.reference.machine.row_keys import user_key
-from cluster.trace import Appended, Applied, Committed, Event, Installed, KeysStored, Started
-from harness.checkers.checker import Run
-from harness.checkers.reference.registry.key_lifecycle import KeyLifecycle
+from reprise.cluster.reference.machine.entries import encode_entry
+from reprise.cluster.reference.machine.kv_requests import KvRequest, encode_kv
+from reprise.cluster.reference.machine.row_keys import user_key
+from reprise.cluster.trace import (
+    Appended,
+    Applied,
+    Committed,
+    Event,
+    Installed,
+    KeysStored,
+    Started,
+)
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.reference.registry.key_lifecycle import KeyLifecycle
 
 WRITES = 6
 

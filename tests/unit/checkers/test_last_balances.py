@@ -8,11 +8,11 @@ from random import Random
 
 import pytest
 
-from harness.checkers.objects import last_balances
-from harness.checkers.objects.transfer_subsets import has_subset, impossible_accounts
-from harness.checkers.run.availability import CATCH_UP
-from harness.history.operation import NEMESIS
 from reprise import Operation, Run, Verdict
+from reprise.harness.checkers.objects import last_balances
+from reprise.harness.checkers.objects.transfer_subsets import has_subset, impossible_accounts
+from reprise.harness.checkers.run.availability import CATCH_UP
+from reprise.harness.history.operation import NEMESIS
 
 
 def drawn(random: Random, accounts: str, count: int) -> list:

@@ -4,8 +4,8 @@ unsynced data.
 
 import zlib
 
-from cluster.ledger import LedgerRecord
-from harness.checkers.reference.durability.expected_image import LedgerImage, compare
+from reprise.cluster.ledger import LedgerRecord
+from reprise.harness.checkers.reference.durability.expected_image import LedgerImage, compare
 
 
 def taken(*operations) -> LedgerImage:

@@ -6,10 +6,14 @@ import zlib
 
 from checker_traces import TraceBuilder, history
 
-from cluster.ledger import LedgerPart, LedgerRecord
-from harness.checkers.checker import Run
-from harness.checkers.reference.durability.acknowledged import Durability
-from harness.checkers.reference.durability.disk_ledgers import PROMISES, LedgerChecker, SyncRecord
+from reprise.cluster.ledger import LedgerPart, LedgerRecord
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.reference.durability.acknowledged import Durability
+from reprise.harness.checkers.reference.durability.disk_ledgers import (
+    PROMISES,
+    LedgerChecker,
+    SyncRecord,
+)
 
 STORE = [
     ("mkdir", "g0", {}),

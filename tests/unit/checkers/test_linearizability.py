@@ -2,9 +2,9 @@
 
 import pytest
 from checker_traces import history, invariants, only
+from reprise.harness.check.first_release import MODELS, calls_by_key, search
 
-from harness.check.first_release import MODELS, calls_by_key, search
-from harness.check.run_checker import Linearizability
+from reprise.harness.check.run_checker import Linearizability
 
 
 def judged(*lines, model="register", steps_max=1_000_000):

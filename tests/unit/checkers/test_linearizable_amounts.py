@@ -5,12 +5,12 @@ import random
 import pytest
 from call_rows import calls
 
-from harness.checkers.linearizable import counter_increments
-from harness.checkers.linearizable.calls import Kind
-from harness.checkers.linearizable.certificate import order_of
-from harness.checkers.linearizable.judge import judge
-from harness.checkers.linearizable.search import Budget
-from harness.checkers.linearizable.verify import problem_with
+from reprise.harness.checkers.linearizable import counter_increments
+from reprise.harness.checkers.linearizable.calls import Kind
+from reprise.harness.checkers.linearizable.certificate import order_of
+from reprise.harness.checkers.linearizable.judge import judge
+from reprise.harness.checkers.linearizable.search import Budget
+from reprise.harness.checkers.linearizable.verify import problem_with
 
 ADD, READ = Kind.ADD, Kind.READ
 

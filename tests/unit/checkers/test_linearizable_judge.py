@@ -4,13 +4,13 @@ import numpy as np
 import pytest
 from call_rows import calls
 
-from harness.checkers.linearizable.calls import NIL, Kind
-from harness.checkers.linearizable.forced_order import inversions, number_values, uncovered
-from harness.checkers.linearizable.judge import judge
-from harness.checkers.linearizable.search import Budget, search
-from harness.checkers.linearizable.sequential import MODELS
-from harness.checkers.linearizable.verify import problem_with
-from harness.errors import HarnessError
+from reprise.harness.checkers.linearizable.calls import NIL, Kind
+from reprise.harness.checkers.linearizable.forced_order import inversions, number_values, uncovered
+from reprise.harness.checkers.linearizable.judge import judge
+from reprise.harness.checkers.linearizable.search import Budget, search
+from reprise.harness.checkers.linearizable.sequential import MODELS
+from reprise.harness.checkers.linearizable.verify import problem_with
+from reprise.harness.errors import HarnessError
 
 READ, WRITE, CAS, ADD = Kind.READ, Kind.WRITE, Kind.CAS, Kind.ADD
 INSERT, REMOVE, READ_LIST, APPEND = Kind.INSERT, Kind.REMOVE, Kind.READ_LIST, Kind.APPEND

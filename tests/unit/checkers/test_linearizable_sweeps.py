@@ -5,16 +5,16 @@ import tracemalloc
 import numpy as np
 import pytest
 
-from harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Kind
-from harness.checkers.linearizable.compiled import COMPILED
-from harness.checkers.linearizable.jit_driver import (
+from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Kind
+from reprise.harness.checkers.linearizable.compiled import COMPILED
+from reprise.harness.checkers.linearizable.jit_driver import (
     CONVICTING,
     WIDE_BREADTHS,
     JitSettings,
     linearize_just_in_time,
 )
-from harness.checkers.linearizable.judge import judge
-from harness.checkers.linearizable.search import Budget
+from reprise.harness.checkers.linearizable.judge import judge
+from reprise.harness.checkers.linearizable.search import Budget
 
 MEGABYTE = 1 << 20
 

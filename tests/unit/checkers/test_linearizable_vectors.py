@@ -8,13 +8,13 @@ import numpy as np
 import pytest
 from call_rows import calls
 
-from harness.checkers.linearizable.calls import NIL, Kind
-from harness.checkers.linearizable.judge import judge
-from harness.checkers.linearizable.search import Budget, search
-from harness.checkers.linearizable.search_driver import search_each_key
-from harness.checkers.linearizable.sequential import MODELS
-from harness.checkers.linearizable.vectors import independent_keys
-from harness.checkers.linearizable.verify import problem_with
+from reprise.harness.checkers.linearizable.calls import NIL, Kind
+from reprise.harness.checkers.linearizable.judge import judge
+from reprise.harness.checkers.linearizable.search import Budget, search
+from reprise.harness.checkers.linearizable.search_driver import search_each_key
+from reprise.harness.checkers.linearizable.sequential import MODELS
+from reprise.harness.checkers.linearizable.vectors import independent_keys
+from reprise.harness.checkers.linearizable.verify import problem_with
 
 MODEL = "multi-register"
 SEE, PUT, BOTH = Kind.READ_MANY, Kind.WRITE_MANY, Kind.TXN_MANY

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from cluster.trace import (
+from reprise.cluster.trace import (
     Applied,
     Committed,
     Event,
@@ -18,9 +18,9 @@ from cluster.trace import (
     Started,
     Stopped,
 )
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.reference.raft.liveness import Liveness
-from harness.history.operation import NEMESIS, Operation
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.reference.raft.liveness import Liveness
+from reprise.harness.history.operation import NEMESIS, Operation
 
 NODES = ("n1", "n2", "n3")
 HEALED_NS = 100

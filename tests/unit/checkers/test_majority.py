@@ -3,7 +3,7 @@
 import pytest
 from store_runs import NODES, SECOND, call, fault, refusals, run_of, start, stop
 
-from harness.checkers.run.majority import MajorityServes
+from reprise.harness.checkers.run.majority import MajorityServes
 
 CHECKER = MajorityServes(NODES, 30 * SECOND, 2 * SECOND, is_promised=True)
 N3_ALONE = "n1>n3 n3>n1 n2>n3 n3>n2"

@@ -2,13 +2,13 @@
 
 import pytest
 
-from cluster.masking.mask import Mask
-from cluster.telling_line import signed_message
-from harness.checkers.entries import is_covered
-from harness.checkers.finding import Finding
-from harness.checkers.signature import Cause
-from harness.records.night_causes import Memory, after_night
-from harness.records.night_evidence import Observation, Program, SeenCause
+from reprise.cluster.masking.mask import Mask
+from reprise.cluster.telling_line import signed_message
+from reprise.harness.checkers.entries import is_covered
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.records.night_causes import Memory, after_night
+from reprise.harness.records.night_evidence import Observation, Program, SeenCause
 
 
 def cause(line: str) -> Cause:

@@ -2,12 +2,12 @@
 
 from checker_traces import TraceBuilder, invariants
 
-from cluster.trace import Fault, Installed, Reconfigured, Started, Transferred
-from harness.checkers.memberships import Members, members_at
-from harness.checkers.reference.durability.acknowledged import Durability
-from harness.checkers.reference.raft.invariants import RaftChecker
-from harness.checkers.reference.registry.checker import RegistryModel
-from harness.checkers.run.crash_facts import CrashFacts
+from reprise.cluster.trace import Fault, Installed, Reconfigured, Started, Transferred
+from reprise.harness.checkers.memberships import Members, members_at
+from reprise.harness.checkers.reference.durability.acknowledged import Durability
+from reprise.harness.checkers.reference.raft.invariants import RaftChecker
+from reprise.harness.checkers.reference.registry.checker import RegistryModel
+from reprise.harness.checkers.run.crash_facts import CrashFacts
 
 FIVE = ("n1", "n2", "n3", "n4", "n5")
 

@@ -8,19 +8,19 @@ match their definitions.
 import pytest
 from checker_traces import history, only
 
-from harness.checkers.causal.consistency import CausalConsistency
-from harness.checkers.causal.guarantees import SessionGuarantees
-from harness.checkers.checker import check_safely
-from harness.checkers.objects.acyclic import topological_order
-from harness.checkers.objects.bank import Bank
-from harness.checkers.objects.counter_bounds import CounterBounds
-from harness.checkers.objects.fenced_lock import FencedLock
-from harness.checkers.objects.long_fork import LongFork
-from harness.checkers.objects.monotonic import Monotonic
-from harness.checkers.objects.set_full import SetFull
-from harness.checkers.objects.total_queue import TotalQueue
-from harness.checkers.objects.write_precedence import WritePrecedence
-from harness.checkers.partitioned_log.checker import LogOrder
+from reprise.harness.checkers.causal.consistency import CausalConsistency
+from reprise.harness.checkers.causal.guarantees import SessionGuarantees
+from reprise.harness.checkers.checker import check_safely
+from reprise.harness.checkers.objects.acyclic import topological_order
+from reprise.harness.checkers.objects.bank import Bank
+from reprise.harness.checkers.objects.counter_bounds import CounterBounds
+from reprise.harness.checkers.objects.fenced_lock import FencedLock
+from reprise.harness.checkers.objects.long_fork import LongFork
+from reprise.harness.checkers.objects.monotonic import Monotonic
+from reprise.harness.checkers.objects.set_full import SetFull
+from reprise.harness.checkers.objects.total_queue import TotalQueue
+from reprise.harness.checkers.objects.write_precedence import WritePrecedence
+from reprise.harness.checkers.partitioned_log.checker import LogOrder
 
 
 def judged(checker, *lines):

@@ -8,9 +8,9 @@ import numpy as np
 import pytest
 from call_histories import joined
 
-from harness.checkers.linearizable import compiled, search_driver
-from harness.checkers.linearizable.calls import Kind
-from harness.checkers.linearizable.search import Budget
+from reprise.harness.checkers.linearizable import compiled, search_driver
+from reprise.harness.checkers.linearizable.calls import Kind
+from reprise.harness.checkers.linearizable.search import Budget
 
 
 @pytest.fixture

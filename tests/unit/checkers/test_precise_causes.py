@@ -8,26 +8,26 @@ import msgspec
 import pytest
 from msgspec.structs import asdict, replace
 
-from cluster.backtraces import Crash, crash_behind
-from cluster.systems.system import System
-from cluster.telling_line import CAUGHT, signed_message, telling_line
-from cluster.trace import Backtrace, ExitExcused, Logged, Repaired, Stopped
-from cluster.worlds.system.log_search import find_matches
-from cluster.worlds.system.node import backtrace_of
-from commands.campaign.explore.program.accepted import Accepted, complete_entries
-from commands.campaign.explore.program.workplace import Ending
-from harness.checkers.acceptance import Acceptance
-from harness.checkers.checker import Run
-from harness.checkers.run.logged_errors import LoggedErrors
-from harness.checkers.run.rejoin import Rejoin
-from harness.checkers.run.unexpected_exits import UnexpectedExits
-from harness.checkers.signature import EXPLORE, Cause
-from harness.history.operation import NEMESIS, Operation
-from harness.records.crash_causes import REORDERED, CrashCause
-from harness.records.failure_cause import findings_of, main_cause, signatures_of
-from harness.records.night_causes import Memory, after_night
-from harness.records.night_evidence import Observation, Program, SeenCause
-from harness.verdict import judge, results
+from reprise.cluster.backtraces import Crash, crash_behind
+from reprise.cluster.systems.system import System
+from reprise.cluster.telling_line import CAUGHT, signed_message, telling_line
+from reprise.cluster.trace import Backtrace, ExitExcused, Logged, Repaired, Stopped
+from reprise.cluster.worlds.system.log_search import find_matches
+from reprise.cluster.worlds.system.node import backtrace_of
+from reprise.commands.campaign.explore.program.accepted import Accepted, complete_entries
+from reprise.commands.campaign.explore.program.workplace import Ending
+from reprise.harness.checkers.acceptance import Acceptance
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.run.logged_errors import LoggedErrors
+from reprise.harness.checkers.run.rejoin import Rejoin
+from reprise.harness.checkers.run.unexpected_exits import UnexpectedExits
+from reprise.harness.checkers.signature import EXPLORE, Cause
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.records.crash_causes import REORDERED, CrashCause
+from reprise.harness.records.failure_cause import findings_of, main_cause, signatures_of
+from reprise.harness.records.night_causes import Memory, after_night
+from reprise.harness.records.night_evidence import Observation, Program, SeenCause
+from reprise.harness.verdict import judge, results
 
 ROUGH = "errors: no-unexpected-failure (panic: no row)"
 IN_PAY, IN_SHIP = (f"{ROUGH[:-1]}, in main.{name})" for name in ("pay", "ship"))

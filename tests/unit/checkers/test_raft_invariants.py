@@ -4,8 +4,8 @@ name of the invariant.
 
 from checker_traces import TraceBuilder, invariants
 
-from cluster.trace import Fault, Installed, RoleChanged
-from harness.checkers.reference.raft.invariants import RaftChecker, RaftInvariants
+from reprise.cluster.trace import Fault, Installed, RoleChanged
+from reprise.harness.checkers.reference.raft.invariants import RaftChecker, RaftInvariants
 
 
 def judged(builder: TraceBuilder):

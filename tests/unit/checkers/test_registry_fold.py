@@ -2,10 +2,10 @@
 
 import pytest
 
-from cluster.reference.encryption.identity import node16
-from cluster.reference.encryption.payloads import Registration
-from harness.checkers.reference.raft.committed_log import EncryptionEntry
-from harness.checkers.reference.registry.reference_model import ReferenceRegistry
+from reprise.cluster.reference.encryption.identity import node16
+from reprise.cluster.reference.encryption.payloads import Registration
+from reprise.harness.checkers.reference.raft.committed_log import EncryptionEntry
+from reprise.harness.checkers.reference.registry.reference_model import ReferenceRegistry
 
 WRITER = 0x0123_4567_89AB_CDEF
 KEY = (1, node16(WRITER))

@@ -5,10 +5,10 @@ specification is reported by name.
 import pytest
 from checker_traces import COLLISION, ROLLBACK, TraceBuilder, history, invariants
 
-from cluster.reference.encryption.registry_rows import RegistryRow, encode_row
-from cluster.reference.machine.entries import encode_entry
-from cluster.trace import Applied, Fault, Stopped
-from harness.checkers.reference.registry.checker import RegistryModel
+from reprise.cluster.reference.encryption.registry_rows import RegistryRow, encode_row
+from reprise.cluster.reference.machine.entries import encode_entry
+from reprise.cluster.trace import Applied, Fault, Stopped
+from reprise.harness.checkers.reference.registry.checker import RegistryModel
 
 POISON = history("0 invoke propose_raw {}", "0 info propose_raw {}")
 

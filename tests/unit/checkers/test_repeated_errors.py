@@ -5,11 +5,11 @@ from types import SimpleNamespace
 import pytest
 from store_runs import NODES, SECOND, refusals, run_of, stop
 
-from cluster.systems.system import System
-from cluster.worlds.system.node import NodeSlot, matches
-from harness.checkers.run.logged_errors import LoggedErrors
-from harness.checkers.run.majority import MajorityServes
-from harness.verdict import judge
+from reprise.cluster.systems.system import System
+from reprise.cluster.worlds.system.node import NodeSlot, matches
+from reprise.harness.checkers.run.logged_errors import LoggedErrors
+from reprise.harness.checkers.run.majority import MajorityServes
+from reprise.harness.verdict import judge
 
 CAUGHT = (
     'ERROR tick\nTraceback (most recent call last):\n  File "raft.py", line 3, in tick\n    f()\n'

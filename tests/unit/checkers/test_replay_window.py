@@ -3,17 +3,17 @@
 import pytest
 from msgspec.structs import replace
 
-from cluster.crash_points import ALL_POINTS
-from cluster.trace import Applied, Fault, Stopped
-from commands.campaign.reference.main_job import MAIN_JOB, as_main_job
-from commands.campaign.reference.simulation import simulate
-from commands.campaign.subjects.catalogue import subject_of
-from commands.cli import main
-from harness.checkers.checker import Run
-from harness.checkers.reference.replay_window import ReplayWindow
-from harness.scenario import Scenario
-from reports.reference.window_picture import window_picture
-from workloads.reference import registry
+from reprise.cluster.crash_points import ALL_POINTS
+from reprise.cluster.trace import Applied, Fault, Stopped
+from reprise.commands.campaign.reference.main_job import MAIN_JOB, as_main_job
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.commands.cli import main
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.reference.replay_window import ReplayWindow
+from reprise.harness.scenario import Scenario
+from reprise.reports.reference.window_picture import window_picture
+from reprise.workloads.reference import registry
 
 
 def applied(incarnation, index, node="n1", decision="kv"):
@@ -84,7 +84,7 @@ def test_every_part_of_the_main_job_aims_that_kill_and_needs_it(world):
 def test_the_main_job_does_not_pass_if_its_aim_fails(seed, tmp_path, monkeypatch, capsys):
     """One seed does not, and neither do many."""
     monkeypatch.setattr(registry, "aimed_kill", lambda _nodes, then, **_rows: then)
-    monkeypatch.setattr("commands.campaign.search.choices.MAIN_JOB_SEEDS", 1)
+    monkeypatch.setattr("reprise.commands.campaign.search.choices.MAIN_JOB_SEEDS", 1)
     monkeypatch.setattr("os.cpu_count", lambda: 1)  # a worker would not have these patches
     calm = ["--world", "sim", "--nemesis", "none", "-o", "poison=none", "--time-limit", "1"]
 

@@ -18,17 +18,17 @@ from store_runs import (
     stop,
 )
 
-from commands.cli.tested_lines import MAIN_LINES, with_fewer_ticks
-from harness.checkers.run.node_agreement import NodeAgreement
-from harness.checkers.run.replica_outlook import complaints
-from harness.checkers.run.rollbacks import Rollbacks
-from harness.checkers.run.synced_writes import SyncedWrites
-from harness.checkers.run.unexpected_exits import UnexpectedExits
-from harness.checkers.stored_traits import as_stored
-from harness.checkers.traits import Traits
-from harness.history.operation import Operation
-from harness.runner.node_states import keep_changing
-from reports.guarantees import guarantees
+from reprise.commands.cli.tested_lines import MAIN_LINES, with_fewer_ticks
+from reprise.harness.checkers.run.node_agreement import NodeAgreement
+from reprise.harness.checkers.run.replica_outlook import complaints
+from reprise.harness.checkers.run.rollbacks import Rollbacks
+from reprise.harness.checkers.run.synced_writes import SyncedWrites
+from reprise.harness.checkers.run.unexpected_exits import UnexpectedExits
+from reprise.harness.checkers.stored_traits import as_stored
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.history.operation import Operation
+from reprise.harness.runner.node_states import keep_changing
+from reprise.reports.guarantees import guarantees
 
 
 def test_a_difference_at_a_calm_is_a_finding_although_the_nodes_agree_later():

@@ -7,20 +7,20 @@ from cheating_store import Data, Store, run_store
 from memory_system import InMemory
 from msgspec.structs import replace
 
-from cluster.systems.system import System
-from cluster.trace import Logged, Stopped
-from cluster.worlds.system.log_search import find_matches, first_of_each_error
-from cluster.worlds.system.node import started
-from commands.campaign.systems.services import excusing_exits
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import EVIDENCE_MAX, capped, finding
-from harness.checkers.traits import Traits
-from harness.history.operation import NEMESIS, Operation
-from harness.records.cause_groups import signatures_in
-from harness.records.failure_cause import Cause, causes_of, fails_for, other_causes
-from harness.runner.timeouts import RecoveryLimits
-from harness.verdict import judge, results
-from workloads.on_systems import node_checkers
+from reprise.cluster.systems.system import System
+from reprise.cluster.trace import Logged, Stopped
+from reprise.cluster.worlds.system.log_search import find_matches, first_of_each_error
+from reprise.cluster.worlds.system.node import started
+from reprise.commands.campaign.systems.services import excusing_exits
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import EVIDENCE_MAX, capped, finding
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.records.cause_groups import signatures_in
+from reprise.harness.records.failure_cause import Cause, causes_of, fails_for, other_causes
+from reprise.harness.runner.timeouts import RecoveryLimits
+from reprise.harness.verdict import judge, results
+from reprise.workloads.on_systems import node_checkers
 
 END_NS = 100
 TORN = "cannot start: torn record at byte {}"

@@ -2,7 +2,7 @@
 
 import pytest
 
-from harness.check.stale_read import find_stale_read
+from reprise.harness.check.stale_read import find_stale_read
 
 
 def operation(f, value, called, returned, kind="ok"):

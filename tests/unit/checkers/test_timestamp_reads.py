@@ -3,11 +3,11 @@
 import pytest
 from checker_traces import TraceBuilder
 
-from cluster.reference.machine.entries import encode_entry, encode_lease_payload
-from cluster.reference.machine.kv_requests import KvRequest, encode_kv
-from harness.checkers.checker import Run
-from harness.checkers.reference.mvcc.timestamp_reads import TimestampReads
-from harness.history.operation import Operation
+from reprise.cluster.reference.machine.entries import encode_entry, encode_lease_payload
+from reprise.cluster.reference.machine.kv_requests import KvRequest, encode_kv
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.reference.mvcc.timestamp_reads import TimestampReads
+from reprise.harness.history.operation import Operation
 
 CEILING_MS = 1000
 FIRST = CEILING_MS << 16

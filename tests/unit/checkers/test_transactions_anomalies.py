@@ -4,7 +4,7 @@ import pytest
 from transaction_anomalies import LISTS, OK, REGISTERS, append, read, write
 from transaction_histories import at_once, names, of_one_process, one_by_one, placed, verdict
 
-from harness.checkers.transactions import cycles
+from reprise.harness.checkers.transactions import cycles
 
 
 @pytest.mark.parametrize("case", LISTS)

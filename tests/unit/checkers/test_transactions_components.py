@@ -4,13 +4,13 @@ import numpy as np
 import pytest
 from transaction_histories import one_by_one
 
-from harness.checkers.transactions.cycle_candidates import (
+from reprise.harness.checkers.transactions.cycle_candidates import (
     components,
     find_cycle_candidates,
     forward_order,
 )
-from harness.checkers.transactions.graph import WW, EdgeBuilder
-from harness.checkers.transactions.history import load
+from reprise.harness.checkers.transactions.graph import WW, EdgeBuilder
+from reprise.harness.checkers.transactions.history import load
 
 
 def graph(count, *edges):

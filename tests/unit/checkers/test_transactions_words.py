@@ -6,21 +6,21 @@ from itertools import pairwise
 import pytest
 from transaction_histories import at_once, one_by_one, verdict
 
-from harness.checkers.checker import Run
-from harness.checkers.transactions.history import load
-from harness.checkers.transactions.judge import Isolation, find_anomalies
-from harness.checkers.transactions.lattice import (
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.transactions.history import load
+from reprise.harness.checkers.transactions.judge import Isolation, find_anomalies
+from reprise.harness.checkers.transactions.lattice import (
     ANOMALIES,
     MODELS,
     canonical_model,
     forbidden_by,
     ruled_out,
 )
-from harness.checkers.transactions.picture import render_svg
-from harness.checkers.transactions.versions import Writes
-from harness.errors import UserMistake
-from harness.history.columns import Misfit
-from harness.history.operation import Operation
+from reprise.harness.checkers.transactions.picture import render_svg
+from reprise.harness.checkers.transactions.versions import Writes
+from reprise.harness.errors import UserMistake
+from reprise.harness.history.columns import Misfit
+from reprise.harness.history.operation import Operation
 
 FRACTURED = [
     ("ok", [["append", "x", 1], ["append", "y", 1]]),

@@ -3,8 +3,8 @@
 import pytest
 from checker_traces import history, only
 
-from harness.checkers.signature import cause_in, rough_cause_in
-from workloads.system_promises import PROMISES
+from reprise.harness.checkers.signature import cause_in, rough_cause_in
+from reprise.workloads.system_promises import PROMISES
 
 
 def verdict_of(promise, *ends):

@@ -3,7 +3,7 @@
 import pytest
 from store_runs import NODES, SECOND, fault
 
-from harness.checkers.run.healthy_majority import undisturbed
+from reprise.harness.checkers.run.healthy_majority import undisturbed
 
 
 @pytest.mark.parametrize(

@@ -3,8 +3,8 @@
 import pytest
 from checker_traces import TraceBuilder, invariants
 
-from cluster.trace import Fault
-from harness.checkers.run.unexpected_exits import UnexpectedExits
+from reprise.cluster.trace import Fault
+from reprise.harness.checkers.run.unexpected_exits import UnexpectedExits
 
 
 def disk(builder, node, action):

@@ -3,7 +3,7 @@
 import pytest
 from checker_traces import history, only
 
-from harness.check.run_checker import LinearizableObject
+from reprise.harness.check.run_checker import LinearizableObject
 
 NAMES = {"queue": ("enqueue", "dequeue"), "stack": ("push", "pop")}
 UNKNOWN = 40

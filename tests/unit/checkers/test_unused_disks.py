@@ -2,9 +2,9 @@
 
 import pytest
 
-from cluster.trace import Stopped, WorkLost
-from harness.checkers.checker import Run
-from harness.checkers.run.unused_disks import FILES, NEEDS_CONTROL, NOT_FSYNCED, UnusedDisks
+from reprise.cluster.trace import Stopped, WorkLost
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.run.unused_disks import FILES, NEEDS_CONTROL, NOT_FSYNCED, UnusedDisks
 
 
 @pytest.mark.parametrize(

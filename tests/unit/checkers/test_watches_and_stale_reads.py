@@ -6,9 +6,9 @@ from typing import Any
 
 import pytest
 
-from harness.checkers.run.availability import CATCH_UP
-from harness.history.operation import NEMESIS
 from reprise import Checker, DurableRegisters, Operation, Run, Watch
+from reprise.harness.checkers.run.availability import CATCH_UP
+from reprise.harness.history.operation import NEMESIS
 
 Call = tuple[str, str, Any, Any]
 """f, outcome, argument and result."""

@@ -3,16 +3,16 @@
 import pytest
 from msgspec.structs import replace
 
-from cluster.trace import Stopped
-from cluster.worlds.look import Connection
-from cluster.worlds.system.node import started
-from cluster.worlds.system.open_connections import rows_in, view_of
-from harness.checkers.acceptance import Acceptance
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.finding import Finding
-from harness.checkers.traits import Traits
-from harness.records.explanation import Frame
-from harness.records.stuck_nodes import SeenNode, SeenThread, telling, waits_of, with_waits
+from reprise.cluster.trace import Stopped
+from reprise.cluster.worlds.look import Connection
+from reprise.cluster.worlds.system.node import started
+from reprise.cluster.worlds.system.open_connections import rows_in, view_of
+from reprise.harness.checkers.acceptance import Acceptance
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.records.explanation import Frame
+from reprise.harness.records.stuck_nodes import SeenNode, SeenThread, telling, waits_of, with_waits
 
 S = 1_000_000_000
 LIVE = Connection(peer="db-1", port=6379, quiet_since_ns=2 * S)

@@ -6,8 +6,8 @@ from pathlib import Path
 
 import pytest
 
-from commands.cli import check
-from harness.checkers.linearizable import compiled
+from reprise.commands.cli import check
+from reprise.harness.checkers.linearizable import compiled
 
 
 @pytest.fixture(autouse=True)

@@ -12,13 +12,13 @@ from xml.dom import minidom
 
 import pytest
 
-from commands.cli import check, main
-from commands.cli.exit_codes import Exit
-from harness import text_files
-from harness.formats import edn, jepsen_edn, source
-from harness.formats.catalogue import detect, load_operations
-from reports.night_page import render_junit, render_summary
-from reports.night_summary import NightRow, NightView
+from reprise.commands.cli import check, main
+from reprise.commands.cli.exit_codes import Exit
+from reprise.harness import text_files
+from reprise.harness.formats import edn, jepsen_edn, source
+from reprise.harness.formats.catalogue import detect, load_operations
+from reprise.reports.night_page import render_junit, render_summary
+from reprise.reports.night_summary import NightRow, NightView
 
 ASK = "{:process 0 :type :invoke :f :read :value nil}\n"
 ODD = "\x1b[31m\x1b]0;title\x07\x9b2J\r\x7f\u202e\uffff"

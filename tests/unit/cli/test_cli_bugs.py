@@ -7,10 +7,10 @@ import json
 import msgspec
 import pytest
 
-from cluster.reference.bugs.catalogue import CATALOGUE, PENDING
-from commands.campaign.search.reference.bug_score import BugScore, search_bug
-from commands.cli.error_handling import run_command
-from commands.cli.reference import bugs as bugs_command
+from reprise.cluster.reference.bugs.catalogue import CATALOGUE, PENDING
+from reprise.commands.campaign.search.reference.bug_score import BugScore, search_bug
+from reprise.commands.cli.error_handling import run_command
+from reprise.commands.cli.reference import bugs as bugs_command
 
 
 def score_of(**found):
@@ -47,7 +47,8 @@ def test_the_list_as_json_holds_the_scenarios(capsys):
 def test_a_missed_bug_is_an_exit_of_one(second, status, capsys, monkeypatch, tmp_path):
     """The sum goes to standard output as JSON and into a file of the store."""
     monkeypatch.setattr(
-        "commands.campaign.search.reference.bug_score.search_bug", score_of(K_9=True, K_13=second)
+        "reprise.commands.campaign.search.reference.bug_score.search_bug",
+        score_of(K_9=True, K_13=second),
     )
     asked = ["bugs", "score", "--only", "K-9,K-13", "--jobs", "1", "--store", str(tmp_path)]
     assert run_command([*asked, "--json", "--quiet"]) == status
@@ -84,7 +85,7 @@ def test_the_score_is_kept_under_the_version_of_the_code():
 def test_a_score_is_printed_as_a_table(capsys, monkeypatch, tmp_path):
     """One row for each family of bugs, and the sum."""
     monkeypatch.setattr(
-        "commands.campaign.search.reference.bug_score.search_bug",
+        "reprise.commands.campaign.search.reference.bug_score.search_bug",
         score_of(R_A1=True, R_A3=False, P42=True),
     )
     asked = ["bugs", "score", "--only", "R-A1,R-A3,P42", "--jobs", "1", "--store", str(tmp_path)]

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from commands.campaign.subjects.single_run import run_seed
-from commands.cli import main
-from commands.cli.output import print_reproduction
-from harness.scenario import Scenario
-from harness.store import Store
+from reprise.commands.campaign.subjects.single_run import run_seed
+from reprise.commands.cli import main
+from reprise.commands.cli.output import print_reproduction
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import Store
 
 
 @pytest.fixture(scope="module")

@@ -11,9 +11,9 @@ from pathlib import Path
 import pytest
 from object_histories import INVALID
 
-from commands.cli import main
-from commands.cli.exit_codes import Exit
-from harness.check.models import JUDGES
+from reprise.commands.cli import main
+from reprise.commands.cli.exit_codes import Exit
+from reprise.harness.check.models import JUDGES
 
 STALE = (
     "0\t:invoke\t:write\t1\n0\t:ok\t:write\t1\n"
@@ -269,7 +269,7 @@ def test_simulation_needs_no_columns() -> None:
     """Everything that a simulated run loads does without numpy."""
     script = (
         "import sys\nimport commands.campaign.search.job, commands.campaign.reference.simulation, "
-        "workloads.catalogue\n"
+        "reprise.workloads.catalogue\n"
         "assert 'numpy' not in sys.modules"
     )
 

@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from commands.cli import main
-from commands.cli.exit_codes import Exit
+from reprise.commands.cli import main
+from reprise.commands.cli.exit_codes import Exit
 
 STALE = """\
 {:process 0, :type :invoke, :f :write, :value "Zoë"}
@@ -285,7 +285,7 @@ def test_out_of_memory_is_said(tmp_path: Path, monkeypatch, capsys) -> None:
     def exhausted(*_: object, **__: object) -> None:
         raise MemoryError
 
-    monkeypatch.setattr("harness.check.request.load_columns", exhausted)
+    monkeypatch.setattr("reprise.harness.check.request.load_columns", exhausted)
     path = tmp_path / "history.edn"
     path.write_text(STALE)
 

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from commands.cli import main
-from commands.cli.exit_codes import Exit
+from reprise.commands.cli import main
+from reprise.commands.cli.exit_codes import Exit
 
 WORD = struct.Struct("<Q")
 DBCOP = WORD.pack(0) * 5 + WORD.pack(0) * 3

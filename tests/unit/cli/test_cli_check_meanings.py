@@ -9,11 +9,11 @@ import json
 import pytest
 
 import reprise
-from commands.cli import main
-from commands.cli.exit_codes import Exit
-from harness.check.run_checker import LinearizableObject
-from harness.checkers.checker import Run
-from harness.formats.catalogue import load_operations
+from reprise.commands.cli import main
+from reprise.commands.cli.exit_codes import Exit
+from reprise.harness.check.run_checker import LinearizableObject
+from reprise.harness.checkers.checker import Run
+from reprise.harness.formats.catalogue import load_operations
 
 
 def edn(steps: str) -> str:

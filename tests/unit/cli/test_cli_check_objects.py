@@ -8,8 +8,8 @@ from pathlib import Path
 import pytest
 from object_histories import INVALID, one_by_one
 
-from commands.cli import main
-from commands.cli.exit_codes import Exit
+from reprise.commands.cli import main
+from reprise.commands.cli.exit_codes import Exit
 
 
 @pytest.fixture

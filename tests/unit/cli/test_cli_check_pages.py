@@ -10,8 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from commands.cli import check_file, main
-from commands.cli.exit_codes import Exit
+from reprise.commands.cli import check_file, main
+from reprise.commands.cli.exit_codes import Exit
 
 SKEW = """\
 {:index 0, :type :invoke, :process 0, :f :txn, :value [[:r :x nil] [:append :y 1]]}

@@ -6,7 +6,7 @@ from typing import Any
 
 import pytest
 
-from commands.cli.world_comparison import compare, print_comparison
+from reprise.commands.cli.world_comparison import compare, print_comparison
 
 
 def summary(world: str, valid: Any, **facts: Any) -> dict[str, Any]:

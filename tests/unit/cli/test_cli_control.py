@@ -14,29 +14,29 @@ from pathlib import Path, PurePath
 
 import pytest
 
-from cluster import command_name
-from cluster.worlds.control_container import FOLDERS, NO_SHARING, VOLUME
-from cluster.worlds.errors import HostUnfit, WorldMissing, WorldUnavailable
-from cluster.worlds.hosts.docker.engine_paths import EnginePaths
-from cluster.worlds.platforms import CONTROL_INSTEAD
-from commands.campaign.control.own_files import library_files, program_files
-from commands.campaign.control.ownership import hand_over, writing_for
-from commands.campaign.control.request import (
+from reprise.cluster import command_name
+from reprise.cluster.worlds.control_container import FOLDERS, NO_SHARING, VOLUME
+from reprise.cluster.worlds.errors import HostUnfit, WorldMissing, WorldUnavailable
+from reprise.cluster.worlds.hosts.docker.engine_paths import EnginePaths
+from reprise.cluster.worlds.platforms import CONTROL_INSTEAD
+from reprise.commands.campaign.control.own_files import library_files, program_files
+from reprise.commands.campaign.control.ownership import hand_over, writing_for
+from reprise.commands.campaign.control.request import (
     Request,
     kept_variables,
     passed_variables,
     run_options,
     shared_folders,
 )
-from commands.campaign.run.storing import command_of
-from commands.campaign.run.world_errors import remedies_for
-from commands.cli import main
-from harness import manual
-from harness.errors import UserMistake
-from harness.run_result import RunResult
-from harness.scenario import Scenario
-from harness.store import RunFolder
-from reports.verdicts import shrink_command
+from reprise.commands.campaign.run.storing import command_of
+from reprise.commands.campaign.run.world_errors import remedies_for
+from reprise.commands.cli import main
+from reprise.harness import manual
+from reprise.harness.errors import UserMistake
+from reprise.harness.run_result import RunResult
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import RunFolder
+from reprise.reports.verdicts import shrink_command
 from tests.unit.cli.test_other_systems import MACOS
 
 USER, GROUP = OWNER = (4711, 4712)
@@ -120,8 +120,8 @@ def outside(tmp_path: Path, of_docker: int, stdout: int = subprocess.PIPE, of_pr
     (tmp_path / "docker").write_text(f"#!/bin/sh\ncase $1 in {answers} esac")
     (tmp_path / "docker").chmod(0o755)
     script = MACOS.partition("if __name__")[0] + (
-        "sys.modules['docker'] = sys.modules['cluster.worlds.linux'] = None\n"
-        "from commands.cli import main; sys.exit(main())"
+        "sys.modules['docker'] = sys.modules['reprise.cluster.worlds.linux'] = None\n"
+        "from reprise.commands.cli import main; sys.exit(main())"
     )
 
     return subprocess.run(
@@ -172,7 +172,7 @@ def test_pages_of_the_manual_are_named_as_outside(monkeypatch, tmp_path: Path) -
     """The container has them in a folder of its image."""
     outside(tmp_path, 0)
     variables = json.loads((tmp_path / "request").read_text())["variables"]
-    page = manual.HOME / "docs/systems.md"
+    page = manual.ROOT / "docs/systems.md"
     (tmp_path / "docs").symlink_to(page.parent)
     monkeypatch.setattr(manual, "MANUAL_OUTSIDE", variables[command_name.CONTROL_MANUAL])
     monkeypatch.setattr(manual, "IN_CHECKOUT", False)
@@ -218,8 +218,10 @@ def test_only_a_refusal_that_it_would_end_names_it() -> None:
 def test_advice_from_inside_works_outside(monkeypatch, tmp_path) -> None:
     """A package must go into the image, and no command gets the word control twice."""
     (tmp_path / "command").write_text("reprise control")
-    monkeypatch.setattr("cluster.systems.missing_library.CONTROL_FILE", tmp_path / "command")
-    monkeypatch.setattr("commands.campaign.run.world_errors.IN_CONTROL_CONTAINER", True)
+    monkeypatch.setattr(
+        "reprise.cluster.systems.missing_library.CONTROL_FILE", tmp_path / "command"
+    )
+    monkeypatch.setattr("reprise.commands.campaign.run.world_errors.IN_CONTROL_CONTAINER", True)
     monkeypatch.setattr(command_name, "CALLED", "reprise control")
 
     remedy = remedies_for(HostUnfit("no tool", "apt-get install tool"))

@@ -8,11 +8,11 @@ from pathlib import Path
 
 import pytest
 
-from commands.campaign.subjects.single_run import run_seed
-from commands.cli import main
-from commands.cli.exit_codes import Exit
-from harness.scenario import Scenario
-from harness.store import Store
+from reprise.commands.campaign.subjects.single_run import run_seed
+from reprise.commands.cli import main
+from reprise.commands.cli.exit_codes import Exit
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import Store
 
 Damage = Callable[[Path], object]
 

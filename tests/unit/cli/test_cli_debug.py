@@ -10,12 +10,12 @@ from pathlib import Path
 
 import pytest
 
-from cluster.reference.node import recovery
-from cluster.worlds.reference.simulator.network import Network
-from commands.cli import main
-from harness.records.explanation import EXPLANATION_FILE
-from harness.store import open_run
-from reports.loading import write_report
+from reprise.cluster.reference.node import recovery
+from reprise.cluster.worlds.reference.simulator.network import Network
+from reprise.commands.cli import main
+from reprise.harness.records.explanation import EXPLANATION_FILE
+from reprise.harness.store import open_run
+from reprise.reports.loading import write_report
 
 pytestmark = pytest.mark.slow
 

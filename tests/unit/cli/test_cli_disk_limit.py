@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from commands.cli.output import print_summary
+from reprise.commands.cli.output import print_summary
 
 
 @pytest.mark.parametrize(

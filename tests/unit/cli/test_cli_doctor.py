@@ -11,11 +11,11 @@ from pathlib import Path
 
 import pytest
 
-from cluster.worlds.errors import WorldMissing
-from cluster.worlds.linux.cleanup import start_ticks
-from commands.campaign.doctor import examination, parts, probe_process
-from commands.campaign.doctor.probe_process import Outcome, Probe, run_probes
-from commands.cli import main
+from reprise.cluster.worlds.errors import WorldMissing
+from reprise.cluster.worlds.linux.cleanup import start_ticks
+from reprise.commands.campaign.doctor import examination, parts, probe_process
+from reprise.commands.campaign.doctor.probe_process import Outcome, Probe, run_probes
+from reprise.commands.cli import main
 
 pytestmark = pytest.mark.slow
 

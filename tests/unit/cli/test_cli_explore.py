@@ -6,7 +6,7 @@ import json
 
 import pytest
 
-from commands.cli import main
+from reprise.commands.cli import main
 
 
 @pytest.mark.slow

@@ -11,18 +11,18 @@ from pathlib import Path
 
 import pytest
 
-import reports
 import reprise
-from commands.campaign import extras
-from commands.campaign.nightly.plan import PlanContext, load_plan
-from commands.campaign.project import extensions
-from commands.campaign.subjects.reference.subject import USUAL
-from commands.cli import main
-from commands.cli.options import known
-from harness import fetching
-from harness.checkers.linearizable import compiled
-from harness.store import RunFolder
-from harness.user_files import load_module
+from reprise import reports
+from reprise.commands.campaign import extras
+from reprise.commands.campaign.nightly.plan import PlanContext, load_plan
+from reprise.commands.campaign.project import extensions
+from reprise.commands.campaign.subjects.reference.subject import USUAL
+from reprise.commands.cli import main
+from reprise.commands.cli.options import known
+from reprise.harness import fetching
+from reprise.harness.checkers.linearizable import compiled
+from reprise.harness.store import RunFolder
+from reprise.harness.user_files import load_module
 
 ROOT = Path(__file__).parents[3]
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
@@ -58,7 +58,7 @@ def test_a_missing_extra_is_refused_before_the_run(bare, capsys, words, extra) -
 @pytest.mark.slow
 def test_without_the_cipher_the_main_job_runs_and_names_that_gap(bare, monkeypatch, capsys):
     """It says how to get the extra."""
-    monkeypatch.setattr("commands.campaign.search.choices.MAIN_JOB_SEEDS", 2)
+    monkeypatch.setattr("reprise.commands.campaign.search.choices.MAIN_JOB_SEEDS", 2)
 
     assert main(["run", "--world", "sim", "--time-limit", "1"]) == 0
     printed = capsys.readouterr()

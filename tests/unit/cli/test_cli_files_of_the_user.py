@@ -4,9 +4,9 @@ import shutil
 
 import pytest
 
-from commands.campaign.repeating.changed_files import saving_changed_files
-from commands.cli import main
-from harness.store import withheld_rights
+from reprise.commands.campaign.repeating.changed_files import saving_changed_files
+from reprise.commands.cli import main
+from reprise.harness.store import withheld_rights
 
 HISTORY = "0 :invoke :write 1\n0 :ok :write 1\n"
 

@@ -11,9 +11,9 @@ from typing import Any
 import click
 import pytest
 
-from commands.cli import error_handling, main
-from commands.cli.exit_codes import Exit, exit_for
-from harness.errors import UserMistake
+from reprise.commands.cli import error_handling, main
+from reprise.commands.cli.exit_codes import Exit, exit_for
+from reprise.harness.errors import UserMistake
 
 
 @pytest.fixture

@@ -5,14 +5,14 @@ from importlib import import_module
 
 import pytest
 
-from commands.cli import main, run
-from commands.cli.error_handling import COMMANDS
+from reprise.commands.cli import main, run
+from reprise.commands.cli.error_handling import COMMANDS
 
 
 @pytest.mark.parametrize("name", COMMANDS)
 def test_each_help_opens_with_an_example_that_has_its_options(name, capsys):
     """Subcommands have their own."""
-    top = import_module(f"commands.cli.{name}").command
+    top = import_module(f"reprise.commands.cli.{name}").command
     below = getattr(top, "commands", {})
     for path in ([name], *([name, one] for one in below)):
         assert main([*path, "--help"]) == 0

@@ -4,10 +4,10 @@ from pathlib import Path
 
 import pytest
 
-from cluster.systems.compose.reader import check
-from cluster.systems.compose.surroundings import Surroundings
-from commands.cli import main
-from commands.cli.exit_codes import Exit
+from reprise.cluster.systems.compose.reader import check
+from reprise.cluster.systems.compose.surroundings import Surroundings
+from reprise.commands.cli import main
+from reprise.commands.cli.exit_codes import Exit
 
 
 @pytest.fixture(autouse=True)

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from node_lab import MS, Lab, write_out
 
-from commands.cli import main
+from reprise.commands.cli import main
 
 SIDECAR = {
     "version": 2,

@@ -3,9 +3,9 @@
 import pytest
 import yaml
 
-from cluster.systems.compose import loading
-from commands.cli import main
-from commands.cli.system_lines import with_system_line
+from reprise.cluster.systems.compose import loading
+from reprise.commands.cli import main
+from reprise.commands.cli.system_lines import with_system_line
 
 SCENARIO = """workload = "set"  # nodes = [
 nodes = 3
@@ -149,7 +149,9 @@ def test_a_mistake_in_python_or_in_a_compose_file_names_its_line(
     (file := tmp_path / name).write_text(text)
     monkeypatch.setattr(loading, "resolved", lambda _: yaml.safe_load(text))
     monkeypatch.setattr(loading, "images_of", lambda _: {"db": {"Id": "1"}})
-    monkeypatch.setattr("commands.campaign.project.systems.with_test_commands", lambda one: one)
+    monkeypatch.setattr(
+        "reprise.commands.campaign.project.systems.with_test_commands", lambda one: one
+    )
 
     assert main(["run", "set", "--system", str(file), "--store", str(tmp_path / "store")]) == 254
     assert capsys.readouterr().err.startswith(f"reprise: {file}: line {line}: ")

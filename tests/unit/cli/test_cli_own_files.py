@@ -5,8 +5,8 @@ from pathlib import Path
 
 import pytest
 
-from commands.cli import main
-from commands.cli.exit_codes import Exit
+from reprise.commands.cli import main
+from reprise.commands.cli.exit_codes import Exit
 
 WRITE_SKEW = """
 {:process 0 :type :invoke :f :txn :value [[:r 1 nil] [:append 2 1]]}

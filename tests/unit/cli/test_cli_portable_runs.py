@@ -11,8 +11,8 @@ from pathlib import Path
 
 import pytest
 
-from commands.cli import main
-from reports.verdicts import portable_command
+from reprise.commands.cli import main
+from reprise.reports.verdicts import portable_command
 
 pytestmark = pytest.mark.slow
 

@@ -8,7 +8,7 @@ from queue import SimpleQueue
 
 import pytest
 
-from commands.cli.progress import PLAIN_LINE_INTERVAL_NS, PlainProgress, progress, ticking
+from reprise.commands.cli.progress import PLAIN_LINE_INTERVAL_NS, PlainProgress, progress, ticking
 
 
 def test_plain_lines_come_now_and_then() -> None:
@@ -77,7 +77,7 @@ def test_results_have_standard_output_for_themselves(capsys: pytest.CaptureFixtu
 
 def test_a_search_shows_that_time_passes_before_any_seed_has_ended(monkeypatch) -> None:
     """The line has the seconds of the budget."""
-    monkeypatch.setattr("commands.cli.progress._FIRST_TICK_S", 0)
+    monkeypatch.setattr("reprise.commands.cli.progress._FIRST_TICK_S", 0)
     lines: SimpleQueue[str] = SimpleQueue()
     bar = PlainProgress("searching", 0, io.StringIO())
     monkeypatch.setattr(bar, "say", lines.put)

@@ -6,10 +6,10 @@ import pytest
 from key_lab import LIFE, change, lab_with_keys, settled
 from node_lab import Lab, write_out
 
-from cluster.reference.encryption.sidecar import SIDECAR_NAME
-from cluster.reference.node.halted import NodeHalted
-from commands.cli.reference.repair import command
-from harness.errors import UserMistake
+from reprise.cluster.reference.encryption.sidecar import SIDECAR_NAME
+from reprise.cluster.reference.node.halted import NodeHalted
+from reprise.commands.cli.reference.repair import command
+from reprise.harness.errors import UserMistake
 
 OTHER_USER = 12345
 

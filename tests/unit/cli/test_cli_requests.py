@@ -9,13 +9,19 @@ from typing import Any
 import click
 import pytest
 
-from commands.campaign.search import job
-from commands.campaign.search.planner import SearchMode
-from commands.cli import main
-from commands.cli.options import Request, known, output_options, request_from, scenario_options
-from commands.cli.parameter_types import LIST, unknown_name
-from commands.cli.scenarios import scenarios_from
-from harness.errors import UserMistake
+from reprise.commands.campaign.search import job
+from reprise.commands.campaign.search.planner import SearchMode
+from reprise.commands.cli import main
+from reprise.commands.cli.options import (
+    Request,
+    known,
+    output_options,
+    request_from,
+    scenario_options,
+)
+from reprise.commands.cli.parameter_types import LIST, unknown_name
+from reprise.commands.cli.scenarios import scenarios_from
+from reprise.harness.errors import UserMistake
 
 
 @pytest.fixture

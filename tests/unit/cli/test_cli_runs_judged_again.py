@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from commands.cli import main
-from commands.cli.exit_codes import Exit
-from workloads.catalogue import ON_REFERENCE
+from reprise.commands.cli import main
+from reprise.commands.cli.exit_codes import Exit
+from reprise.workloads.catalogue import ON_REFERENCE
 
 MODELS = {
     "register": {"linearizable": ["register", "--independent"]},

@@ -4,10 +4,10 @@ import json
 
 import pytest
 
-from cluster.trace import Restored
-from commands.cli import main
-from commands.cli.exit_codes import Exit
-from harness.store import RunFolder
+from reprise.cluster.trace import Restored
+from reprise.commands.cli import main
+from reprise.commands.cli.exit_codes import Exit
+from reprise.harness.store import RunFolder
 
 
 def jsonl(*calls):

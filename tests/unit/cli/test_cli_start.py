@@ -45,7 +45,7 @@ def test_the_help_of_small_commands_loads_neither_scenarios_nor_the_store() -> N
     script = (
         "import sys\nfrom commands.cli import main\n"
         "for name in 'inspect lint replay report serve shrink'.split(): main([name, '--help'])\n"
-        "print('LOADED', {'harness.scenario', 'harness.store'} & set(sys.modules))"
+        "print('LOADED', {'reprise.harness.scenario', 'reprise.harness.store'} & set(sys.modules))"
     )
     run = subprocess.run([sys.executable, "-c", script], capture_output=True, text=True, check=True)
 

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from commands.campaign.run import store_check
-from commands.cli import main
-from commands.cli.exit_codes import Exit
+from reprise.commands.campaign.run import store_check
+from reprise.commands.cli import main
+from reprise.commands.cli.exit_codes import Exit
 
 
 @pytest.mark.parametrize("command", [["run", "set"], ["search", "set", "--seeds", "1"]])

@@ -6,10 +6,10 @@ from typing import Any
 
 import pytest
 
-from commands.cli.output import print_summary
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.run.stats import Stats
-from harness.verdict import judge, results
+from reprise.commands.cli.output import print_summary
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.run.stats import Stats
+from reprise.harness.verdict import judge, results
 
 
 @pytest.mark.parametrize(

@@ -6,9 +6,9 @@ import copy
 
 import pytest
 
-from commands.cli import main
-from commands.cli.exit_codes import Exit
-from harness.toml_writer import dumps
+from reprise.commands.cli import main
+from reprise.commands.cli.exit_codes import Exit
+from reprise.harness.toml_writer import dumps
 
 AFTER = {"kind": "event", "event": "role", "role": "leader", "after": {"event": "restarted"}}
 REGISTER = {"f": "register", "value": {"dek_id": 1, "writer": "n1", "epoch": 1}, "delay_s": 0.5}

@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from cluster import command_name
-from cluster.command_name import as_called
-from commands.cli.output import print_summary
+from reprise.cluster import command_name
+from reprise.cluster.command_name import as_called
+from reprise.commands.cli.output import print_summary
 
 
 @pytest.mark.parametrize(

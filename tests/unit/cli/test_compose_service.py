@@ -12,10 +12,10 @@ from pathlib import Path
 import pytest
 import yaml
 
-from cluster import command_name
-from cluster.worlds.hosts.docker.base import OFFICIAL
-from commands.campaign.control.caller import IN_COMPOSE
-from commands.campaign.control.request import INVALID
+from reprise.cluster import command_name
+from reprise.cluster.worlds.hosts.docker.base import OFFICIAL
+from reprise.commands.campaign.control.caller import IN_COMPOSE
+from reprise.commands.campaign.control.request import INVALID
 
 ROOT = Path(__file__).parents[3]
 SERVICES = yaml.safe_load((ROOT / "docker-compose.yml").read_text())["services"]

@@ -7,9 +7,9 @@ from subprocess import CompletedProcess
 
 import pytest
 
-from commands.campaign.extras import CLIENTS
-from commands.cli import main
-from harness import fetching
+from reprise.commands.campaign.extras import CLIENTS
+from reprise.commands.cli import main
+from reprise.harness import fetching
 
 ROOT = Path(__file__).parents[3]
 FIRST_START = set(re.findall(r"(?m)^([\w-]+)==", (ROOT / "requirements.lock").read_text()))
@@ -27,7 +27,9 @@ def asked(tmp_path, monkeypatch):
 
     monkeypatch.setattr(fetching, "_is_checkout", lambda: True)
     monkeypatch.setattr(fetching, "is_installed", lambda library: library not in HEAVY)
-    monkeypatch.setattr("commands.campaign.nightly.night.is_installed", fetching.is_installed)
+    monkeypatch.setattr(
+        "reprise.commands.campaign.nightly.night.is_installed", fetching.is_installed
+    )
     monkeypatch.setattr(fetching, "_install", install)
     monkeypatch.chdir(tmp_path)
     return packages

@@ -4,14 +4,22 @@ import os
 
 import pytest
 
-from cluster.worlds.world import DiskCrash
-from commands.campaign.explore.operation_crashes import CrashFinding, OperationCrashes
-from commands.campaign.run import sign_of_life
-from commands.campaign.run.sign_of_life import Silence, showing_life
-from commands.cli import explore_system, main
-from commands.cli.check_file import print_check
-from commands.cli.fitting import FAILURE_LINES, Block, Need, Verbatim, fitted, from_here, narrowed
-from commands.cli.wrapping import WIDTH
+from reprise.cluster.worlds.world import DiskCrash
+from reprise.commands.campaign.explore.operation_crashes import CrashFinding, OperationCrashes
+from reprise.commands.campaign.run import sign_of_life
+from reprise.commands.campaign.run.sign_of_life import Silence, showing_life
+from reprise.commands.cli import explore_system, main
+from reprise.commands.cli.check_file import print_check
+from reprise.commands.cli.fitting import (
+    FAILURE_LINES,
+    Block,
+    Need,
+    Verbatim,
+    fitted,
+    from_here,
+    narrowed,
+)
+from reprise.commands.cli.wrapping import WIDTH
 
 
 def test_the_least_needed_lines_are_left_out_and_counted():

@@ -11,13 +11,13 @@ import pytest
 from msgspec.structs import replace
 
 import reprise
-from commands.campaign.subjects.single_run import run_seed
-from commands.cli import main, run
-from harness.errors import RunFailed
-from harness.store import Store
-from reports.index_page import index_rows
-from reports.site.search import matching
-from reports.site.server import make_app
+from reprise.commands.campaign.subjects.single_run import run_seed
+from reprise.commands.cli import main, run
+from reprise.harness.errors import RunFailed
+from reprise.harness.store import Store
+from reprise.reports.index_page import index_rows
+from reprise.reports.site.search import matching
+from reprise.reports.site.server import make_app
 
 pytestmark = pytest.mark.slow
 

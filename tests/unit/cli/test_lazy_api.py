@@ -6,7 +6,7 @@ import sys
 import pytest
 
 import reprise
-from commands import public_api
+from reprise.commands import public_api
 
 
 def test_programs_get_the_names_that_type_checkers_see():
@@ -25,5 +25,5 @@ def test_the_file_of_a_system_loads_neither_commands_nor_the_reference_cluster()
 
     modules = {*subprocess.check_output([sys.executable, "-c", program], text=True).split()}
 
-    assert "cluster.systems.system" in modules
-    assert modules.isdisjoint({"cluster.reference", "commands.cli", "numpy"})
+    assert "reprise.cluster.systems.system" in modules
+    assert modules.isdisjoint({"reprise.cluster.reference", "reprise.commands.cli", "numpy"})

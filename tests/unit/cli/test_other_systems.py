@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from cluster.worlds.platforms import CONTROL_INSTEAD
-from commands.cli import main
+from reprise.cluster.worlds.platforms import CONTROL_INSTEAD
+from reprise.commands.cli import main
 
 ROOT = Path(__file__).parents[3]
 MACOS = """
@@ -28,8 +28,8 @@ for module, names in {
         if hasattr(module, name):
             delattr(module, name)
 if __name__ == "__main__":
-    from commands.campaign.search import choices
-    from commands.cli import main
+    from reprise.commands.campaign.search import choices
+    from reprise.commands.cli import main
     choices.RUN_SEEDS = choices.MAIN_JOB_SEEDS = 20
     sys.exit(main())
 """

@@ -6,10 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from commands.campaign.subjects.catalogue import subject_of
-from commands.cli import main
-from harness.scenario import REFERENCE, Scenario
-from harness.store import Store
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.commands.cli import main
+from reprise.harness.scenario import REFERENCE, Scenario
+from reprise.harness.store import Store
 
 pytestmark = pytest.mark.slow
 

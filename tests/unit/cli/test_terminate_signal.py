@@ -8,7 +8,7 @@ import pytest
 
 CAUGHT = """
 import asyncio, signal, sys, time
-import commands.cli.__main__
+import reprise.commands.cli.__main__
 
 async def library():
     try:
@@ -37,9 +37,9 @@ def test_a_library_that_catches_everything_cannot_drop_it(then) -> None:
 
 IN_A_COMMAND = """
 import asyncio, signal, sys, threading, time
-from cluster.worlds.real_time.timeline import WallTimeline
-from commands.cli.reference import bugs
-from commands.cli.__main__ import main
+from reprise.cluster.worlds.real_time.timeline import WallTimeline
+from reprise.commands.cli.reference import bugs
+from reprise.commands.cli.__main__ import main
 
 class Finalized:
     def __del__(self):

@@ -3,8 +3,8 @@
 import pytest
 from machine_lab import NODE, TWIN, LabProbe, Platter, applier_of, registry_of
 
-from cluster.reference.encryption.applier import EncryptionApplier
-from cluster.reference.encryption.errors import (
+from reprise.cluster.reference.encryption.applier import EncryptionApplier
+from reprise.cluster.reference.encryption.errors import (
     EncryptionApplyError,
     KekNotConfigured,
     LocalEpochRollback,
@@ -14,16 +14,16 @@ from cluster.reference.encryption.errors import (
     RowSeen,
     WriterUint16Collision,
 )
-from cluster.reference.encryption.identity import node16
-from cluster.reference.encryption.payloads import Bootstrap, Registration, Rotation
-from cluster.reference.encryption.registry_rows import (
+from reprise.cluster.reference.encryption.identity import node16
+from reprise.cluster.reference.encryption.payloads import Bootstrap, Registration, Rotation
+from reprise.cluster.reference.encryption.registry_rows import (
     RegistryRow,
     encode_index,
     encode_row,
     index_key,
     registry_key,
 )
-from cluster.reference.probe import Crash, SilentProbe
+from reprise.cluster.reference.probe import Crash, SilentProbe
 
 KEY = registry_key(1, node16(NODE))
 OLD = encode_row(RegistryRow(NODE, 2, 5))

@@ -2,8 +2,8 @@
 
 import pytest
 
-from cluster.reference.encryption.envelope import unwrap_payload, wrap_payload
-from cluster.reference.encryption.errors import (
+from reprise.cluster.reference.encryption.envelope import unwrap_payload, wrap_payload
+from reprise.cluster.reference.encryption.errors import (
     BadKeySize,
     EncryptedValueReservedState,
     EnvelopeShort,
@@ -15,10 +15,10 @@ from cluster.reference.encryption.errors import (
     UnknownKeyId,
     WriteCountExhausted,
 )
-from cluster.reference.encryption.key_wrapping import unwrap_key, wrap_key
-from cluster.reference.encryption.keystore import Keystore
-from cluster.reference.encryption.nonces import NonceFactory
-from cluster.reference.encryption.stored_values import (
+from reprise.cluster.reference.encryption.key_wrapping import unwrap_key, wrap_key
+from reprise.cluster.reference.encryption.keystore import Keystore
+from reprise.cluster.reference.encryption.nonces import NonceFactory
+from reprise.cluster.reference.encryption.stored_values import (
     StoredValue,
     decode_value,
     encode_cleartext,

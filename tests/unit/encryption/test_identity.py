@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.reference.encryption.identity import NO_NODE, fnv1a64, full_node_id, node16
+from reprise.cluster.reference.encryption.identity import NO_NODE, fnv1a64, full_node_id, node16
 
 
 @pytest.mark.parametrize(
@@ -50,6 +50,6 @@ def test_empty_name_is_no_node():
 
 def test_zero_hash_is_replaced(monkeypatch):
     """A name that happens to hash to 0 gets the id 1, so that it is not taken for no node."""
-    monkeypatch.setattr("cluster.reference.encryption.identity.fnv1a64", lambda _: 0)
+    monkeypatch.setattr("reprise.cluster.reference.encryption.identity.fnv1a64", lambda _: 0)
 
     assert full_node_id("unlucky") == 1

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.reference.encryption.key_state import (
+from reprise.cluster.reference.encryption.key_state import (
     KeyEntryRejected,
     KeyState,
     after_bootstrap,
@@ -10,7 +10,7 @@ from cluster.reference.encryption.key_state import (
     decode_key_state,
     key_state_rows,
 )
-from cluster.reference.encryption.payloads import (
+from reprise.cluster.reference.encryption.payloads import (
     PURPOSE_RAFT,
     PURPOSE_STORAGE,
     SUB_TAG_ENABLE_RAFT_ENVELOPE,
@@ -20,7 +20,7 @@ from cluster.reference.encryption.payloads import (
     Registration,
     Rotation,
 )
-from harness.checkers.reference.run_keys import wrapped_data_key as wrapped
+from reprise.harness.checkers.reference.run_keys import wrapped_data_key as wrapped
 
 NODE = 7
 BOOTSTRAP = Bootstrap(1, wrapped(1), 2, wrapped(2), (Registration(1, NODE, 0),))

@@ -2,8 +2,8 @@
 
 import pytest
 
-from cluster.reference.encryption.errors import EncryptionApplyError
-from cluster.reference.encryption.payloads import (
+from reprise.cluster.reference.encryption.errors import EncryptionApplyError
+from reprise.cluster.reference.encryption.payloads import (
     BOOTSTRAP_ROWS_MAX,
     PURPOSE_RAFT,
     PURPOSE_STORAGE,

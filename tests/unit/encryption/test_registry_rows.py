@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.reference.encryption.registry_rows import (
+from reprise.cluster.reference.encryption.registry_rows import (
     RegistryKeyMalformed,
     RegistryRow,
     RegistryValueMalformed,

@@ -7,8 +7,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 from crashing_disk import CrashingDisk
 
-from cluster.reference.encryption import errors
-from cluster.reference.encryption.sidecar import (
+from reprise.cluster.reference.encryption import errors
+from reprise.cluster.reference.encryption.sidecar import (
     ActiveKeys,
     Sidecar,
     SidecarKey,
@@ -16,10 +16,10 @@ from cluster.reference.encryption.sidecar import (
     encode_sidecar,
     utc_text,
 )
-from cluster.reference.encryption.sidecar_file import read_sidecar, write_sidecar
-from cluster.reference.probe import Crash
-from cluster.reference.storage.real_disk import RealDisk
-from cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.reference.encryption.sidecar_file import read_sidecar, write_sidecar
+from reprise.cluster.reference.probe import Crash
+from reprise.cluster.reference.storage.real_disk import RealDisk
+from reprise.cluster.reference.storage.sim_disk import SimDisk
 
 CREATED = "2026-01-02T03:04:05Z"
 SIDECAR = Sidecar(

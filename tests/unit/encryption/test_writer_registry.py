@@ -5,16 +5,16 @@ refused.
 import pytest
 from machine_lab import STORE_PATH, LabProbe, Platter, PlatterStore
 
-from cluster.reference.encryption.errors import (
+from reprise.cluster.reference.encryption.errors import (
     EncryptionApplyError,
     RegistryStorageFailed,
     RegistryValueMalformed,
     UnsupportedStoreForWriterRegistry,
 )
-from cluster.reference.encryption.registry import writer_registry_for
-from cluster.reference.encryption.registry_rows import encode_index, index_key, registry_key
-from cluster.reference.probe import Crash, SilentProbe
-from cluster.reference.storage.memory_store import MemoryStore
+from reprise.cluster.reference.encryption.registry import writer_registry_for
+from reprise.cluster.reference.encryption.registry_rows import encode_index, index_key, registry_key
+from reprise.cluster.reference.probe import Crash, SilentProbe
+from reprise.cluster.reference.storage.memory_store import MemoryStore
 
 KEY = registry_key(1, 2)
 VALUE = bytes(range(12))

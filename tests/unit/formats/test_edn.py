@@ -7,8 +7,15 @@ from fractions import Fraction
 
 import pytest
 
-from harness.formats.edn import EdnDamaged, EdnUnfinished, read_form, skip_blank, write_form
-from harness.history.values import Character, Keyword, Parenthesised, Symbol, Tagged, Unordered
+from reprise.harness.formats.edn import EdnDamaged, EdnUnfinished, read_form, skip_blank, write_form
+from reprise.harness.history.values import (
+    Character,
+    Keyword,
+    Parenthesised,
+    Symbol,
+    Tagged,
+    Unordered,
+)
 
 FORMS = {
     "nil": None,

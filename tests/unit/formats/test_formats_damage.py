@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from harness.check.models import CONVENTIONS
-from harness.errors import UserMistake
-from harness.formats.catalogue import detect, load_columns, load_operations
-from harness.history.journal import HistoryDamaged
+from reprise.harness.check.models import CONVENTIONS
+from reprise.harness.errors import UserMistake
+from reprise.harness.formats.catalogue import detect, load_columns, load_operations
+from reprise.harness.history.journal import HistoryDamaged
 
 OURS = '{"index":0,"process":0,"f":"read"}\n'
 EDN = "{:index 0, :time 1, :type :invoke, :process 0, :f :read, :value nil}\n"

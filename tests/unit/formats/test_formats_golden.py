@@ -10,9 +10,9 @@ from pathlib import Path
 
 import pytest
 
-from harness.formats.catalogue import FORMATS, detect, load_operations
-from harness.history.operation import NEMESIS, Operation
-from harness.history.values import Keyword, Symbol, Tagged, Unordered
+from reprise.harness.formats.catalogue import FORMATS, detect, load_operations
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.values import Keyword, Symbol, Tagged, Unordered
 
 GOLDEN = Path(__file__).parent / "golden"
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 import io
 import json
 
-from harness.check.models import CONVENTIONS
-from harness.formats.porcupine_viewer import viewer_data, write
-from harness.history.columns import columns_of
-from harness.history.conventions import independent
-from harness.history.operation import Operation
+from reprise.harness.check.models import CONVENTIONS
+from reprise.harness.formats.porcupine_viewer import viewer_data, write
+from reprise.harness.history.columns import columns_of
+from reprise.harness.history.conventions import independent
+from reprise.harness.history.operation import Operation
 
 
 def one(process, kind, f, value):

@@ -2,12 +2,12 @@
 
 import pytest
 
-from harness.check.models import CONVENTIONS
-from harness.formats import edn_scanned
-from harness.formats.catalogue import detect, load_columns, load_operations
-from harness.formats.edn import read_form, write_form
-from harness.history.journal import HistoryDamaged
-from harness.history.values import Tagged, frozen
+from reprise.harness.check.models import CONVENTIONS
+from reprise.harness.formats import edn_scanned
+from reprise.harness.formats.catalogue import detect, load_columns, load_operations
+from reprise.harness.formats.edn import read_form, write_form
+from reprise.harness.history.journal import HistoryDamaged
+from reprise.harness.history.values import Tagged, frozen
 
 VALUES = {
     "#:client{:at 1, :_/bare 2, :other/x 3, 4 5}": {"client/at": 1, "bare": 2, "other/x": 3, 4: 5},

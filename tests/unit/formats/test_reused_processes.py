@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from harness.formats import edn_scanned, jepsen_edn
-from harness.formats.reused_processes import PROCESS_OFFSET, renumber_processes
-from harness.formats.source import Source
-from harness.history.journal import HistoryDamaged
-from harness.history.operation import Operation
+from reprise.harness.formats import edn_scanned, jepsen_edn
+from reprise.harness.formats.reused_processes import PROCESS_OFFSET, renumber_processes
+from reprise.harness.formats.source import Source
+from reprise.harness.history.journal import HistoryDamaged
+from reprise.harness.history.operation import Operation
 
 
 def source_of(text: str = "") -> Source:

@@ -6,24 +6,24 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.trace import Repaired, Stopped, WorkLost
-from commands.campaign.judge.fact_sums import summed_facts
-from commands.campaign.judge.goals import Goals
-from commands.campaign.judge.run_record import RunRecord
-from commands.campaign.judge.verdict import judge as judge_attempts
-from harness.checkers.acceptance import Acceptance
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.composition import compose_checkers
-from harness.checkers.entries import Entry, escaped, is_covered, mistake_in, parse_entry
-from harness.checkers.objects.set_full import SetFull
-from harness.checkers.run.rejoin import Rejoin
-from harness.checkers.run.unexpected_exits import UnexpectedExits
-from harness.errors import UserMistake
-from harness.history.operation import Operation
-from harness.records.accept_file import add_accepted, entry_in, read_accepted
-from harness.records.failure_cause import findings_of, main_cause
-from harness.verdict import fails_so_far, judge, results
-from reports.guarantees import guarantees
+from reprise.cluster.trace import Repaired, Stopped, WorkLost
+from reprise.commands.campaign.judge.fact_sums import summed_facts
+from reprise.commands.campaign.judge.goals import Goals
+from reprise.commands.campaign.judge.run_record import RunRecord
+from reprise.commands.campaign.judge.verdict import judge as judge_attempts
+from reprise.harness.checkers.acceptance import Acceptance
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.composition import compose_checkers
+from reprise.harness.checkers.entries import Entry, escaped, is_covered, mistake_in, parse_entry
+from reprise.harness.checkers.objects.set_full import SetFull
+from reprise.harness.checkers.run.rejoin import Rejoin
+from reprise.harness.checkers.run.unexpected_exits import UnexpectedExits
+from reprise.harness.errors import UserMistake
+from reprise.harness.history.operation import Operation
+from reprise.harness.records.accept_file import add_accepted, entry_in, read_accepted
+from reprise.harness.records.failure_cause import findings_of, main_cause
+from reprise.harness.verdict import fails_so_far, judge, results
+from reprise.reports.guarantees import guarantees
 
 LOST = "set: acknowledged-survives (lost)"
 AFTER_POWER = f"{LOST}; after: a power loss"

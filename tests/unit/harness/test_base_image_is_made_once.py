@@ -6,7 +6,7 @@ import threading
 from concurrent.futures import ThreadPoolExecutor
 from types import SimpleNamespace
 
-from cluster.worlds.hosts.docker import base
+from reprise.cluster.worlds.hosts.docker import base
 
 
 def test_two_commands_that_both_miss_the_base_make_it_once(tmp_path, monkeypatch) -> None:

@@ -5,13 +5,13 @@ from __future__ import annotations
 import numpy as np
 import pytest
 
-from harness.check.encoding import calls_of
-from harness.check.models import CONVENTIONS
-from harness.checkers.linearizable.calls import INFINITY, Kind
-from harness.checkers.linearizable.sequential import IMPOSSIBLE, MODELS, actions
-from harness.history.columns import Misfit, columns_of
-from harness.history.conventions import independent
-from harness.history.operation import Operation
+from reprise.harness.check.encoding import calls_of
+from reprise.harness.check.models import CONVENTIONS
+from reprise.harness.checkers.linearizable.calls import INFINITY, Kind
+from reprise.harness.checkers.linearizable.sequential import IMPOSSIBLE, MODELS, actions
+from reprise.harness.history.columns import Misfit, columns_of
+from reprise.harness.history.conventions import independent
+from reprise.harness.history.operation import Operation
 
 
 def made(convention, *lines, keyed=False):

@@ -8,15 +8,15 @@ from typing import Any
 
 import pytest
 
-from cluster.trace import Appended, RoleChanged
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.event_order import leader_in, scenario_by_events
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.simulation import simulate
-from harness.generator import PENDING, in_order, new_context, once
-from harness.history.faults import healing_position
-from harness.history.operation import NEMESIS, Operation
-from harness.scenario import At, FaultEntry, InOrder, OnEvent, Scenario
+from reprise.cluster.trace import Appended, RoleChanged
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.event_order import leader_in, scenario_by_events
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.harness.generator import PENDING, in_order, new_context, once
+from reprise.harness.history.faults import healing_position
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.scenario import At, FaultEntry, InOrder, OnEvent, Scenario
 
 _S = 1_000_000_000
 

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from cluster.trace import HitPoint, RoleChanged
-from commands.campaign.cross_world.similarity import main_events, similarity_of
-from harness.history.operation import NEMESIS, Operation
+from reprise.cluster.trace import HitPoint, RoleChanged
+from reprise.commands.campaign.cross_world.similarity import main_events, similarity_of
+from reprise.harness.history.operation import NEMESIS, Operation
 
 _HISTORY = [
     Operation(time_ns=1, process=NEMESIS, type="info", f="transfer"),

@@ -1,10 +1,10 @@
 """A night makes one cause of the signatures with which one bug shows first in different seeds."""
 
-from harness.checkers.signature import Cause
-from harness.records.cause_families import consequences_by_cause
-from harness.records.night_causes import Memory, after_night
-from harness.records.night_evidence import Observation, SeenCause
-from harness.records.signs import Sign
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.records.cause_families import consequences_by_cause
+from reprise.harness.records.night_causes import Memory, after_night
+from reprise.harness.records.night_evidence import Observation, SeenCause
+from reprise.harness.records.signs import Sign
 
 A, B, C = (Cause(name, "rule") for name in "abc")
 

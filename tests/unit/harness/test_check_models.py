@@ -4,14 +4,14 @@ record.
 
 import pytest
 
-from harness.check.models import CONVENTIONS, JUDGES
-from harness.check.models.record import linearizable_model
-from harness.check.operations import READ, WHOLE, WRITE, OperationSpec
-from harness.check.run_checker import LinearizableObject
-from harness.checkers.checker import Run
-from harness.checkers.linearizable.calls import Kind
-from harness.checkers.linearizable.sequential import IMPOSSIBLE, MODELS, Model
-from harness.history.operation import Operation
+from reprise.harness.check.models import CONVENTIONS, JUDGES
+from reprise.harness.check.models.record import linearizable_model
+from reprise.harness.check.operations import READ, WHOLE, WRITE, OperationSpec
+from reprise.harness.check.run_checker import LinearizableObject
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.linearizable.calls import Kind
+from reprise.harness.checkers.linearizable.sequential import IMPOSSIBLE, MODELS, Model
+from reprise.harness.history.operation import Operation
 
 
 def test_models_name_what_exists():

@@ -7,8 +7,8 @@ import gc
 import numpy as np
 import pytest
 
-from harness.check.models import CONVENTIONS
-from harness.history.columns import (
+from reprise.harness.check.models import CONVENTIONS
+from reprise.harness.history.columns import (
     ABSENT,
     FAIL,
     INFO,
@@ -20,8 +20,8 @@ from harness.history.columns import (
     columns,
     events_from,
 )
-from harness.history.conventions import independent
-from harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.conventions import independent
+from reprise.harness.history.operation import NEMESIS, Operation
 
 
 def history(*lines: str) -> list[Operation]:

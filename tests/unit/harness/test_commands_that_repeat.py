@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from cluster.worlds.hosts.ssh.addresses import SshAccess
-from commands.campaign.run.storing import command_of
-from harness.scenario import Scenario
-from harness.store import RunFolder
+from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
+from reprise.commands.campaign.run.storing import command_of
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import RunFolder
 
 FOLDER = RunFolder(Path("/a store/registry/20260102T030405.678Z"))
 

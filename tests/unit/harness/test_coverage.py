@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from cluster.trace import (
+from reprise.cluster.trace import (
     Appended,
     Applied,
     Committed,
@@ -13,7 +13,7 @@ from cluster.trace import (
     Started,
     Stopped,
 )
-from harness.records.coverage import CRASH, ENTRY, RAFT, cells_of
+from reprise.harness.records.coverage import CRASH, ENTRY, RAFT, cells_of
 
 NODES = ("n1", "n2", "n3")
 

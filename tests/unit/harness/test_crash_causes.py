@@ -5,21 +5,21 @@ from __future__ import annotations
 import pytest
 from scripted_disk import PAGE, Script, files_of
 
-from cluster.worlds.disks.crash_images.crash_states import (
+from reprise.cluster.worlds.disks.crash_images.crash_states import (
     basic_states,
     by_need_of_repair,
     further_states,
 )
-from cluster.worlds.disks.crash_images.losses import CrashState, image_of
-from cluster.worlds.disks.recorded_operations import Operation, Recording, Stack
-from commands.campaign.explore.callers import Callers
-from commands.campaign.explore.cause_stories import Stories
-from commands.campaign.explore.causes import find_causes
-from commands.campaign.explore.checked_states import CheckedStates
-from commands.campaign.explore.program.accepted import Accepted, complete_entries
-from commands.campaign.explore.program.workplace import Ending
-from commands.campaign.explore.symptom import LINE_MAX, Symptom
-from harness.records.crash_causes import NOT_ATOMIC, NOT_SYNCED, REORDERED
+from reprise.cluster.worlds.disks.crash_images.losses import CrashState, image_of
+from reprise.cluster.worlds.disks.recorded_operations import Operation, Recording, Stack
+from reprise.commands.campaign.explore.callers import Callers
+from reprise.commands.campaign.explore.cause_stories import Stories
+from reprise.commands.campaign.explore.causes import find_causes
+from reprise.commands.campaign.explore.checked_states import CheckedStates
+from reprise.commands.campaign.explore.program.accepted import Accepted, complete_entries
+from reprise.commands.campaign.explore.program.workplace import Ending
+from reprise.commands.campaign.explore.symptom import LINE_MAX, Symptom
+from reprise.harness.records.crash_causes import NOT_ATOMIC, NOT_SYNCED, REORDERED
 
 
 def checked(script, is_well):

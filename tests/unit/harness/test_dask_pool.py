@@ -10,10 +10,10 @@ from typing import Any
 
 import pytest
 
-from commands.campaign.search import dask_pool
-from commands.campaign.search.dask_pool import DaskPool
-from harness.code_version import environment
-from harness.errors import RunFailed, UserMistake
+from reprise.commands.campaign.search import dask_pool
+from reprise.commands.campaign.search.dask_pool import DaskPool
+from reprise.harness.code_version import environment
+from reprise.harness.errors import RunFailed, UserMistake
 
 pytestmark = pytest.mark.slow  # imports dask.distributed
 

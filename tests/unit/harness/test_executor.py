@@ -13,14 +13,18 @@ from itertools import count
 from types import SimpleNamespace
 
 import pytest
+from reprise.commands.campaign.search.first_release import carried_out
 
-from commands.campaign.run.cutting_off import OutOfTime, give_up_at
-from commands.campaign.run.executor import Inline, Processes, Remote, Threads
-from commands.campaign.run.interrupts import deferring_interrupts, interruptible, is_interrupted
-from commands.campaign.run.worker_process import WorkerDied, is_safe_to_fork
-from commands.campaign.search.attempt import Attempt
-from commands.campaign.search.first_release import carried_out
-from harness.scenario import Scenario
+from reprise.commands.campaign.run.cutting_off import OutOfTime, give_up_at
+from reprise.commands.campaign.run.executor import Inline, Processes, Remote, Threads
+from reprise.commands.campaign.run.interrupts import (
+    deferring_interrupts,
+    interruptible,
+    is_interrupted,
+)
+from reprise.commands.campaign.run.worker_process import WorkerDied, is_safe_to_fork
+from reprise.commands.campaign.search.attempt import Attempt
+from reprise.harness.scenario import Scenario
 
 
 @pytest.mark.slow

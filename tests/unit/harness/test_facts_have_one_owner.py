@@ -2,20 +2,20 @@
 
 from __future__ import annotations
 
-from harness.check.run_checker import Linearizability
-from harness.checkers.checker import Checker, Run
-from harness.checkers.objects.set_full import SetFull
-from harness.checkers.reference.durability.acknowledged import Durability
-from harness.checkers.reference.raft.invariants import RaftChecker
-from harness.checkers.reference.raft.liveness import Liveness
-from harness.checkers.reference.raft.replica_agreement import Agreement
-from harness.checkers.reference.registry.checker import RegistryModel
-from harness.checkers.reference.restart_loop import RestartLoop
-from harness.checkers.run.availability import Availability
-from harness.checkers.run.crash_facts import CrashFacts
-from harness.checkers.run.stats import Stats
-from harness.checkers.run.unexpected_exits import UnexpectedExits
-from harness.verdict import judge
+from reprise.harness.check.run_checker import Linearizability
+from reprise.harness.checkers.checker import Checker, Run
+from reprise.harness.checkers.objects.set_full import SetFull
+from reprise.harness.checkers.reference.durability.acknowledged import Durability
+from reprise.harness.checkers.reference.raft.invariants import RaftChecker
+from reprise.harness.checkers.reference.raft.liveness import Liveness
+from reprise.harness.checkers.reference.raft.replica_agreement import Agreement
+from reprise.harness.checkers.reference.registry.checker import RegistryModel
+from reprise.harness.checkers.reference.restart_loop import RestartLoop
+from reprise.harness.checkers.run.availability import Availability
+from reprise.harness.checkers.run.crash_facts import CrashFacts
+from reprise.harness.checkers.run.stats import Stats
+from reprise.harness.checkers.run.unexpected_exits import UnexpectedExits
+from reprise.harness.verdict import judge
 
 
 def test_no_two_checkers_report_the_same_fact() -> None:

@@ -6,20 +6,20 @@ from typing import Any
 
 import pytest
 
-from cluster.ledger import LedgerRecord
-from cluster.trace import Fault
-from cluster.worlds.disks.mounted.crash_gate import CrashGate
-from cluster.worlds.world import DiskCrash
-from commands.campaign.judge.run_record import RunRecord
-from commands.campaign.judge.verdict import judge
-from commands.campaign.search.attempt_result import AttemptResult
-from commands.campaign.search.file_crashes import FileCrashes
-from harness.checkers.checker import Run
-from harness.checkers.run.episode_facts import PLACES
-from harness.checkers.run.rejoin import Rejoin
-from harness.history.operation import NEMESIS, Operation
-from harness.scenario import Scenario
-from nemesis.episodes.place_watch import file_places
+from reprise.cluster.ledger import LedgerRecord
+from reprise.cluster.trace import Fault
+from reprise.cluster.worlds.disks.mounted.crash_gate import CrashGate
+from reprise.cluster.worlds.world import DiskCrash
+from reprise.commands.campaign.judge.run_record import RunRecord
+from reprise.commands.campaign.judge.verdict import judge
+from reprise.commands.campaign.search.attempt_result import AttemptResult
+from reprise.commands.campaign.search.file_crashes import FileCrashes
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.run.episode_facts import PLACES
+from reprise.harness.checkers.run.rejoin import Rejoin
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.scenario import Scenario
+from reprise.nemesis.episodes.place_watch import file_places
 
 SECOND_NS = 1_000_000_000
 

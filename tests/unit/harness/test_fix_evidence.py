@@ -1,10 +1,10 @@
 """Which runs that have passed speak for a program."""
 
-from harness.checkers.signature import Cause
-from harness.checkers.stored_traits import as_stored
-from harness.checkers.traits import Tick, Traits
-from harness.records.fix_evidence import NO_FAULTS, NO_RULE, missing_evidence
-from harness.run_result import RunResult
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.checkers.stored_traits import as_stored
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.records.fix_evidence import NO_FAULTS, NO_RULE, missing_evidence
+from reprise.harness.run_result import RunResult
 
 TICKS = tuple(Tick(rule, f"{{{rule}:call}}", invariant=rule) for rule in ("paid", "listed"))
 SHOP = {"shop": {"traits": as_stored(Traits(ticks=TICKS))}}

@@ -9,8 +9,8 @@ from typing import Any
 import pytest
 from generator_runs import Draws, fs, imperfect, perfect, perfect_info, quick, rows, two_threads
 
-from harness.errors import GeneratorFailed
-from harness.generator import (
+from reprise.harness.errors import GeneratorFailed
+from reprise.harness.generator import (
     NOTHING,
     PENDING,
     any_of,
@@ -21,8 +21,8 @@ from harness.generator import (
     repeat,
     validate,
 )
-from harness.generator.base import _needed_arguments
-from harness.history.operation import NEMESIS, Operation
+from reprise.harness.generator.base import _needed_arguments
+from reprise.harness.history.operation import NEMESIS, Operation
 
 
 class Callables:

@@ -22,7 +22,7 @@ from generator_runs import (
     two_threads,
 )
 
-from harness.generator import (
+from reprise.harness.generator import (
     NOTHING,
     PENDING,
     Context,
@@ -60,7 +60,7 @@ from harness.generator import (
     time_limit,
     until_ok,
 )
-from harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.operation import NEMESIS, Operation
 
 A, B, C = {"f": "a"}, {"f": "b"}, {"f": "c"}
 

@@ -2,8 +2,8 @@
 
 import re
 
-from cluster.reference import encryption
-from cluster.reference.bugs.catalogue import CATALOGUE
+from reprise.cluster.reference import encryption
+from reprise.cluster.reference.bugs.catalogue import CATALOGUE
 
 
 def test_every_hazard_is_shown_or_explained():

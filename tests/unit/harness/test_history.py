@@ -9,7 +9,7 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from harness.history.journal import (
+from reprise.harness.history.journal import (
     CHUNK_OPERATIONS,
     FLUSH_NS,
     HistoryDamaged,
@@ -18,7 +18,7 @@ from harness.history.journal import (
     load_history,
     pair,
 )
-from harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.operation import NEMESIS, Operation
 
 
 class Clock:

@@ -10,8 +10,8 @@ import pytest
 from generator_runs import Draws
 from tiny_world import ScriptedClient, ScriptedNemesis, TinyWorld
 
-from harness.errors import GeneratorFailed, RunStuck
-from harness.generator import (
+from reprise.harness.errors import GeneratorFailed, RunStuck
+from reprise.harness.generator import (
     SECOND_NS,
     Context,
     Generatorish,
@@ -32,11 +32,11 @@ from harness.generator import (
     time_limit,
     until_ok,
 )
-from harness.history.journal import Journal, pair
-from harness.history.operation import NEMESIS, Operation
-from harness.runner import interpreter
-from harness.runner.test import Test, Workload, arrange, exact_faults
-from harness.scenario import After, At, FaultEntry
+from reprise.harness.history.journal import Journal, pair
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.runner import interpreter
+from reprise.harness.runner.test import Test, Workload, arrange, exact_faults
+from reprise.harness.scenario import After, At, FaultEntry
 
 READ = {"f": "read"}
 

@@ -10,11 +10,11 @@ from typing import Any
 from generator_runs import Draws
 from tiny_world import ScriptedClient, ScriptedNemesis, TinyWorld
 
-from harness.generator import PENDING, SECOND_NS, Context, generator
-from harness.history.journal import Journal
-from harness.history.operation import Operation
-from harness.runner import interpreter
-from harness.runner.test import Test
+from reprise.harness.generator import PENDING, SECOND_NS, Context, generator
+from reprise.harness.history.journal import Journal
+from reprise.harness.history.operation import Operation
+from reprise.harness.runner import interpreter
+from reprise.harness.runner.test import Test
 
 MS = 1_000_000
 

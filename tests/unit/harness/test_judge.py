@@ -3,22 +3,22 @@
 import pytest
 from msgspec.structs import replace
 
-from commands.campaign.bisect.commit_runs import Question, count_seed, try_seed
-from commands.campaign.judge.goals import Fix, Goal, Goals, a_night_later
-from commands.campaign.judge.run_record import ERROR, REPLACED, RunRecord, record_of
-from commands.campaign.judge.second_tries import after_second_try, needs_second_try
-from commands.campaign.judge.verdict import is_suspect, judge
-from commands.campaign.run.outcome import Finished
-from commands.campaign.search.attempt import Attempt
-from commands.campaign.search.attempt_result import result_of
-from harness.checkers.acceptance import MASKED
-from harness.checkers.run.cut_off import BUDGET, WAITED
-from harness.checkers.signature import Cause
-from harness.records.bisection import Runs
-from harness.records.cluster_states import STAGES_PASSED
-from harness.records.fix_evidence import MAY_BE_HIDDEN, has_decided
-from harness.run_result import RunResult
-from harness.scenario import Scenario
+from reprise.commands.campaign.bisect.commit_runs import Question, count_seed, try_seed
+from reprise.commands.campaign.judge.goals import Fix, Goal, Goals, a_night_later
+from reprise.commands.campaign.judge.run_record import ERROR, REPLACED, RunRecord, record_of
+from reprise.commands.campaign.judge.second_tries import after_second_try, needs_second_try
+from reprise.commands.campaign.judge.verdict import is_suspect, judge
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.search.attempt import Attempt
+from reprise.commands.campaign.search.attempt_result import result_of
+from reprise.harness.checkers.acceptance import MASKED
+from reprise.harness.checkers.run.cut_off import BUDGET, WAITED
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.records.bisection import Runs
+from reprise.harness.records.cluster_states import STAGES_PASSED
+from reprise.harness.records.fix_evidence import MAY_BE_HIDDEN, has_decided
+from reprise.harness.run_result import RunResult
+from reprise.harness.scenario import Scenario
 
 BUG, OTHER = Cause("set", "lost"), Cause("errors", "exit")
 SCENARIO = Scenario(workload="set")

@@ -4,19 +4,19 @@ import json
 
 import pytest
 
-from cluster.backtraces import Crash
-from cluster.telling_line import signed_message, without_particulars
-from commands.campaign.explore.program.accepted import Accepted, complete_entries
-from commands.campaign.explore.program.stored_causes import fails_alike
-from commands.campaign.explore.program.workplace import Ending
-from harness.checkers.acceptance import Acceptance
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.entries import escaped
-from harness.checkers.evidence import finding
-from harness.checkers.signature import Cause, cause_in, signed_fields
-from harness.checkers.traits import Traits
-from harness.log_gist import GIST_MAX, gist
-from harness.records.crash_causes import REORDERED, CrashCause
+from reprise.cluster.backtraces import Crash
+from reprise.cluster.telling_line import signed_message, without_particulars
+from reprise.commands.campaign.explore.program.accepted import Accepted, complete_entries
+from reprise.commands.campaign.explore.program.stored_causes import fails_alike
+from reprise.commands.campaign.explore.program.workplace import Ending
+from reprise.harness.checkers.acceptance import Acceptance
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.entries import escaped
+from reprise.harness.checkers.evidence import finding
+from reprise.harness.checkers.signature import Cause, cause_in, signed_fields
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.log_gist import GIST_MAX, gist
+from reprise.harness.records.crash_causes import REORDERED, CrashCause
 
 LETTERS = "abcdefghijklmnopqrstuvwxyz"
 SETTINGS = ",".join(f"setting_{letter} => undefined" for letter in LETTERS)

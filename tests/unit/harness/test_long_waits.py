@@ -10,10 +10,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from cluster import long_waits
-from cluster.systems.compose.engine import output_of
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.docker import waits
+from reprise.cluster import long_waits
+from reprise.cluster.systems.compose.engine import output_of
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.hosts.docker import waits
 
 
 def test_only_a_long_wait_is_named(monkeypatch):

@@ -8,18 +8,18 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from commands.campaign.judge.run_record import RunRecord
-from commands.campaign.nightly import entry as nightly_entry
-from commands.campaign.nightly import entry_budget, shrinking
-from commands.campaign.nightly.search_progress import search_progress
-from commands.campaign.repeating.interface import Conclusion
-from commands.campaign.shrink.descent import CannotShrink
-from commands.cli.nightly_entry import ENTRY_OUTPUT, run_entry
-from harness.checkers.checker import Valid
-from harness.errors import UserMistake
-from harness.records.night_folder import GOES_ON_FOR_S, open_night, read_runs, write_run
-from harness.records.night_plan import Expected, Step
-from harness.records.night_progress import (
+from reprise.commands.campaign.judge.run_record import RunRecord
+from reprise.commands.campaign.nightly import entry as nightly_entry
+from reprise.commands.campaign.nightly import entry_budget, shrinking
+from reprise.commands.campaign.nightly.search_progress import search_progress
+from reprise.commands.campaign.repeating.interface import Conclusion
+from reprise.commands.campaign.shrink.descent import CannotShrink
+from reprise.commands.cli.nightly_entry import ENTRY_OUTPUT, run_entry
+from reprise.harness.checkers.checker import Valid
+from reprise.harness.errors import UserMistake
+from reprise.harness.records.night_folder import GOES_ON_FOR_S, open_night, read_runs, write_run
+from reprise.harness.records.night_plan import Expected, Step
+from reprise.harness.records.night_progress import (
     ATTEMPTS_MAX,
     Began,
     Begun,
@@ -34,8 +34,8 @@ from harness.records.night_progress import (
     grade,
     took_s,
 )
-from harness.run_result import Summary
-from harness.scenario import Scenario
+from reprise.harness.run_result import Summary
+from reprise.harness.scenario import Scenario
 
 
 def run(valid: Valid) -> RunLine:

@@ -5,8 +5,8 @@ import subprocess
 
 import pytest
 
-from commands.campaign.project.commits import commits_of_lines, why_no_commit
-from harness.records.night_folder import open_night
+from reprise.commands.campaign.project.commits import commits_of_lines, why_no_commit
+from reprise.harness.records.night_folder import open_night
 
 
 @pytest.mark.parametrize("later_s", [0, 1])

@@ -6,18 +6,18 @@ from pathlib import Path
 
 import pytest
 
-from cluster.systems.compose import engine
-from cluster.worlds.hosts.docker.system_image import ImageSource
-from commands.campaign.nightly import exploration
-from commands.campaign.nightly.contents import Gatherer, PlanBuild
-from commands.campaign.nightly.loading import build_and_load
-from commands.campaign.project.keeping import Used, project_of
-from harness.records.crash_causes import FOR_LACK_OF_TIME, Exploration
-from harness.records.night_contents import Contents
-from harness.records.night_evidence import Program
-from harness.records.night_plan import Explore, Step
-from harness.run_result import RunResult
-from harness.scenario import Scenario
+from reprise.cluster.systems.compose import engine
+from reprise.cluster.worlds.hosts.docker.system_image import ImageSource
+from reprise.commands.campaign.nightly import exploration
+from reprise.commands.campaign.nightly.contents import Gatherer, PlanBuild
+from reprise.commands.campaign.nightly.loading import build_and_load
+from reprise.commands.campaign.project.keeping import Used, project_of
+from reprise.harness.records.crash_causes import FOR_LACK_OF_TIME, Exploration
+from reprise.harness.records.night_contents import Contents
+from reprise.harness.records.night_evidence import Program
+from reprise.harness.records.night_plan import Explore, Step
+from reprise.harness.run_result import RunResult
+from reprise.harness.scenario import Scenario
 
 PACKAGE = "env/site-packages/lib"
 OPENED = [".", "app", "app/api.py", "sql", f"{PACKAGE}/a.py", ".cache/x", "store/old"]
@@ -180,7 +180,7 @@ def test_an_image_counts_by_its_layers_and_settings(monkeypatch) -> None:
         "sha256:3": classic | {"Config": {"Cmd": ["db", "--fsync"]}},
         "sha256:4": classic | {"RootFS": {"Layers": ["b"]}},
     }
-    monkeypatch.setattr("cluster.systems.compose.image_content.inspected", images.get)
+    monkeypatch.setattr("reprise.cluster.systems.compose.image_content.inspected", images.get)
 
     def tonight(image: str, *known: Contents) -> Contents:
         gatherer = Gatherer(known, [])

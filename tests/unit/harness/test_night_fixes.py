@@ -5,11 +5,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from commands.campaign.nightly import proving_fixes
-from harness.records.bisection import Bisection
-from harness.records.night_bisections import KeptBisection
-from harness.records.night_plan import NightPlan, Step
-from harness.scenario import Scenario
+from reprise.commands.campaign.nightly import proving_fixes
+from reprise.harness.records.bisection import Bisection
+from reprise.harness.records.night_bisections import KeptBisection
+from reprise.harness.records.night_plan import NightPlan, Step
+from reprise.harness.scenario import Scenario
 
 
 @pytest.mark.parametrize(

@@ -13,32 +13,36 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from commands.campaign.judge.run_record import record_of
-from commands.campaign.nightly import observer
-from commands.campaign.nightly.observer import causes_in
-from commands.campaign.nightly.project import inputs_of
-from commands.campaign.nightly.pruning import prune
-from commands.campaign.nightly.reproducers import for_today, with_its_faults, with_later_findings
-from commands.cli import main
-from harness.checkers.run.crash_facts import has_struck_alike
-from harness.checkers.signature import Cause
-from harness.errors import UserMistake
-from harness.records.night_evidence import Commit, Observation, Program, SeenCause
-from harness.records.night_folder import open_night
-from harness.records.night_memory import (
+from reprise.commands.campaign.judge.run_record import record_of
+from reprise.commands.campaign.nightly import observer
+from reprise.commands.campaign.nightly.observer import causes_in
+from reprise.commands.campaign.nightly.project import inputs_of
+from reprise.commands.campaign.nightly.pruning import prune
+from reprise.commands.campaign.nightly.reproducers import (
+    for_today,
+    with_its_faults,
+    with_later_findings,
+)
+from reprise.commands.cli import main
+from reprise.harness.checkers.run.crash_facts import has_struck_alike
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.errors import UserMistake
+from reprise.harness.records.night_evidence import Commit, Observation, Program, SeenCause
+from reprise.harness.records.night_folder import open_night
+from reprise.harness.records.night_memory import (
     OWN_RUNS,
     observation_file,
     read_memory,
     restore_reproducers,
     save_memory,
 )
-from harness.records.night_plan import NightPlan
-from harness.records.night_progress import Done
-from harness.run_result import RunResult
-from harness.scenario import At, FaultEntry, Scenario
-from harness.store import Store
-from reports.night_page import write_pages
-from reports.site.server import make_app
+from reprise.harness.records.night_plan import NightPlan
+from reprise.harness.records.night_progress import Done
+from reprise.harness.run_result import RunResult
+from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.store import Store
+from reprise.reports.night_page import write_pages
+from reprise.reports.site.server import make_app
 from tests.unit.reports.test_night_pages import done, step
 
 HOSTILE = '<script>alert("x")</script> ]]> & \x1b[2J\x00'

@@ -9,10 +9,10 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from commands.campaign.nightly.plan import PlanContext, load_plan
-from commands.campaign.subjects.reference.subject import USUAL
-from commands.cli.options import known
-from harness.errors import UserMistake
+from reprise.commands.campaign.nightly.plan import PlanContext, load_plan
+from reprise.commands.campaign.subjects.reference.subject import USUAL
+from reprise.commands.cli.options import known
+from reprise.harness.errors import UserMistake
 
 EXAMPLES = Path(__file__).parents[3] / "examples"
 

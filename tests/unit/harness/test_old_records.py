@@ -3,17 +3,17 @@
 import msgspec
 import pytest
 
-from cluster.systems.compose.record import DeploymentRecord
-from cluster.systems.compose.surroundings import PROJECT_NAME
-from harness.checkers.signature import Cause, cause_in
-from harness.old_traces import upgraded_event
-from harness.records.cause_groups import Group
-from harness.records.crash_causes import CrashCause, StoredCause, read_cause
-from harness.records.night_folder import open_night
-from harness.records.night_progress import Done, Outcome, RunLine
-from harness.records.old_crash_causes import is_same_failure
-from harness.records.old_nights import observations_from_journal
-from harness.run_result import RunResult, Summary
+from reprise.cluster.systems.compose.record import DeploymentRecord
+from reprise.cluster.systems.compose.surroundings import PROJECT_NAME
+from reprise.harness.checkers.signature import Cause, cause_in
+from reprise.harness.old_traces import upgraded_event
+from reprise.harness.records.cause_groups import Group
+from reprise.harness.records.crash_causes import CrashCause, StoredCause, read_cause
+from reprise.harness.records.night_folder import open_night
+from reprise.harness.records.night_progress import Done, Outcome, RunLine
+from reprise.harness.records.old_crash_causes import is_same_failure
+from reprise.harness.records.old_nights import observations_from_journal
+from reprise.harness.run_result import RunResult, Summary
 
 
 @pytest.mark.parametrize(("cause", "valid"), [("set: lost", False), ("set: unknown", "unknown")])

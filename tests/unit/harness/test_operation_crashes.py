@@ -7,14 +7,14 @@ import threading
 
 import pytest
 
-from cluster.worlds.disks.mounted.crash_gate import CrashGate
-from cluster.worlds.disks.mounted.messages import Strike
-from cluster.worlds.disks.recorded_operations import Operation, Recording
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.world import DiskCrash
-from commands.campaign.explore.operation_crashes import crashes_of
-from commands.campaign.explore.single_node import start_failure
-from harness.errors import UserMistake
+from reprise.cluster.worlds.disks.mounted.crash_gate import CrashGate
+from reprise.cluster.worlds.disks.mounted.messages import Strike
+from reprise.cluster.worlds.disks.recorded_operations import Operation, Recording
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.world import DiskCrash
+from reprise.commands.campaign.explore.operation_crashes import crashes_of
+from reprise.commands.campaign.explore.single_node import start_failure
+from reprise.harness.errors import UserMistake
 
 
 def test_a_crash_is_named_by_the_operation_that_follows_it() -> None:

@@ -5,8 +5,8 @@ import stat
 
 import pytest
 
-from cluster.worlds.linux.portable_files import CHANGES_FILE
-from harness.store import RunFolder
+from reprise.cluster.worlds.linux.portable_files import CHANGES_FILE
+from reprise.harness.store import RunFolder
 
 
 @pytest.fixture

@@ -1,6 +1,6 @@
 """Which of the files that nodes have opened a run does not copy."""
 
-from commands.campaign.project.private_files import private_among
+from reprise.commands.campaign.project.private_files import private_among
 
 
 def test_data_files_with_logins_are_private_and_source_files_are_not(tmp_path):

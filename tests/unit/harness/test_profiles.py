@@ -7,21 +7,21 @@ from typing import Any
 import msgspec
 import pytest
 
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.profiles import (
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.profiles import (
     KEY_PROFILES,
     PROFILES,
     VERSION_PROFILES,
     draw_profile,
 )
-from commands.campaign.run.options import CLUSTER_OPTIONS, check_options
-from commands.campaign.search.reference.bug_score import search_blind
-from commands.cli.options import _changes, known
-from harness.checkers.run.named_faults import NamedFaults
-from harness.scenario import PROFILE, Scenario, load_scenario
-from workloads.catalogue import ON_REFERENCE, WORKLOADS
-from workloads.exact import CLOSING, EXACT
+from reprise.commands.campaign.run.options import CLUSTER_OPTIONS, check_options
+from reprise.commands.campaign.search.reference.bug_score import search_blind
+from reprise.commands.cli.options import _changes, known
+from reprise.harness.checkers.run.named_faults import NamedFaults
+from reprise.harness.scenario import PROFILE, Scenario, load_scenario
+from reprise.workloads.catalogue import ON_REFERENCE, WORKLOADS
+from reprise.workloads.exact import CLOSING, EXACT
 
 NO_SETTINGS = {
     "ready_timeout_s",

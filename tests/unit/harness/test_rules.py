@@ -4,7 +4,7 @@ import ast
 import re
 from pathlib import Path
 
-from cluster.rules import NEWEST, Rules
+from reprise.cluster.rules import NEWEST, Rules
 
 ROOT = Path(__file__).parents[3]
 PACKAGES = ("cluster", "commands", "harness", "nemesis", "reports", "workloads")

@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from harness.checkers.checker import UNKNOWN, verdict_word
-from harness.run_result import RunResult, Summary
-from harness.store import RunFolder
+from reprise.harness.checkers.checker import UNKNOWN, verdict_word
+from reprise.harness.run_result import RunResult, Summary
+from reprise.harness.store import RunFolder
 
 STORED = {
     "of_a_later_release": [1],

@@ -6,7 +6,7 @@ import tomllib
 
 import pytest
 
-from harness.scenario import (
+from reprise.harness.scenario import (
     After,
     At,
     FaultEntry,

@@ -12,28 +12,28 @@ from typing import Any
 import msgspec
 import pytest
 
-from commands.campaign.judge.fact_sums import sum_facts
-from commands.campaign.judge.goals import Goals
-from commands.campaign.judge.run_record import RunRecord
-from commands.campaign.judge.verdict import judge
-from commands.campaign.reference import simulation
-from commands.campaign.reference.repeating import replay_run
-from commands.campaign.reference.simulation import simulate
-from commands.campaign.run.cutting_off import cutting_off
-from commands.campaign.search import budget
-from commands.campaign.search.attempt import Attempt
-from commands.campaign.search.determinism_check import NotDeterministic
-from commands.campaign.search.job import run_seeds
-from commands.campaign.search.many_seeds import Search, SearchState, search
-from commands.campaign.search.planner import PLAIN, SearchMode
-from commands.campaign.search.reruns import confirm
-from commands.campaign.search.runner import Order, Runner
-from commands.cli.options import known
-from harness.records.coverage_files import read_coverage
-from harness.run_result import RunResult
-from harness.scenario import Scenario
-from harness.store import Store, open_run
-from workloads.catalogue import ON_REFERENCE
+from reprise.commands.campaign.judge.fact_sums import sum_facts
+from reprise.commands.campaign.judge.goals import Goals
+from reprise.commands.campaign.judge.run_record import RunRecord
+from reprise.commands.campaign.judge.verdict import judge
+from reprise.commands.campaign.reference import simulation
+from reprise.commands.campaign.reference.repeating import replay_run
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.commands.campaign.run.cutting_off import cutting_off
+from reprise.commands.campaign.search import budget
+from reprise.commands.campaign.search.attempt import Attempt
+from reprise.commands.campaign.search.determinism_check import NotDeterministic
+from reprise.commands.campaign.search.job import run_seeds
+from reprise.commands.campaign.search.many_seeds import Search, SearchState, search
+from reprise.commands.campaign.search.planner import PLAIN, SearchMode
+from reprise.commands.campaign.search.reruns import confirm
+from reprise.commands.campaign.search.runner import Order, Runner
+from reprise.commands.cli.options import known
+from reprise.harness.records.coverage_files import read_coverage
+from reprise.harness.run_result import RunResult
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import Store, open_run
+from reprise.workloads.catalogue import ON_REFERENCE
 
 SHORT = Scenario(workload="set", nodes=3, time_limit_s=0.6, seed=40)
 STEERED = SearchMode(steered=True, wide=True, chosen=frozenset({"nodes"}), self_check=0.0)

@@ -5,11 +5,11 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from cluster.trace import Stopped
-from cluster.worlds.errors import SETUP_TIMED_OUT
-from commands.campaign.judge.fact_sums import summed_facts
-from commands.campaign.judge.goals import Goal, Goals
-from commands.campaign.judge.run_record import (
+from reprise.cluster.trace import Stopped
+from reprise.cluster.worlds.errors import SETUP_TIMED_OUT
+from reprise.commands.campaign.judge.fact_sums import summed_facts
+from reprise.commands.campaign.judge.goals import Goal, Goals
+from reprise.commands.campaign.judge.run_record import (
     COUNTED,
     CRASH_STATE,
     CUT_OFF,
@@ -22,18 +22,18 @@ from commands.campaign.judge.run_record import (
     UNCHECKED,
     RunRecord,
 )
-from commands.campaign.judge.verdict import judge
-from commands.campaign.search import reruns
-from commands.campaign.search.attempt import Attempt
-from commands.campaign.search.attempt_result import result_of, without_results
-from commands.campaign.search.reruns import can_confirm, second_try
-from harness.checkers.acceptance import MASKED
-from harness.checkers.run.cut_off import WAITED
-from harness.checkers.run.episode_facts import ENTRIES_DONE
-from harness.checkers.run.shared_data import DISTURBED
-from harness.records.explanation import CrashStack
-from harness.run_result import RunResult
-from harness.scenario import Drawn, Scenario
+from reprise.commands.campaign.judge.verdict import judge
+from reprise.commands.campaign.search import reruns
+from reprise.commands.campaign.search.attempt import Attempt
+from reprise.commands.campaign.search.attempt_result import result_of, without_results
+from reprise.commands.campaign.search.reruns import can_confirm, second_try
+from reprise.harness.checkers.acceptance import MASKED
+from reprise.harness.checkers.run.cut_off import WAITED
+from reprise.harness.checkers.run.episode_facts import ENTRIES_DONE
+from reprise.harness.checkers.run.shared_data import DISTURBED
+from reprise.harness.records.explanation import CrashStack
+from reprise.harness.run_result import RunResult
+from reprise.harness.scenario import Drawn, Scenario
 
 SCENARIO = Scenario(workload="set", time_limit_s=1.0, drawn=Drawn(kind="episodes"))
 OUTCOMES = {

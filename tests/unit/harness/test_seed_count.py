@@ -7,12 +7,12 @@ from statistics import fmean
 
 import pytest
 
-from commands.campaign.shrink.regression_test import write_test
-from commands.campaign.shrink.seed_count import measure_rate, other_seeds, seed_count
-from harness.records.failure_cause import Cause
-from harness.records.shrunk import FailureRate
-from harness.scenario import Scenario, dump_scenario
-from harness.store import RunFolder
+from reprise.commands.campaign.shrink.regression_test import write_test
+from reprise.commands.campaign.shrink.seed_count import measure_rate, other_seeds, seed_count
+from reprise.harness.records.failure_cause import Cause
+from reprise.harness.records.shrunk import FailureRate
+from reprise.harness.scenario import Scenario, dump_scenario
+from reprise.harness.store import RunFolder
 
 CLUSTER = Scenario(workload="set", seed=7)
 SIMULATED = Scenario(workload="set", system="redis", world="sim")

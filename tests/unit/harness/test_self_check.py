@@ -11,17 +11,17 @@ from typing import Any
 
 import pytest
 
-from cluster.worlds.reference.simulator.network import Network
-from commands.campaign.reference.first_difference import first_difference, watched
-from commands.campaign.search.attempt import Attempt, finish
-from commands.campaign.search.determinism_check import (
+from reprise.cluster.worlds.reference.simulator.network import Network
+from reprise.commands.campaign.reference.first_difference import first_difference, watched
+from reprise.commands.campaign.search.attempt import Attempt, finish
+from reprise.commands.campaign.search.determinism_check import (
     NotDeterministic,
     check_determinism,
     is_checked,
 )
-from commands.cli.error_handling import run_command
-from commands.cli.exit_codes import Exit
-from harness.scenario import Scenario
+from reprise.commands.cli.error_handling import run_command
+from reprise.commands.cli.exit_codes import Exit
+from reprise.harness.scenario import Scenario
 
 ATTEMPT = Attempt(0, Scenario(workload="set", nodes=3, time_limit_s=0.6, seed=4))
 

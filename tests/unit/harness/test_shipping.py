@@ -4,17 +4,21 @@ from pathlib import Path
 
 import pytest
 
-from commands.campaign.search.shipping.inventory import stated_usage, system_of, take_inventory
-from commands.campaign.search.shipping.messages import Reply, Usage
-from commands.campaign.search.shipping.sender import Sender
-from harness.scenario import Scenario
+from reprise.commands.campaign.search.shipping.inventory import (
+    stated_usage,
+    system_of,
+    take_inventory,
+)
+from reprise.commands.campaign.search.shipping.messages import Reply, Usage
+from reprise.commands.campaign.search.shipping.sender import Sender
+from reprise.harness.scenario import Scenario
 
 pytestmark = pytest.mark.slow
 
 SYSTEM = """
 from pathlib import Path
 import tomli_w
-from cluster.systems.system import System
+from reprise.cluster.systems.system import System
 
 class Mine(System):
     port = 7000

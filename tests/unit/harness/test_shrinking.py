@@ -10,18 +10,18 @@ from typing import Any
 import msgspec
 import pytest
 
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.recorded_run import schedule_of
-from commands.campaign.reference.shrink.known_answers import KnownResults
-from commands.campaign.reference.simulation import simulate
-from commands.campaign.shrink.minimiser import TryCandidates, minimise
-from commands.campaign.shrink.passes import fewer_nodes, plainer_faults
-from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of
-from harness.history.operation import Operation
-from harness.records.failure_cause import Cause, causes_of, fails_for, main_cause
-from harness.scenario import At, FaultEntry, Scenario
-from workloads.exact import ExactStep
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.recorded_run import schedule_of
+from reprise.commands.campaign.reference.shrink.known_answers import KnownResults
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.commands.campaign.shrink.minimiser import TryCandidates, minimise
+from reprise.commands.campaign.shrink.passes import fewer_nodes, plainer_faults
+from reprise.commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of
+from reprise.harness.history.operation import Operation
+from reprise.harness.records.failure_cause import Cause, causes_of, fails_for, main_cause
+from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.workloads.exact import ExactStep
 
 EASY = {"loss_percent": 0, "delay_min_ms": 1, "delay_max_ms": 1}
 

@@ -6,12 +6,12 @@ from collections import Counter
 
 import pytest
 
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.swarm_config import draw_configuration
-from commands.campaign.search.attempt import Attempt
-from commands.campaign.search.steering import ARCHIVE_MAX, Steering, altered
-from harness.records.coverage import Cell
-from harness.scenario import SURVIVABLE, At, FaultEntry, Scenario
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.swarm_config import draw_configuration
+from reprise.commands.campaign.search.attempt import Attempt
+from reprise.commands.campaign.search.steering import ARCHIVE_MAX, Steering, altered
+from reprise.harness.records.coverage import Cell
+from reprise.harness.scenario import SURVIVABLE, At, FaultEntry, Scenario
 
 PLAN = {"plan": [1, 2], "swarm": [3]}
 

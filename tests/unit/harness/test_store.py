@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from cluster.trace import Applied, Event, Stopped
-from harness.errors import UserMistake
-from harness.history.journal import Journal
-from harness.history.operation import Operation
-from harness.store import NotARunFolder, RunFolder, Store, open_run
+from reprise.cluster.trace import Applied, Event, Stopped
+from reprise.harness.errors import UserMistake
+from reprise.harness.history.journal import Journal
+from reprise.harness.history.operation import Operation
+from reprise.harness.store import NotARunFolder, RunFolder, Store, open_run
 
 START = "20260102T030405.678Z"
 

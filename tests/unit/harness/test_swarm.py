@@ -6,13 +6,13 @@ from collections import Counter
 
 import pytest
 
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.plan import INTERVALS_S, Plan, make_plan
-from commands.campaign.reference.requirements import check_requirements
-from commands.campaign.reference.world_abilities import CAPABILITIES
-from commands.campaign.run.world_errors import UnsupportedByWorld
-from harness.scenario import Scenario
-from nemesis.catalogue import NEED_NOT_SURVIVE, NEMESES
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.plan import INTERVALS_S, Plan, make_plan
+from reprise.commands.campaign.reference.requirements import check_requirements
+from reprise.commands.campaign.reference.world_abilities import CAPABILITIES
+from reprise.commands.campaign.run.world_errors import UnsupportedByWorld
+from reprise.harness.scenario import Scenario
+from reprise.nemesis.catalogue import NEED_NOT_SURVIVE, NEMESES
 
 
 def plan(*nemesis: str, seed: int = 0, world: str = "sim", **fields: object) -> Plan:

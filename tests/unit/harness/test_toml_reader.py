@@ -2,8 +2,8 @@
 
 import pytest
 
-from harness.errors import UserMistake
-from harness.toml_reader import BYTES_MAX, read_toml
+from reprise.harness.errors import UserMistake
+from reprise.harness.toml_reader import BYTES_MAX, read_toml
 
 TEXT = '# Prüfung\nname = "a # b"\n[system]\nport = 1\n'
 

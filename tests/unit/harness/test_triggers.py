@@ -8,15 +8,15 @@ from unittest.mock import Mock
 
 import pytest
 
-from cluster.trace import Event, Fault, Halted, Passed, RoleChanged, Started, Stopped
-from cluster.worlds.system.leadership import Leadership
-from cluster.worlds.system.node import role_of
-from commands.campaign.reference.simulation import simulate
-from harness.errors import UserMistake
-from harness.history.operation import NEMESIS, Operation
-from harness.scenario import FaultEntry, OnEvent, Scenario
-from harness.triggers import Trigger, TriggerMatcher
-from nemesis.catalogue import check_trigger
+from reprise.cluster.trace import Event, Fault, Halted, Passed, RoleChanged, Started, Stopped
+from reprise.cluster.worlds.system.leadership import Leadership
+from reprise.cluster.worlds.system.node import role_of
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.harness.errors import UserMistake
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.scenario import FaultEntry, OnEvent, Scenario
+from reprise.harness.triggers import Trigger, TriggerMatcher
+from reprise.nemesis.catalogue import check_trigger
 
 
 def role(node: str, role: str) -> Event:

@@ -12,9 +12,9 @@ import numpy as np
 import pytest
 
 import reprise
-from commands.campaign.systems.execution import check_system
-from harness.checkers.checker import check_safely
-from harness.scenario import Scenario
+from reprise.commands.campaign.systems.execution import check_system
+from reprise.harness.checkers.checker import check_safely
+from reprise.harness.scenario import Scenario
 
 SCENARIO = (
     'workload = "set"\nnodes = 1\ntime_limit_s = 1.0\nnemesis = ["none"]\n[options]\n'

@@ -7,8 +7,8 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from harness.checkers.checker import Run, Valid, Verdict, verdict_word
-from harness.verdict import FactCollision, judge, results
+from reprise.harness.checkers.checker import Run, Valid, Verdict, verdict_word
+from reprise.harness.verdict import FactCollision, judge, results
 
 RUN = Run(nodes=("n1",), history=[], trace=[], options={}, final_state={})
 NO_ERRORS = {"harness_errors": 0}

@@ -2,19 +2,19 @@
 
 import pytest
 
-from cluster.trace import Stopped
-from harness.checkers.acceptance import Acceptance
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.composition import is_user_defined
-from harness.checkers.consequences import mark_consequences
-from harness.checkers.finding import Finding
-from harness.checkers.finding_order import moment
-from harness.checkers.run.first_answers import FirstAnswers
-from harness.checkers.signature import Cause
-from harness.checkers.traits import Traits
-from harness.records.failure_cause import causes_of
-from harness.user_files import load_module
-from harness.verdict import judge, results
+from reprise.cluster.trace import Stopped
+from reprise.harness.checkers.acceptance import Acceptance
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.composition import is_user_defined
+from reprise.harness.checkers.consequences import mark_consequences
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.finding_order import moment
+from reprise.harness.checkers.run.first_answers import FirstAnswers
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.records.failure_cause import causes_of
+from reprise.harness.user_files import load_module
+from reprise.harness.verdict import judge, results
 
 RUN = Run(nodes=("n1",), history=[], trace=[], options={}, final_state={})
 EXIT = Stopped(at_ns=0, node="n1", incarnation=1, cause="error", exit_code=1)

@@ -9,12 +9,12 @@ from typing import Any
 
 import pytest
 
-from cluster.worlds.linux import sparse_files
-from cluster.worlds.linux.archives import unpack
-from commands.campaign.run.outcome import Finished, store_run
-from commands.cli import main
-from harness.scenario import Scenario
-from harness.store import RunFolder, Store
+from reprise.cluster.worlds.linux import sparse_files
+from reprise.cluster.worlds.linux.archives import unpack
+from reprise.commands.campaign.run.outcome import Finished, store_run
+from reprise.commands.cli import main
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import RunFolder, Store
 
 MIB = 1 << 20
 

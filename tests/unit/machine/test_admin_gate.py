@@ -4,7 +4,7 @@ argument.
 
 import pytest
 
-from cluster.reference.machine.admin_gate import METHODS, MUTATORS, AdminNode, answer_admin
+from reprise.cluster.reference.machine.admin_gate import METHODS, MUTATORS, AdminNode, answer_admin
 
 LEADER = AdminNode(node="n1", leads=True, leader="n1")
 FOLLOWER = AdminNode(node="n2", leads=False, leader="n1")

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.reference.encryption.payloads import (
+from reprise.cluster.reference.encryption.payloads import (
     Bootstrap,
     Registration,
     Rotation,
@@ -10,7 +10,7 @@ from cluster.reference.encryption.payloads import (
     decode_registration,
     decode_rotation,
 )
-from cluster.reference.machine.entries import (
+from reprise.cluster.reference.machine.entries import (
     ENCRYPTION_OPCODES,
     NO_OPCODE,
     OPCODE_REGISTRATION,

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.reference.machine.hybrid_clock import CeilingExpired, HybridClock
+from reprise.cluster.reference.machine.hybrid_clock import CeilingExpired, HybridClock
 
 CEILING_MS = 1_700_000_000_000
 FIRST = CEILING_MS << 16

@@ -3,8 +3,8 @@
 import pytest
 from machine_lab import Lab
 
-from cluster.reference.machine.kv_requests import KvRequest, KvResponse, encode_batch
-from cluster.reference.machine.rows import USER_PREFIX
+from reprise.cluster.reference.machine.kv_requests import KvRequest, KvResponse, encode_batch
+from reprise.cluster.reference.machine.rows import USER_PREFIX
 
 DONE = KvResponse(True)
 

@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from cluster.reference.machine.kv_requests import (
+from reprise.cluster.reference.machine.kv_requests import (
     BATCH_MAX,
     KvMalformed,
     KvRequest,

@@ -6,7 +6,7 @@ import msgspec
 import pytest
 from machine_lab import Lab, LabProbe
 
-from cluster.reference.machine.kv_requests import (
+from reprise.cluster.reference.machine.kv_requests import (
     MICRO_OPERATIONS_MAX,
     KvMalformed,
     KvRequest,
@@ -20,7 +20,7 @@ from cluster.reference.machine.kv_requests import (
     kv_request,
     micro_operations,
 )
-from cluster.reference.machine.transactions import RESULT_BYTES_MAX
+from reprise.cluster.reference.machine.transactions import RESULT_BYTES_MAX
 
 
 @pytest.fixture

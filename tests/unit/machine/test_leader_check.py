@@ -3,16 +3,16 @@
 import pytest
 from machine_lab import NODE, TWIN, Lab, registration_payload
 
-from cluster.reference.encryption.payloads import Registration
-from cluster.reference.machine.entries import encode_entry
-from cluster.reference.machine.halt_check import (
+from reprise.cluster.reference.encryption.payloads import Registration
+from reprise.cluster.reference.machine.entries import encode_entry
+from reprise.cluster.reference.machine.halt_check import (
     CollisionRefused,
     HaltCheck,
     NotReady,
     RollbackRefused,
     RowUnreadable,
 )
-from cluster.reference.raft.messages import Entry
+from reprise.cluster.reference.raft.messages import Entry
 
 
 def tail(*payloads):

@@ -7,16 +7,16 @@ import random
 import pytest
 from machine_lab import NODE, registration_payload
 
-from cluster.reference.encryption.applier import EncryptionApplier
-from cluster.reference.encryption.registry import StateStoreRegistry, writer_registry_for
-from cluster.reference.machine.entries import encode_entry
-from cluster.reference.machine.kv_requests import KvRequest, encode_kv
-from cluster.reference.machine.machine import MachineConfig, StateMachine
-from cluster.reference.probe import Crash, SilentProbe
-from cluster.reference.raft.messages import Entry
-from cluster.reference.storage.directories import make_directories
-from cluster.reference.storage.sim_disk import SimDisk
-from cluster.reference.storage.sqlite_store import SqliteStore
+from reprise.cluster.reference.encryption.applier import EncryptionApplier
+from reprise.cluster.reference.encryption.registry import StateStoreRegistry, writer_registry_for
+from reprise.cluster.reference.machine.entries import encode_entry
+from reprise.cluster.reference.machine.kv_requests import KvRequest, encode_kv
+from reprise.cluster.reference.machine.machine import MachineConfig, StateMachine
+from reprise.cluster.reference.probe import Crash, SilentProbe
+from reprise.cluster.reference.raft.messages import Entry
+from reprise.cluster.reference.storage.directories import make_directories
+from reprise.cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.reference.storage.sqlite_store import SqliteStore
 
 STORE = "g0/store"
 PAYLOADS = [

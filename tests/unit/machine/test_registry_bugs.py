@@ -3,14 +3,17 @@
 import pytest
 from machine_lab import NODE, STORE_PATH, TWIN, Lab, LabProbe, registration_payload
 
-from cluster.reference.bugs.catalogue import CATALOGUE, UnknownBug, get, parts_with
-from cluster.reference.encryption.errors import UnsupportedStoreForWriterRegistry
-from cluster.reference.encryption.identity import node16
-from cluster.reference.encryption.payloads import Bootstrap, Registration, Rotation
-from cluster.reference.encryption.registry_rows import RegistryRow, encode_row, registry_key
-from cluster.reference.machine.components import Components
-from cluster.reference.machine.entries import encode_bootstrap_payload, encode_rotation_payload
-from cluster.reference.storage.memory_store import MemoryStore
+from reprise.cluster.reference.bugs.catalogue import CATALOGUE, UnknownBug, get, parts_with
+from reprise.cluster.reference.encryption.errors import UnsupportedStoreForWriterRegistry
+from reprise.cluster.reference.encryption.identity import node16
+from reprise.cluster.reference.encryption.payloads import Bootstrap, Registration, Rotation
+from reprise.cluster.reference.encryption.registry_rows import RegistryRow, encode_row, registry_key
+from reprise.cluster.reference.machine.components import Components
+from reprise.cluster.reference.machine.entries import (
+    encode_bootstrap_payload,
+    encode_rotation_payload,
+)
+from reprise.cluster.reference.storage.memory_store import MemoryStore
 
 KEY = registry_key(1, node16(NODE))
 

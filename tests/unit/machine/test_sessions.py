@@ -5,8 +5,8 @@ on sessions.
 import pytest
 from machine_lab import Lab
 
-from cluster.reference.machine.kv_requests import KvRequest, KvResponse, encode_batch
-from cluster.reference.machine.rows import SESSION_PREFIX
+from reprise.cluster.reference.machine.kv_requests import KvRequest, KvResponse, encode_batch
+from reprise.cluster.reference.machine.rows import SESSION_PREFIX
 
 STALE = KvResponse(False, None, "stale")
 

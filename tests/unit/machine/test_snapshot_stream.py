@@ -5,7 +5,7 @@ import errno
 import pytest
 from machine_lab import reader
 
-from cluster.reference.machine.snapshot_stream import (
+from reprise.cluster.reference.machine.snapshot_stream import (
     CHUNK_BYTES,
     SnapshotDumpMalformed,
     SnapshotHeader,

@@ -1,7 +1,7 @@
 """The state hash: what it depends on, and what it does not."""
 
-from cluster.reference.machine.state_hash import StateHash, row_hash
-from cluster.reference.storage.state_store import APPLIED_INDEX_KEY
+from reprise.cluster.reference.machine.state_hash import StateHash, row_hash
+from reprise.cluster.reference.storage.state_store import APPLIED_INDEX_KEY
 
 A = (b"kv|a", b"1")
 B = (b"kv|b", b"2")

@@ -3,28 +3,28 @@
 import pytest
 from machine_lab import NODE, STORE_PATH, TWIN, Lab, LabProbe, Platter, registration_payload
 
-from cluster.reference.encryption.errors import EncryptionApplyError
-from cluster.reference.encryption.identity import node16
-from cluster.reference.encryption.payloads import Bootstrap, Registration, Rotation
-from cluster.reference.encryption.registry_rows import (
+from reprise.cluster.reference.encryption.errors import EncryptionApplyError
+from reprise.cluster.reference.encryption.identity import node16
+from reprise.cluster.reference.encryption.payloads import Bootstrap, Registration, Rotation
+from reprise.cluster.reference.encryption.registry_rows import (
     RegistryRow,
     encode_index,
     encode_row,
     index_key,
     registry_key,
 )
-from cluster.reference.machine.entries import (
+from reprise.cluster.reference.machine.entries import (
     encode_bootstrap_payload,
     encode_entry,
     encode_lease_payload,
     encode_rotation_payload,
 )
-from cluster.reference.machine.machine import MachineConfig, MachineHalted, StateMachine
-from cluster.reference.probe import SilentProbe
-from cluster.reference.raft.configuration import Configuration, encode_configuration
-from cluster.reference.raft.messages import Entry
-from cluster.reference.storage.state_store import StoreFailed
-from cluster.trace import Applied
+from reprise.cluster.reference.machine.machine import MachineConfig, MachineHalted, StateMachine
+from reprise.cluster.reference.probe import SilentProbe
+from reprise.cluster.reference.raft.configuration import Configuration, encode_configuration
+from reprise.cluster.reference.raft.messages import Entry
+from reprise.cluster.reference.storage.state_store import StoreFailed
+from reprise.cluster.trace import Applied
 
 KEY = registry_key(1, node16(NODE))
 BOOTSTRAP = encode_bootstrap_payload(Bootstrap(1, b"a", 2, b"b", ()))

@@ -5,16 +5,16 @@ versions.
 import pytest
 from machine_lab import Lab, LabProbe, Platter
 
-from cluster.reference.encryption.stored_values import version_key
-from cluster.reference.machine.entries import encode_lease_payload
-from cluster.reference.machine.kv_requests import KvRequest, MicroOperation, encode_kv
-from cluster.reference.machine.versioned_rows import (
+from reprise.cluster.reference.encryption.stored_values import version_key
+from reprise.cluster.reference.machine.entries import encode_lease_payload
+from reprise.cluster.reference.machine.kv_requests import KvRequest, MicroOperation, encode_kv
+from reprise.cluster.reference.machine.versioned_rows import (
     COMPACTION_ROWS,
     FINAL_WATERMARK_KEY,
     PENDING_WATERMARK_KEY,
 )
-from cluster.reference.probe import Crash
-from cluster.reference.storage.state_store import StoreRefused
+from reprise.cluster.reference.probe import Crash
+from reprise.cluster.reference.storage.state_store import StoreRefused
 
 MS = 1 << 16
 """One millisecond of a timestamp."""

@@ -7,15 +7,15 @@ from typing import Any
 import pytest
 from tiny_world import TinyWorld
 
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.simulation import simulate
-from harness.errors import UserMistake
-from harness.generator import new_context
-from harness.history.operation import NEMESIS, Operation
-from harness.scenario import At, FaultEntry, Scenario
-from nemesis.aim import aimed
-from nemesis.catalogue import check_fault
-from nemesis.targets import targets_of
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.harness.errors import UserMistake
+from reprise.harness.generator import new_context
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.nemesis.aim import aimed
+from reprise.nemesis.catalogue import check_fault
+from reprise.nemesis.targets import targets_of
 
 NODES = ("n1", "n2", "n3")
 

@@ -6,8 +6,8 @@ from typing import Any
 
 from tiny_world import TinyWorld
 
-from harness.history.operation import NEMESIS, Operation
-from nemesis.reference.catch_up import LIMIT_NS, CatchUpNemesis
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.nemesis.reference.catch_up import LIMIT_NS, CatchUpNemesis
 
 MS = 1_000_000
 NODES = ("n1", "n2", "n3")

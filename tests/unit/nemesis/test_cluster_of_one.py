@@ -2,9 +2,9 @@
 
 import pytest
 
-from commands.campaign.reference.simulation import simulate
-from harness.scenario import Scenario
-from workloads.catalogue import ON_REFERENCE
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.harness.scenario import Scenario
+from reprise.workloads.catalogue import ON_REFERENCE
 
 
 @pytest.mark.slow

@@ -3,8 +3,8 @@
 import asyncio
 from unittest.mock import AsyncMock
 
-from harness.history.operation import NEMESIS, Operation
-from nemesis.reference.crash_replay import CrashReplayNemesis
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.nemesis.reference.crash_replay import CrashReplayNemesis
 
 
 def test_a_target_that_was_down_already_does_not_keep_its_order():

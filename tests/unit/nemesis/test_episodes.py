@@ -7,19 +7,19 @@ from typing import Any
 
 import pytest
 
-from cluster.ledger import LedgerRecord
-from cluster.trace import Fault
-from cluster.worlds.tape import Stream
-from commands.campaign.reference.simulation import simulate
-from harness.errors import UserMistake
-from harness.fault_names import shown_step
-from harness.history.operation import NEMESIS, Operation
-from harness.scenario import At, FaultEntry, Scenario
-from nemesis.episodes.crash_points import LOAD, LOG, START, LearnedSteps, line_kind
-from nemesis.episodes.program_schedule import draw_program_episode, program_openings
-from nemesis.episodes.schedule import Scope
-from nemesis.episodes.steps import VERBS, check_steps, with_fewer_steps
-from nemesis.episodes.waits import Clients, Patience
+from reprise.cluster.ledger import LedgerRecord
+from reprise.cluster.trace import Fault
+from reprise.cluster.worlds.tape import Stream
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.harness.errors import UserMistake
+from reprise.harness.fault_names import shown_step
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.nemesis.episodes.crash_points import LOAD, LOG, START, LearnedSteps, line_kind
+from reprise.nemesis.episodes.program_schedule import draw_program_episode, program_openings
+from reprise.nemesis.episodes.schedule import Scope
+from reprise.nemesis.episodes.steps import VERBS, check_steps, with_fewer_steps
+from reprise.nemesis.episodes.waits import Clients, Patience
 
 NODES = ("n1", "n2", "n3")
 SECOND_NS = 10**9

@@ -5,10 +5,10 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from cluster.trace import HitPoint, Passed, RoleChanged, Stopped
-from commands.campaign.reference.simulation import simulate
-from commands.cli.options import known
-from harness.scenario import load_scenario
+from reprise.cluster.trace import HitPoint, Passed, RoleChanged, Stopped
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.commands.cli.options import known
+from reprise.harness.scenario import load_scenario
 
 EXAMPLE = Path(__file__).parents[3] / "examples" / "snapshot-of-a-follower.toml"
 

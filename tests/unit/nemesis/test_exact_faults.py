@@ -5,16 +5,16 @@ from itertools import permutations
 
 import pytest
 
-from cluster.trace import Fault, HitPoint, Started, Stopped
-from cluster.worlds.world import DiskCrash
-from commands.campaign.reference.simulation import simulate
-from harness.errors import UserMistake
-from harness.history.operation import NEMESIS
-from harness.scenario import After, At, FaultEntry, Scenario
-from nemesis.catalogue import NEMESES, OPERATIONS, SYSTEM_CLASSES, check_fault
-from nemesis.disk_crash import arguments_of
-from nemesis.reference.exact import crash_order
-from nemesis.reference.exact_run import NEMESIS_CLASSES
+from reprise.cluster.trace import Fault, HitPoint, Started, Stopped
+from reprise.cluster.worlds.world import DiskCrash
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.harness.errors import UserMistake
+from reprise.harness.history.operation import NEMESIS
+from reprise.harness.scenario import After, At, FaultEntry, Scenario
+from reprise.nemesis.catalogue import NEMESES, OPERATIONS, SYSTEM_CLASSES, check_fault
+from reprise.nemesis.disk_crash import arguments_of
+from reprise.nemesis.reference.exact import crash_order
+from reprise.nemesis.reference.exact_run import NEMESIS_CLASSES
 
 STEPS = [
     {"f": "register", "value": {"dek_id": 1, "writer": "n1", "epoch": 1}},

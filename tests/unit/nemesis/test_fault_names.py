@@ -2,14 +2,20 @@
 
 import pytest
 
-from commands.campaign.subjects.known_names import known
-from commands.campaign.systems.fault_choice import check_faults
-from harness.fault_names import STORED, shown_step, stored_nemeses, stored_step, stored_word
-from harness.history.operation import Operation
-from harness.scenario import Scenario, ScenarioError, dump_scenario, load_scenario, with_fault_names
-from nemesis.catalogue import NEMESES, OPERATIONS
-from nemesis.episodes.steps import VERBS
-from reports.wording import injection_phrase
+from reprise.commands.campaign.subjects.known_names import known
+from reprise.commands.campaign.systems.fault_choice import check_faults
+from reprise.harness.fault_names import STORED, shown_step, stored_nemeses, stored_step, stored_word
+from reprise.harness.history.operation import Operation
+from reprise.harness.scenario import (
+    Scenario,
+    ScenarioError,
+    dump_scenario,
+    load_scenario,
+    with_fault_names,
+)
+from reprise.nemesis.catalogue import NEMESES, OPERATIONS
+from reprise.nemesis.episodes.steps import VERBS
+from reprise.reports.wording import injection_phrase
 
 EXACT = """workload = "set"
 [[faults]]

@@ -7,15 +7,15 @@ from pathlib import Path
 import pytest
 
 import reprise
-from commands.campaign.reference.simulation import simulate
-from commands.cli import main
-from commands.cli.options import known
-from harness.checkers.run import missed_faults
-from harness.checkers.run.crash_facts import has_struck_alike
-from harness.scenario import At, FaultEntry, Scenario, dump_scenario, load_scenario
-from nemesis.catalogue import OPERATIONS
-from nemesis.episodes.steps import VERBS
-from reports.fault_spans import collect_fault_spans
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.commands.cli import main
+from reprise.commands.cli.options import known
+from reprise.harness.checkers.run import missed_faults
+from reprise.harness.checkers.run.crash_facts import has_struck_alike
+from reprise.harness.scenario import At, FaultEntry, Scenario, dump_scenario, load_scenario
+from reprise.nemesis.catalogue import OPERATIONS
+from reprise.nemesis.episodes.steps import VERBS
+from reprise.reports.fault_spans import collect_fault_spans
 
 pytestmark = pytest.mark.slow
 

@@ -6,17 +6,17 @@ from typing import Any
 
 import pytest
 
-from cluster.trace import Fault, Stopped
-from commands.campaign.reference.requirements import check_requirements
-from commands.campaign.reference.simulation import simulate
-from commands.campaign.run.outcome import Finished
-from commands.campaign.run.world_errors import UnsupportedByWorld
-from harness.checkers.checker import Run
-from harness.checkers.run.wall_clocks import WallClocks
-from harness.errors import UserMistake
-from harness.history.operation import NEMESIS, Operation
-from harness.scenario import At, FaultEntry, Scenario
-from nemesis.partition import GRUDGES, minority_third, one_link, star
+from reprise.cluster.trace import Fault, Stopped
+from reprise.commands.campaign.reference.requirements import check_requirements
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.run.world_errors import UnsupportedByWorld
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.run.wall_clocks import WallClocks
+from reprise.harness.errors import UserMistake
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.nemesis.partition import GRUDGES, minority_third, one_link, star
 
 ORDER = ("n1", "n2", "n3", "n4", "n5")
 

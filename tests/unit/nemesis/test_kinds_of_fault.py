@@ -8,27 +8,27 @@ import msgspec
 import pytest
 from generator_runs import Draws
 
-from cluster.systems.etcd import Etcd
-from cluster.systems.tarantool import Tarantool
-from cluster.trace import Event, Fault
-from cluster.worlds.disks.mounted.device import Device, DeviceFault
-from cluster.worlds.system.node import started
-from cluster.worlds.tape import Stream
-from commands.campaign.search.planner import MIXED, fresh_attempt
-from commands.campaign.systems.faults import episode_scope, faults_left_out, system_faults
-from commands.campaign.systems.resolved_run import resolve
-from commands.campaign.systems.went_through import left_out
-from harness.checkers.checker import Run
-from harness.checkers.run.rejoin import Rejoin, broken_at
-from harness.errors import UserMistake
-from harness.generator import generator, new_context
-from harness.history.operation import NEMESIS, Operation
-from harness.scenario import Drawn, Scenario
-from nemesis.episodes.program_schedule import (
+from reprise.cluster.systems.etcd import Etcd
+from reprise.cluster.systems.tarantool import Tarantool
+from reprise.cluster.trace import Event, Fault
+from reprise.cluster.worlds.disks.mounted.device import Device, DeviceFault
+from reprise.cluster.worlds.system.node import started
+from reprise.cluster.worlds.tape import Stream
+from reprise.commands.campaign.search.planner import MIXED, fresh_attempt
+from reprise.commands.campaign.systems.faults import episode_scope, faults_left_out, system_faults
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.commands.campaign.systems.went_through import left_out
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.run.rejoin import Rejoin, broken_at
+from reprise.harness.errors import UserMistake
+from reprise.harness.generator import generator, new_context
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.scenario import Drawn, Scenario
+from reprise.nemesis.episodes.program_schedule import (
     draw_program_episode,
     program_openings,
 )
-from nemesis.episodes.schedule import Scope
+from reprise.nemesis.episodes.schedule import Scope
 from tests.unit.nemesis.test_episodes import FAULTS, NODES, drawn
 
 KINDS = {

@@ -6,15 +6,15 @@ from types import SimpleNamespace
 import pytest
 from tiny_world import TinyWorld
 
-from cluster.requests import LOCK_IS_HELD, MISMATCH, TOKEN_REFUSED
-from cluster.worlds.run_settings import RunSettings
-from cluster.worlds.run_signals import RunSignals
-from harness.generator import SECOND_NS
-from harness.history.operation import Operation
-from nemesis.episodes.calm_waits import CalmWaits
-from nemesis.episodes.course import Course
-from nemesis.episodes.faults import Faults
-from nemesis.episodes.refusals import Refusals
+from reprise.cluster.requests import LOCK_IS_HELD, MISMATCH, TOKEN_REFUSED
+from reprise.cluster.worlds.run_settings import RunSettings
+from reprise.cluster.worlds.run_signals import RunSignals
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.history.operation import Operation
+from reprise.nemesis.episodes.calm_waits import CalmWaits
+from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.faults import Faults
+from reprise.nemesis.episodes.refusals import Refusals
 
 
 class World:

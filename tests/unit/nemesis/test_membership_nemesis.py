@@ -5,16 +5,16 @@ found.
 import msgspec
 import pytest
 
-from cluster.reference.machine.components import Components
-from cluster.reference.raft.core import Raft
-from cluster.reference.raft.quorum import majority_value
-from cluster.trace import Installed, Reconfigured
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.simulation import simulate, simulate_plan
-from harness.errors import UserMistake
-from harness.history.operation import NEMESIS
-from harness.scenario import At, FaultEntry, Scenario
+from reprise.cluster.reference.machine.components import Components
+from reprise.cluster.reference.raft.core import Raft
+from reprise.cluster.reference.raft.quorum import majority_value
+from reprise.cluster.trace import Installed, Reconfigured
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.simulation import simulate, simulate_plan
+from reprise.harness.errors import UserMistake
+from reprise.harness.history.operation import NEMESIS
+from reprise.harness.scenario import At, FaultEntry, Scenario
 
 
 def fault(f, *targets, after_s, **value):

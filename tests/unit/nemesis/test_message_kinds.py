@@ -6,9 +6,9 @@ from string import ascii_lowercase
 
 import pytest
 
-from cluster.worlds.message_points import MessageWatch
-from nemesis.episodes.message_kinds import kinds_in
-from nemesis.episodes.message_turns import KINDS_MAX, SingleTurns
+from reprise.cluster.worlds.message_points import MessageWatch
+from reprise.nemesis.episodes.message_kinds import kinds_in
+from reprise.nemesis.episodes.message_turns import KINDS_MAX, SingleTurns
 
 THERE = (("n1", "db"), (40000, 80))
 BACK = (("db", "n1"), (80, 40000))

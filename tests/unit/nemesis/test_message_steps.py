@@ -4,12 +4,12 @@ from collections import Counter
 
 import pytest
 
-from cluster.worlds.message_points import Message, MessagePoint, MessageWatch, words_of
-from cluster.worlds.tape import Stream
-from harness.errors import UserMistake
-from nemesis.episodes.message_kinds import is_enough, kinds_in
-from nemesis.episodes.message_turns import LearnedMessages
-from nemesis.episodes.steps import check_steps
+from reprise.cluster.worlds.message_points import Message, MessagePoint, MessageWatch, words_of
+from reprise.cluster.worlds.tape import Stream
+from reprise.harness.errors import UserMistake
+from reprise.nemesis.episodes.message_kinds import is_enough, kinds_in
+from reprise.nemesis.episodes.message_turns import LearnedMessages
+from reprise.nemesis.episodes.steps import check_steps
 
 
 def sent(text, *, is_answer=False):

@@ -9,14 +9,14 @@ from pathlib import Path
 
 import pytest
 
-import nemesis
+from reprise import nemesis
 
 PACKAGE = Path(nemesis.__file__).parent
 
 HICCUP = """
-from nemesis.fault_arguments import Drawn, Duration, FaultKind
-from nemesis.package import ListedNemesis, random_faults
-from nemesis.targets import shuffled, targets_of
+from reprise.nemesis.fault_arguments import Drawn, Duration, FaultKind
+from reprise.nemesis.package import ListedNemesis, random_faults
+from reprise.nemesis.targets import shuffled, targets_of
 
 class HiccupNemesis(ListedNemesis):
     faults = {"hiccup": FaultKind({"pause"}, untargeted=Drawn, targeted=Duration)}

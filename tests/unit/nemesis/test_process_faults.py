@@ -6,11 +6,11 @@ from typing import Any
 
 import pytest
 
-from cluster.trace import SnapshotTaken, Started, Stopped
-from commands.campaign.reference.simulation import simulate
-from harness.errors import UserMistake
-from harness.scenario import At, FaultEntry, Scenario
-from nemesis.catalogue import check_fault
+from reprise.cluster.trace import SnapshotTaken, Started, Stopped
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.nemesis.catalogue import check_fault
 
 NODES = ("n1", "n2", "n3")
 

@@ -6,13 +6,13 @@ from pathlib import Path
 
 import pytest
 
-from cluster.systems.redis import Redis
-from cluster.trace import Fault
-from cluster.worlds.linux import machine_speed
-from cluster.worlds.system.readiness import grace_ns
-from cluster.worlds.system.world import SystemWorld
-from harness.generator import SECOND_NS
-from nemesis.ready import until_ready
+from reprise.cluster.systems.redis import Redis
+from reprise.cluster.trace import Fault
+from reprise.cluster.worlds.linux import machine_speed
+from reprise.cluster.worlds.system.readiness import grace_ns
+from reprise.cluster.worlds.system.world import SystemWorld
+from reprise.harness.generator import SECOND_NS
+from reprise.nemesis.ready import until_ready
 
 
 class LateNode(SystemWorld):

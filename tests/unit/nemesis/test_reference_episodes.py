@@ -8,14 +8,14 @@ from typing import Any
 
 import pytest
 
-from cluster.trace import HitPoint, Reconfigured, Truncated
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.recorded_run import schedule_of
-from commands.campaign.reference.simulation import simulate
-from commands.campaign.shrink.recorded_schedule import scenario_of
-from harness.errors import UserMistake
-from harness.scenario import At, FaultEntry, Scenario
+from reprise.cluster.trace import HitPoint, Reconfigured, Truncated
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.recorded_run import schedule_of
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.commands.campaign.shrink.recorded_schedule import scenario_of
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import At, FaultEntry, Scenario
 
 pytestmark = pytest.mark.slow
 

@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from nemesis.targets import LEADER_WAIT_NS, targets_of
+from reprise.nemesis.targets import LEADER_WAIT_NS, targets_of
 
 
 class Cluster:

@@ -9,12 +9,12 @@ from typing import Any
 import pytest
 from generator_runs import Draws, quick
 
-from harness.errors import UserMistake
-from harness.generator import limit, new_context
-from harness.history.operation import Operation
-from harness.scenario import At, FaultEntry
-from nemesis.catalogue import NEMESES, check_fault
-from nemesis.upgrade import UpgradeNemesis
+from reprise.harness.errors import UserMistake
+from reprise.harness.generator import limit, new_context
+from reprise.harness.history.operation import Operation
+from reprise.harness.scenario import At, FaultEntry
+from reprise.nemesis.catalogue import NEMESES, check_fault
+from reprise.nemesis.upgrade import UpgradeNemesis
 
 NODES = ("n1", "n2", "n3")
 

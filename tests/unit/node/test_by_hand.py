@@ -8,10 +8,10 @@ from typing import ClassVar
 
 import pytest
 
-from cluster.reference import query_cli
-from cluster.reference.node import start_node
-from cluster.reference.node.process_config import read_process_config
-from cluster.requests import Reply, Request
+from reprise.cluster.reference import query_cli
+from reprise.cluster.reference.node import start_node
+from reprise.cluster.reference.node.process_config import read_process_config
+from reprise.cluster.requests import Reply, Request
 
 
 def test_each_start_of_a_directory_is_counted(tmp_path, monkeypatch):
@@ -29,7 +29,7 @@ def test_each_start_of_a_directory_is_counted(tmp_path, monkeypatch):
     assert config.node.peers == ("n1", "n2")
     assert (config.listen, config.peers["n1"]) == (("b", 7001), ("a", 7000))
     assert not config.node.crash_points
-    assert started[0][:3] == [sys.executable, "-m", "cluster.reference.node.main"]
+    assert started[0][:3] == [sys.executable, "-m", "reprise.cluster.reference.node.main"]
 
 
 @pytest.mark.parametrize("nodes", ["n1=a:7000", "n2", "n2=b:x", "=b:1"])

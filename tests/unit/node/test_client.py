@@ -8,8 +8,8 @@ import asyncio
 
 import pytest
 
-from cluster.reference.client import NodeConnection
-from cluster.reference.node.frames import (
+from reprise.cluster.reference.client import NodeConnection
+from reprise.cluster.reference.node.frames import (
     REQUEST_BYTES_MAX,
     FrameReader,
     ReplyFrame,
@@ -17,8 +17,8 @@ from cluster.reference.node.frames import (
     decode_request_frame,
     frame,
 )
-from cluster.requests import Request, ok
-from cluster.worlds.reference.local.ports import HeldPorts
+from reprise.cluster.requests import Request, ok
+from reprise.cluster.worlds.reference.local.ports import HeldPorts
 
 LONG_NS = 60_000_000_000
 SOON_NS = 20_000_000

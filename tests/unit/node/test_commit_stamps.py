@@ -7,18 +7,18 @@ import pytest
 from key_lab import LIFE, change, lab_with_keys, settled
 from node_lab import MS, Lab
 
-from cluster.reference.encryption.stored_values import decode_value
-from cluster.reference.machine.entries import (
+from reprise.cluster.reference.encryption.stored_values import decode_value
+from reprise.cluster.reference.machine.entries import (
     OPCODE_KV,
     OPCODE_LEASE,
     body_of,
     encode_entry,
     opcode_of,
 )
-from cluster.reference.machine.kv_requests import KvRequest, decode_kv, encode_kv
-from cluster.reference.machine.row_keys import VERSION_PREFIX
-from cluster.reference.raft.messages import Append, Entry, ForwardedWrite, Heartbeat
-from cluster.trace import Appended
+from reprise.cluster.reference.machine.kv_requests import KvRequest, decode_kv, encode_kv
+from reprise.cluster.reference.machine.row_keys import VERSION_PREFIX
+from reprise.cluster.reference.raft.messages import Append, Entry, ForwardedWrite, Heartbeat
+from reprise.cluster.trace import Appended
 
 LEASE = {"mvcc": True, "clock_lease_ns": 1000 * MS}
 

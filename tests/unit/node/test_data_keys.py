@@ -5,7 +5,7 @@ from base64 import b64encode
 import pytest
 from key_lab import BOOTSTRAP, LIFE, change, lab_with_keys, rotation, settled
 
-from cluster.reference.encryption.errors import (
+from reprise.cluster.reference.encryption.errors import (
     KekMismatch,
     KekNotConfigured,
     KekRequiredWithFlag,
@@ -13,19 +13,24 @@ from cluster.reference.encryption.errors import (
     NodeIdCollision,
     SidecarPresentWithoutFlag,
 )
-from cluster.reference.encryption.identity import full_node_id
-from cluster.reference.encryption.node_keys import NodeKeys
-from cluster.reference.encryption.payloads import Registration
-from cluster.reference.encryption.sidecar import SIDECAR_NAME, ActiveKeys, Sidecar, SidecarKey
-from cluster.reference.machine.entries import encode_entry, encode_registration_payload
-from cluster.reference.node.crash_points import KEY_POINTS
-from cluster.reference.node.key_guards import check_own_registrations
-from cluster.reference.probe import Crash, SilentProbe
-from cluster.reference.raft.messages import Entry
-from cluster.reference.storage.sim_disk import SimDisk
-from cluster.requests import CrashOrder
-from cluster.trace import EpochBegun, Halted, KeysStored
-from harness.checkers.reference.run_keys import KEK, data_key, wrapped_data_key
+from reprise.cluster.reference.encryption.identity import full_node_id
+from reprise.cluster.reference.encryption.node_keys import NodeKeys
+from reprise.cluster.reference.encryption.payloads import Registration
+from reprise.cluster.reference.encryption.sidecar import (
+    SIDECAR_NAME,
+    ActiveKeys,
+    Sidecar,
+    SidecarKey,
+)
+from reprise.cluster.reference.machine.entries import encode_entry, encode_registration_payload
+from reprise.cluster.reference.node.crash_points import KEY_POINTS
+from reprise.cluster.reference.node.key_guards import check_own_registrations
+from reprise.cluster.reference.probe import Crash, SilentProbe
+from reprise.cluster.reference.raft.messages import Entry
+from reprise.cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.requests import CrashOrder
+from reprise.cluster.trace import EpochBegun, Halted, KeysStored
+from reprise.harness.checkers.reference.run_keys import KEK, data_key, wrapped_data_key
 
 SECRET = "a value that nobody may read"
 

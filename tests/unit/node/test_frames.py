@@ -9,7 +9,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.reference.node.frames import (
+from reprise.cluster.reference.node.frames import (
     FRAME_BYTES_MAX,
     FrameDamaged,
     FrameReader,
@@ -25,8 +25,8 @@ from cluster.reference.node.frames import (
     decode_request_frame,
     frame,
 )
-from cluster.reference.raft.messages import Append, Entry, VoteReply
-from cluster.requests import Reply, Request
+from reprise.cluster.reference.raft.messages import Append, Entry, VoteReply
+from reprise.cluster.requests import Reply, Request
 
 HELLO = Hello(version=1, kind="peer", cluster="c", node="n1", incarnation=2, to="n2")
 

@@ -4,9 +4,9 @@ import node_lab
 import pytest
 from node_lab import Lab
 
-from cluster.reference.node.replica import NodeHalted
-from cluster.reference.storage.wal import LogFailed
-from cluster.requests import CrashOrder
+from reprise.cluster.reference.node.replica import NodeHalted
+from reprise.cluster.reference.storage.wal import LogFailed
+from reprise.cluster.requests import CrashOrder
 
 
 def test_a_full_disk_halts_although_the_halt_cannot_be_written_down(monkeypatch):

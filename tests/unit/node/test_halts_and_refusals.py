@@ -11,13 +11,13 @@ import apsw
 import pytest
 from node_lab import MS, Lab
 
-from cluster.reference.encryption.errors import UnsupportedStoreForWriterRegistry
-from cluster.reference.machine.admin_gate import MUTATORS
-from cluster.reference.node.peers import WrongDisk
-from cluster.reference.node.replica import NodeHalted
-from cluster.reference.storage.disk import LockHeld
-from cluster.reference.storage.snapshot_files import SnapshotUnusable
-from cluster.reference.storage.state_store import StoreRefused
+from reprise.cluster.reference.encryption.errors import UnsupportedStoreForWriterRegistry
+from reprise.cluster.reference.machine.admin_gate import MUTATORS
+from reprise.cluster.reference.node.peers import WrongDisk
+from reprise.cluster.reference.node.replica import NodeHalted
+from reprise.cluster.reference.storage.disk import LockHeld
+from reprise.cluster.reference.storage.snapshot_files import SnapshotUnusable
+from reprise.cluster.reference.storage.state_store import StoreRefused
 
 
 def test_a_rollback_halts_and_halts_again_at_every_start() -> None:

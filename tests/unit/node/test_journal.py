@@ -2,11 +2,11 @@
 
 import pytest
 
-from cluster.reference.node.journal import Journal, RecoveredLog
-from cluster.reference.probe import Crash, SilentProbe
-from cluster.reference.raft.messages import Entry, HardState, SnapshotMeta
-from cluster.reference.storage.sim_disk import SimDisk
-from cluster.reference.storage.wal import LogDamaged
+from reprise.cluster.reference.node.journal import Journal, RecoveredLog
+from reprise.cluster.reference.probe import Crash, SilentProbe
+from reprise.cluster.reference.raft.messages import Entry, HardState, SnapshotMeta
+from reprise.cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.reference.storage.wal import LogDamaged
 
 
 def journal_on(disk: SimDisk) -> Journal:

@@ -4,8 +4,8 @@ import os
 
 import pytest
 
-from cluster.reference.encryption.errors import BadKeySize, InsecureKekFile
-from cluster.reference.node.key_file import read_key_file
+from reprise.cluster.reference.encryption.errors import BadKeySize, InsecureKekFile
+from reprise.cluster.reference.node.key_file import read_key_file
 
 KEY = bytes(range(32))
 

@@ -13,13 +13,13 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 from key_lab import BOOTSTRAP, change, lab_with_keys, rotation, settled
 
-from cluster.reference.encryption.errors import BadKeySize, KeyServiceFailed
-from cluster.reference.node import key_service
-from cluster.reference.node.key_file import KEY_VARIABLE, key_source
-from cluster.reference.node.key_service import unwrap_text, wrap_text
-from commands.cli.reference.keys import command
-from harness.checkers.reference.run_keys import KEK
-from harness.errors import UserMistake
+from reprise.cluster.reference.encryption.errors import BadKeySize, KeyServiceFailed
+from reprise.cluster.reference.node import key_service
+from reprise.cluster.reference.node.key_file import KEY_VARIABLE, key_source
+from reprise.cluster.reference.node.key_service import unwrap_text, wrap_text
+from reprise.commands.cli.reference.keys import command
+from reprise.harness.checkers.reference.run_keys import KEK
+from reprise.harness.errors import UserMistake
 
 TOKEN = "s.token"
 

@@ -11,9 +11,9 @@ from urllib.parse import urlsplit
 
 import pytest
 
-from cluster.reference.encryption.errors import KeyServiceFailed
-from cluster.reference.node import key_service
-from cluster.reference.node.key_service import VaultTransit
+from reprise.cluster.reference.encryption.errors import KeyServiceFailed
+from reprise.cluster.reference.node import key_service
+from reprise.cluster.reference.node.key_service import VaultTransit
 
 CALL = "/v1/transit/encrypt/k"
 

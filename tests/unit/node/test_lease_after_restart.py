@@ -3,7 +3,7 @@
 import pytest
 from node_lab import Lab
 
-from cluster.reference.machine.entries import encode_lease_payload
+from reprise.cluster.reference.machine.entries import encode_lease_payload
 
 
 @pytest.mark.parametrize("mode", ["every", "data", "snapshot"])

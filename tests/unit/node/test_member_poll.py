@@ -4,8 +4,8 @@ import pytest
 from key_lab import BOOTSTRAP, change, lab_with_keys, settled
 from node_lab import MS, Lab
 
-from cluster.reference.encryption.identity import full_node_id
-from cluster.reference.raft.messages import Capability, CapabilityRequest
+from reprise.cluster.reference.encryption.identity import full_node_id
+from reprise.cluster.reference.raft.messages import Capability, CapabilityRequest
 
 N2 = full_node_id("n2")
 CUTOVERS = ("EnableStorageEnvelope", "EnableRaftEnvelope")

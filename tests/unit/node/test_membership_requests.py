@@ -5,11 +5,11 @@ dumps.
 import pytest
 from node_lab import MS, Lab
 
-from cluster.reference.node.dump import dump_disk
-from cluster.reference.node.membership import PendingTransfer
-from cluster.reference.probe import Crash
-from cluster.requests import CrashOrder
-from cluster.trace import Reconfigured
+from reprise.cluster.reference.node.dump import dump_disk
+from reprise.cluster.reference.node.membership import PendingTransfer
+from reprise.cluster.reference.probe import Crash
+from reprise.cluster.requests import CrashOrder
+from reprise.cluster.trace import Reconfigured
 
 WITH_LEARNER = {"index": 2, "voters": ["n1"], "outgoing": [], "learners": ["n2"]}
 POINT = "join.after_confchange_applied_before_peers_file"

@@ -2,8 +2,8 @@
 
 from node_lab import MS, Lab
 
-from cluster.reference.node.waiting_reads import READ_TIMEOUT_NS
-from cluster.reference.raft.messages import Heartbeat, ReadReply, ReadRequest
+from reprise.cluster.reference.node.waiting_reads import READ_TIMEOUT_NS
+from reprise.cluster.reference.raft.messages import Heartbeat, ReadReply, ReadRequest
 
 
 def test_a_read_without_an_answer_is_given_up_everywhere():

@@ -6,15 +6,15 @@ import pytest
 from key_lab import LIFE, change, lab_with_keys, settled
 from node_lab import Lab
 
-from cluster.reference.encryption.errors import LocalEpochRollback, SidecarMalformed
-from cluster.reference.encryption.identity import full_node_id
-from cluster.reference.encryption.payloads import Registration
-from cluster.reference.encryption.sidecar import SIDECAR_NAME
-from cluster.reference.machine.entries import encode_registration_payload
-from cluster.reference.node.dump import copy_disk
-from cluster.reference.node.halted import NodeHalted
-from cluster.reference.node.inspection import inspect_disk
-from cluster.reference.node.repair import (
+from reprise.cluster.reference.encryption.errors import LocalEpochRollback, SidecarMalformed
+from reprise.cluster.reference.encryption.identity import full_node_id
+from reprise.cluster.reference.encryption.payloads import Registration
+from reprise.cluster.reference.encryption.sidecar import SIDECAR_NAME
+from reprise.cluster.reference.machine.entries import encode_registration_payload
+from reprise.cluster.reference.node.dump import copy_disk
+from reprise.cluster.reference.node.halted import NodeHalted
+from reprise.cluster.reference.node.inspection import inspect_disk
+from reprise.cluster.reference.node.repair import (
     EPOCHS_LEFT_OUT,
     RepairRefused,
     carry_out,
@@ -22,9 +22,9 @@ from cluster.reference.node.repair import (
     plan_resync,
     plan_skip,
 )
-from cluster.reference.node.skipped_entries import read_skipped
-from cluster.reference.storage.disk import LockHeld
-from cluster.trace import Applied, EpochBegun
+from reprise.cluster.reference.node.skipped_entries import read_skipped
+from reprise.cluster.reference.storage.disk import LockHeld
+from reprise.cluster.trace import Applied, EpochBegun
 
 
 def halted(lab):

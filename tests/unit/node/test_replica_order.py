@@ -5,10 +5,16 @@ from __future__ import annotations
 import pytest
 from node_lab import MS, Lab
 
-from cluster.reference.probe import Crash
-from cluster.reference.raft.messages import Append, AppendReply, Entry, VoteReply, VoteRequest
-from cluster.requests import CrashOrder
-from cluster.trace import Applied, FalseClaim
+from reprise.cluster.reference.probe import Crash
+from reprise.cluster.reference.raft.messages import (
+    Append,
+    AppendReply,
+    Entry,
+    VoteReply,
+    VoteRequest,
+)
+from reprise.cluster.requests import CrashOrder
+from reprise.cluster.trace import Applied, FalseClaim
 
 TRIO = ("n1", "n2", "n3")
 

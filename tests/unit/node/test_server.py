@@ -9,9 +9,9 @@ import time
 
 import pytest
 
-from cluster.reference.client import NodeConnection
-from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.frames import (
+from reprise.cluster.reference.client import NodeConnection
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.reference.node.frames import (
     PROTOCOL_VERSION,
     FrameReader,
     Hello,
@@ -20,11 +20,11 @@ from cluster.reference.node.frames import (
     decode_reply_frame,
     frame,
 )
-from cluster.reference.node.process_config import LinkCuts, ProcessConfig
-from cluster.reference.node.server import Server
-from cluster.reference.raft.messages import Heartbeat
-from cluster.requests import Request, ok
-from cluster.worlds.reference.local.ports import HeldPorts
+from reprise.cluster.reference.node.process_config import LinkCuts, ProcessConfig
+from reprise.cluster.reference.node.server import Server
+from reprise.cluster.reference.raft.messages import Heartbeat
+from reprise.cluster.requests import Request, ok
+from reprise.cluster.worlds.reference.local.ports import HeldPorts
 
 SECOND_NS = 1_000_000_000
 

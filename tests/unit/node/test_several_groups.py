@@ -8,19 +8,19 @@ from typing import Any
 import pytest
 from node_lab import MS, Lab
 
-from cluster.reference.encryption.payloads import (
+from reprise.cluster.reference.encryption.payloads import (
     PURPOSE_RAFT,
     SUB_TAG_ENABLE_RAFT_ENVELOPE,
     Registration,
     Rotation,
 )
-from cluster.reference.group_keys import key_in
-from cluster.reference.machine.entries import encode_rotation_payload
-from cluster.reference.machine.sealed_rows import has_keys_of
-from cluster.reference.node.halted import NodeHalted
-from cluster.reference.raft.messages import SnapshotChunk, SnapshotMeta, SnapshotReply
-from cluster.reference.raft.snapshot_transfer import REFUSED
-from harness.checkers.reference.run_keys import KEK, wrapped_data_key
+from reprise.cluster.reference.group_keys import key_in
+from reprise.cluster.reference.machine.entries import encode_rotation_payload
+from reprise.cluster.reference.machine.sealed_rows import has_keys_of
+from reprise.cluster.reference.node.halted import NodeHalted
+from reprise.cluster.reference.raft.messages import SnapshotChunk, SnapshotMeta, SnapshotReply
+from reprise.cluster.reference.raft.snapshot_transfer import REFUSED
+from reprise.harness.checkers.reference.run_keys import KEK, wrapped_data_key
 
 KEYS = [key_in(group, "k", 2) for group in (0, 1)]
 

@@ -3,9 +3,9 @@
 import pytest
 from node_lab import Lab
 
-from cluster.reference.node.node import Node
-from cluster.reference.probe import Crash
-from cluster.requests import CrashOrder
+from reprise.cluster.reference.node.node import Node
+from reprise.cluster.reference.probe import Crash
+from reprise.cluster.requests import CrashOrder
 
 
 def snapshot_now(lab: Lab, node: Node) -> None:

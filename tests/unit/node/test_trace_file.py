@@ -6,9 +6,9 @@ from __future__ import annotations
 
 import time
 
-from cluster.reference.node.trace_file import TraceFile
-from cluster.trace import Applied, Committed
-from cluster.worlds.reference.processes.trace_reader import TraceReader
+from reprise.cluster.reference.node.trace_file import TraceFile
+from reprise.cluster.trace import Applied, Committed
+from reprise.cluster.worlds.reference.processes.trace_reader import TraceReader
 
 
 def committed(index: int, node: str = "n1") -> Committed:

@@ -2,9 +2,9 @@
 
 from node_lab import MS, Lab
 
-from cluster.reference.machine.kv_requests import KvResponse
-from cluster.reference.node.waiting_reads import READ_TIMEOUT_NS
-from cluster.reference.raft.messages import Heartbeat
+from reprise.cluster.reference.machine.kv_requests import KvResponse
+from reprise.cluster.reference.node.waiting_reads import READ_TIMEOUT_NS
+from reprise.cluster.reference.raft.messages import Heartbeat
 
 
 def leader():

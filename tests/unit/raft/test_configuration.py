@@ -3,7 +3,7 @@
 import msgspec
 import pytest
 
-from cluster.reference.raft.configuration import (
+from reprise.cluster.reference.raft.configuration import (
     NOBODY,
     Change,
     Configuration,
@@ -12,10 +12,10 @@ from cluster.reference.raft.configuration import (
     encode_configuration,
     is_configuration,
 )
-from cluster.reference.raft.errors import ChangeRefused
-from cluster.reference.raft.log import Log
-from cluster.reference.raft.messages import Entry, SnapshotMeta
-from cluster.reference.raft.quorum import agreed_value, election_result
+from reprise.cluster.reference.raft.errors import ChangeRefused
+from reprise.cluster.reference.raft.log import Log
+from reprise.cluster.reference.raft.messages import Entry, SnapshotMeta
+from reprise.cluster.reference.raft.quorum import agreed_value, election_result
 
 THREE = Configuration(("n1", "n2", "n3"), (), ("n4",), 7)
 JOINT = Configuration(("n1", "n2", "n4"), ("n1", "n2", "n3"))

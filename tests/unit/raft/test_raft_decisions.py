@@ -2,10 +2,10 @@
 
 from raft_peers import acknowledged, entries, lead, make, restored, work
 
-from cluster.reference.bugs.commit_bugs import CommitsOwnTail
-from cluster.reference.raft.core import Raft
-from cluster.reference.raft.messages import Append, AppendReply, HardState, VoteRequest
-from cluster.trace import MatchLost, ReadConfirmed, Truncated, VoteDecided
+from reprise.cluster.reference.bugs.commit_bugs import CommitsOwnTail
+from reprise.cluster.reference.raft.core import Raft
+from reprise.cluster.reference.raft.messages import Append, AppendReply, HardState, VoteRequest
+from reprise.cluster.trace import MatchLost, ReadConfirmed, Truncated, VoteDecided
 
 
 def decided(raft, event):

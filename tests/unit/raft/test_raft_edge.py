@@ -3,7 +3,7 @@
 import pytest
 from raft_peers import VOTERS, acknowledged, entries, lead, make, restored, work
 
-from cluster.reference.raft.core import (
+from reprise.cluster.reference.raft.core import (
     COMMITTED_BYTES_MAX,
     COMMITTED_ENTRIES_MAX,
     NotInLog,
@@ -11,7 +11,7 @@ from cluster.reference.raft.core import (
     RaftMisused,
     TooManyInFlight,
 )
-from cluster.reference.raft.messages import (
+from reprise.cluster.reference.raft.messages import (
     Append,
     AppendReply,
     Entry,
@@ -22,8 +22,8 @@ from cluster.reference.raft.messages import (
     SnapshotMeta,
     VoteRequest,
 )
-from cluster.reference.raft.read_index import READS_HELD_MAX
-from cluster.reference.raft.ready import ReadState
+from reprise.cluster.reference.raft.read_index import READS_HELD_MAX
+from reprise.cluster.reference.raft.ready import ReadState
 
 # What a Ready holds.
 

@@ -4,7 +4,7 @@ from them.
 
 from raft_peers import acknowledged, entries, lead, make, restored, work
 
-from cluster.reference.raft.messages import Append, AppendReply, HardState
+from reprise.cluster.reference.raft.messages import Append, AppendReply, HardState
 
 
 def test_entries_behind_the_commit_index_are_accepted():

@@ -7,8 +7,8 @@ Every docstring says in own words what the section demands and where it stands.
 import pytest
 from raft_network import MS, Network
 
-from cluster.reference.raft.core import NotLeader, RaftInvariantBroken
-from cluster.reference.raft.messages import (
+from reprise.cluster.reference.raft.core import NotLeader, RaftInvariantBroken
+from reprise.cluster.reference.raft.messages import (
     Append,
     AppendReply,
     Entry,

@@ -5,8 +5,8 @@ kept.
 import pytest
 from raft_peers import VOTERS, acknowledged, entries, lead, make, restored, work
 
-from cluster.reference.raft.core import RaftInvariantBroken, RaftMisused
-from cluster.reference.raft.messages import (
+from reprise.cluster.reference.raft.core import RaftInvariantBroken, RaftMisused
+from reprise.cluster.reference.raft.messages import (
     Append,
     HardState,
     SnapshotChunk,

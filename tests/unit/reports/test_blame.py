@@ -2,19 +2,19 @@
 
 import pytest
 
-from cluster.trace import Stopped
-from commands.campaign.run.outcome import Finished, store_run
-from commands.campaign.shrink.needed_faults import listed_faults, note_needed_faults
-from commands.cli.output import finding_lines
-from harness.history.operation import NEMESIS, Operation
-from harness.records.armed_crashes import stacks_of_crashes
-from harness.records.explanation import CrashStack, Frame, read_explanation
-from harness.records.failure_cause import main_cause
-from harness.run_result import RunResult
-from harness.scenario import At, FaultEntry, Scenario
-from harness.store import RunFolder
-from reports.findings import Context, cards
-from reports.verdicts import headline
+from reprise.cluster.trace import Stopped
+from reprise.commands.campaign.run.outcome import Finished, store_run
+from reprise.commands.campaign.shrink.needed_faults import listed_faults, note_needed_faults
+from reprise.commands.cli.output import finding_lines
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.records.armed_crashes import stacks_of_crashes
+from reprise.harness.records.explanation import CrashStack, Frame, read_explanation
+from reprise.harness.records.failure_cause import main_cause
+from reprise.harness.run_result import RunResult
+from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.store import RunFolder
+from reprise.reports.findings import Context, cards
+from reprise.reports.verdicts import headline
 
 EARLIER = 'before this, relay-1 crashed just after the send of "COMMIT" to db-1'
 READS = "add at n1, then read at n2"

@@ -2,9 +2,9 @@
 
 import pytest
 
-from commands.campaign.project.commits import commits_between
-from harness.records.changes import hunks_of
-from harness.records.night_evidence import Commit
+from reprise.commands.campaign.project.commits import commits_between
+from reprise.harness.records.changes import hunks_of
+from reprise.harness.records.night_evidence import Commit
 
 OLD = "LIMIT = 1\n\n\ndef store(row):\n    write(row)\n    sync()\n    return row\n"
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import re
 
-from cluster.reference.node.crash_points import CATALOGUE
-from harness.records.cause_groups import Group
-from harness.records.coverage import Cell
-from harness.records.coverage_files import Coverage
-from reports.coverage_page import Column, growth, matrix, render_coverage_page
+from reprise.cluster.reference.node.crash_points import CATALOGUE
+from reprise.harness.records.cause_groups import Group
+from reprise.harness.records.coverage import Cell
+from reprise.harness.records.coverage_files import Coverage
+from reprise.reports.coverage_page import Column, growth, matrix, render_coverage_page
 
 STRUCK: Cell = ("crash", "wal.after_fsync", "kill", "leader", "serving", 3)
 

@@ -9,15 +9,15 @@ import pytest
 from cheating_store import Store, run_store
 from system_runs import MS, crash, stored_run, write_activity, write_logs
 
-from cluster.worlds.activity import DiskCall, Message
-from cluster.worlds.log_times import TIMES
-from harness.history.operation import NEMESIS, Operation
-from harness.records.explanation import EXPLANATION_FILE, CrashStack, Explanation, Frame
-from reports.element.needle import Needle
-from reports.element.short_form import LINES_MAX, short_story
-from reports.findings import Context, cards
-from reports.loading import read_run
-from reports.page import render
+from reprise.cluster.worlds.activity import DiskCall, Message
+from reprise.cluster.worlds.log_times import TIMES
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.records.explanation import EXPLANATION_FILE, CrashStack, Explanation, Frame
+from reprise.reports.element.needle import Needle
+from reprise.reports.element.short_form import LINES_MAX, short_story
+from reprise.reports.findings import Context, cards
+from reprise.reports.loading import read_run
+from reprise.reports.page import render
 
 JOB = 700_134
 LOSS = [(100, 110, "n1", "add", JOB), (500, 510, "n1", "read", []), (900, 910, "n1", "read", [])]

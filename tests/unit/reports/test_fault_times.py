@@ -6,11 +6,11 @@ from types import SimpleNamespace
 import pytest
 from cheating_store import Described
 
-from cluster.rules import Rules
-from cluster.trace import effective_ns
-from cluster.worlds.system.faults import HostFaults
-from cluster.worlds.world import DiskFault, LinkFault
-from reports.fault_spans import collect_fault_spans
+from reprise.cluster.rules import Rules
+from reprise.cluster.trace import effective_ns
+from reprise.cluster.worlds.system.faults import HostFaults
+from reprise.cluster.worlds.world import DiskFault, LinkFault
+from reprise.reports.fault_spans import collect_fault_spans
 
 MS = 1_000_000
 

@@ -7,17 +7,17 @@ from typing import Any
 
 import pytest
 
-from commands.campaign.reference.simulation import simulate
-from commands.cli.output import finding_lines, guarantee_lines, print_worlds
-from commands.cli.wrapping import WIDTH
-from harness.checkers.checker import check_safely
-from harness.checkers.evidence import EVIDENCE_MAX
-from harness.run_result import Summary
-from harness.scenario import Scenario
-from reports.accounts import happened_phrase
-from reports.fault_counts import faults_phrase
-from reports.guarantees import guarantees
-from workloads.catalogue import ON_REFERENCE
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.commands.cli.output import finding_lines, guarantee_lines, print_worlds
+from reprise.commands.cli.wrapping import WIDTH
+from reprise.harness.checkers.checker import check_safely
+from reprise.harness.checkers.evidence import EVIDENCE_MAX
+from reprise.harness.run_result import Summary
+from reprise.harness.scenario import Scenario
+from reprise.reports.accounts import happened_phrase
+from reprise.reports.fault_counts import faults_phrase
+from reprise.reports.guarantees import guarantees
+from reprise.workloads.catalogue import ON_REFERENCE
 
 
 def registry(*, valid: Any = True, **facts: Any) -> Summary:

@@ -5,21 +5,21 @@ from pathlib import Path
 
 import pytest
 
-from commands.campaign.judge.run_record import RunRecord
-from commands.campaign.search.accounts import violations_of
-from harness.checkers.reference.durability.acknowledged import Durability
-from harness.checkers.reference.registry.checker import RegistryModel
-from harness.checkers.run.circumstances import UNSYNCED
-from harness.checkers.run.node_agreement import AGREED, REPLAYS
-from harness.checkers.run.restores import RESTORED
-from harness.checkers.run.synced_writes import SURVIVED, SyncedWrites
-from harness.checkers.signature import Cause
-from harness.checkers.stored_traits import as_stored
-from harness.records.signs import signs_of
-from harness.run_result import Summary
-from reports.failure_words import failure_of
-from reports.job_lines import job_guarantees, job_standing
-from reports.standing import Breach, finding_of, link_to_run, standing_of
+from reprise.commands.campaign.judge.run_record import RunRecord
+from reprise.commands.campaign.search.accounts import violations_of
+from reprise.harness.checkers.reference.durability.acknowledged import Durability
+from reprise.harness.checkers.reference.registry.checker import RegistryModel
+from reprise.harness.checkers.run.circumstances import UNSYNCED
+from reprise.harness.checkers.run.node_agreement import AGREED, REPLAYS
+from reprise.harness.checkers.run.restores import RESTORED
+from reprise.harness.checkers.run.synced_writes import SURVIVED, SyncedWrites
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.checkers.stored_traits import as_stored
+from reprise.harness.records.signs import signs_of
+from reprise.harness.run_result import Summary
+from reprise.reports.failure_words import failure_of
+from reprise.reports.job_lines import job_guarantees, job_standing
+from reprise.reports.standing import Breach, finding_of, link_to_run, standing_of
 
 ROOT = Path(__file__).parents[3]
 FACTS = {

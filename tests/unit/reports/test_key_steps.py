@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from synthetic_runs import synthetic_run
 
-from cluster.trace import Halted, RoleChanged
-from reports.key_steps import STEPS_MAX, key_steps
-from reports.page import ReportData
-from reports.totals import shown_kinds
+from reprise.cluster.trace import Halted, RoleChanged
+from reprise.reports.key_steps import STEPS_MAX, key_steps
+from reprise.reports.page import ReportData
+from reprise.reports.totals import shown_kinds
 
 
 def test_the_crash_stays_when_steps_are_left_out() -> None:

@@ -9,13 +9,13 @@ import msgspec
 import pytest
 from system_runs import MS, crash, stored_run, write_logs
 
-from cluster.worlds.log_times import MARKS_MAX, LogMarks, LogTimes
-from harness.store import RunFolder
-from reports.byte_text import line_text
-from reports.findings import cards
-from reports.loading import read_run
-from reports.merged_logs import ROOM, Logs, logged_lines, merged_logs, with_time_of_line
-from reports.page import render
+from reprise.cluster.worlds.log_times import MARKS_MAX, LogMarks, LogTimes
+from reprise.harness.store import RunFolder
+from reprise.reports.byte_text import line_text
+from reprise.reports.findings import cards
+from reprise.reports.loading import read_run
+from reprise.reports.merged_logs import ROOM, Logs, logged_lines, merged_logs, with_time_of_line
+from reprise.reports.page import render
 
 
 def logs_of(run: RunFolder) -> Logs:

@@ -2,9 +2,9 @@
 
 import pytest
 
-from harness.records.bisection import Bisection, Cure
-from harness.records.changes import hunk_between
-from reports.night_cards import CardFacts, first_of_cards
+from reprise.harness.records.bisection import Bisection, Cure
+from reprise.harness.records.changes import hunk_between
+from reprise.reports.night_cards import CardFacts, first_of_cards
 
 
 def found(commit, line=None):

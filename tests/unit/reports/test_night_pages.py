@@ -11,16 +11,16 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from commands.cli import main
-from commands.cli.find_run import find_run_path
-from harness.checkers.checker import Valid
-from harness.records.night_folder import NightFolder, open_night
-from harness.records.night_plan import NightPlan, Step
-from harness.records.night_progress import Done, Ended, Outcome, RunLine, run_line
-from harness.store import Store
-from reports.index_page import index_rows
-from reports.night_page import write_pages
-from reports.verdicts import badge_of, planted_bug
+from reprise.commands.cli import main
+from reprise.commands.cli.find_run import find_run_path
+from reprise.harness.checkers.checker import Valid
+from reprise.harness.records.night_folder import NightFolder, open_night
+from reprise.harness.records.night_plan import NightPlan, Step
+from reprise.harness.records.night_progress import Done, Ended, Outcome, RunLine, run_line
+from reprise.harness.store import Store
+from reprise.reports.index_page import index_rows
+from reprise.reports.night_page import write_pages
+from reprise.reports.verdicts import badge_of, planted_bug
 
 
 def step(name: str) -> Step:

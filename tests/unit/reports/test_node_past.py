@@ -2,14 +2,14 @@
 
 import pytest
 
-from cluster.trace import Fault, Started, Stopped, VersionStarted
-from cluster.worlds.log_times import LogTimes
-from harness.checkers.checker import Run
-from harness.checkers.evidence import finding
-from harness.checkers.run.recovery import longer_wait
-from harness.checkers.run.unexpected_exits import UnexpectedExits
-from reports.findings import Context, cards
-from reports.node_log import NodeLog
+from reprise.cluster.trace import Fault, Started, Stopped, VersionStarted
+from reprise.cluster.worlds.log_times import LogTimes
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.evidence import finding
+from reprise.harness.checkers.run.recovery import longer_wait
+from reprise.harness.checkers.run.unexpected_exits import UnexpectedExits
+from reprise.reports.findings import Context, cards
+from reprise.reports.node_log import NodeLog
 
 SECOND = 1_000_000_000
 NOTHING = dict.fromkeys(

@@ -4,9 +4,9 @@ from typing import Any
 
 import pytest
 
-from harness.history.operation import Operation
-from reports.columns import columns, rows
-from reports.operation_keys import keys_of
+from reprise.harness.history.operation import Operation
+from reprise.reports.columns import columns, rows
+from reprise.reports.operation_keys import keys_of
 
 
 @pytest.mark.parametrize(
@@ -26,7 +26,7 @@ def test_the_shape_of_a_value_tells_its_keys(value: Any, keys: tuple[str, ...]) 
 
 def test_of_too_many_keys_those_near_the_finding_are_kept(monkeypatch: pytest.MonkeyPatch) -> None:
     """The page knows at which operation they begin."""
-    monkeypatch.setattr("reports.columns.KEY_BYTES_MAX", 400)
+    monkeypatch.setattr("reprise.reports.columns.KEY_BYTES_MAX", 400)
     history = [
         Operation(time_ns=1000 * number, process=number, f="read", value=[f"k{number}", None])
         for number in range(200)

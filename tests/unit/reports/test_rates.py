@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from harness.history.operation import Operation
-from reports.columns import rows
-from reports.rates import rate_series
+from reprise.harness.history.operation import Operation
+from reprise.reports.columns import rows
+from reprise.reports.rates import rate_series
 
 
 def test_each_completed_operation_counts_once() -> None:

@@ -3,9 +3,9 @@
 import pytest
 from log_traces import appended, applied, event, kill_and_replay, started
 
-from cluster.trace import Event, FalseClaim, Fault, Halted, Installed, Stopped, Truncated
-from reports.catalogue import raft_logs
-from reports.reference.replica_logs import Phase, State, kept_states, replica_logs
+from reprise.cluster.trace import Event, FalseClaim, Fault, Halted, Installed, Stopped, Truncated
+from reprise.reports.catalogue import raft_logs
+from reprise.reports.reference.replica_logs import Phase, State, kept_states, replica_logs
 
 
 def state_after(*trace: Event) -> State:

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Any
 
-from harness.history.operation import NEMESIS, Operation
-from reports.clocks import ClockSeries, clock_series
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.reports.clocks import ClockSeries, clock_series
 
 S = 1_000_000_000
 

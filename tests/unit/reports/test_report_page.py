@@ -11,11 +11,11 @@ import msgspec
 import pytest
 from synthetic_runs import synthetic_run
 
-from harness.records.coverage_files import Coverage, coverage_file, page_file
-from harness.store import NotARunFolder, RunFolder, Store
-from reports.index_page import index_rows, render_index, write_index
-from reports.loading import read_run, write_report
-from reports.page import ReportData, render
+from reprise.harness.records.coverage_files import Coverage, coverage_file, page_file
+from reprise.harness.store import NotARunFolder, RunFolder, Store
+from reprise.reports.index_page import index_rows, render_index, write_index
+from reprise.reports.loading import read_run, write_report
+from reprise.reports.page import ReportData, render
 
 
 def words(page: str) -> str:

@@ -9,7 +9,7 @@ from typing import Any, get_args
 
 import pytest
 
-from cluster.trace import (
+from reprise.cluster.trace import (
     Applied,
     Event,
     Fault,
@@ -19,15 +19,15 @@ from cluster.trace import (
     Started,
     Stopped,
 )
-from harness.history.operation import NEMESIS, Operation
-from reports import columns as columns_room
-from reports import replica_lanes as lanes_room
-from reports.columns import Row, columns, rows
-from reports.facts import single_facts, tables
-from reports.fault_spans import collect_fault_spans
-from reports.findings import Context, cards
-from reports.replica_lanes import Span, lanes
-from reports.wording import (
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.reports import columns as columns_room
+from reprise.reports import replica_lanes as lanes_room
+from reprise.reports.columns import Row, columns, rows
+from reprise.reports.facts import single_facts, tables
+from reprise.reports.fault_spans import collect_fault_spans
+from reprise.reports.findings import Context, cards
+from reprise.reports.replica_lanes import Span, lanes
+from reprise.reports.wording import (
     _PHRASES,
     compact,
     duration_phrase,

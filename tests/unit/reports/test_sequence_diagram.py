@@ -10,13 +10,13 @@ from pathlib import Path
 import pytest
 from system_runs import MS, NODES, crash, stored_run, write_activity
 
-from cluster.worlds.activity import ACTIVITY, DiskCall, Message, Record
-from reports.byte_text import data_text
-from reports.findings import cards
-from reports.loading import read_run
-from reports.page import render
-from reports.sequence_diagram import Diagram, diagram
-from reports.sequence_records import RECORDS_MAX
+from reprise.cluster.worlds.activity import ACTIVITY, DiskCall, Message, Record
+from reprise.reports.byte_text import data_text
+from reprise.reports.findings import cards
+from reprise.reports.loading import read_run
+from reprise.reports.page import render
+from reprise.reports.sequence_diagram import Diagram, diagram
+from reprise.reports.sequence_records import RECORDS_MAX
 
 
 def diagram_of(path: Path, records: Sequence[Record], **limit: int) -> Diagram:

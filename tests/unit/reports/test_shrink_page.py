@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from cluster.crash_points import point_phrase
-from harness.history.operation import Operation
-from reports.shrink_page import run_events
+from reprise.cluster.crash_points import point_phrase
+from reprise.harness.history.operation import Operation
+from reprise.reports.shrink_page import run_events
 
 
 def test_a_fault_is_one_line_with_what_it_did() -> None:

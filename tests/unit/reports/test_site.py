@@ -10,13 +10,13 @@ import pytest
 from flask.testing import FlaskClient
 from synthetic_runs import synthetic_run
 
-from commands.cli import main
-from harness.store import RunFolder, Store
-from reports.index_page import index_rows
-from reports.results.run_data import load
-from reports.site.comparison import compare
-from reports.site.search import matching
-from reports.site.server import make_app
+from reprise.commands.cli import main
+from reprise.harness.store import RunFolder, Store
+from reprise.reports.index_page import index_rows
+from reprise.reports.results.run_data import load
+from reprise.reports.site.comparison import compare
+from reprise.reports.site.search import matching
+from reprise.reports.site.server import make_app
 
 pytestmark = pytest.mark.slow
 

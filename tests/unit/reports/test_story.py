@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-from cluster.trace import (
+from reprise.cluster.trace import (
     Appended,
     Applied,
     Event,
@@ -18,9 +18,9 @@ from cluster.trace import (
     VoteDecided,
     WorkLost,
 )
-from harness.history.operation import Operation
-from reports.findings import Context, cards
-from reports.story import story
+from reprise.harness.history.operation import Operation
+from reprise.reports.findings import Context, cards
+from reprise.reports.story import story
 
 MS = 1_000_000
 

@@ -11,27 +11,27 @@ from typing import Any
 import msgspec
 import pytest
 
-from cluster.systems.etcd import Etcd
-from cluster.systems.weaknesses import REDIS_LOG
-from commands.campaign.subjects.catalogue import subject_of
-from commands.campaign.systems import went_through
-from commands.cli.output import print_summary, print_worlds
-from commands.cli.progress import progress
-from commands.cli.terminal import guarded_streams
-from harness.checkers.run.rejoin import REPAIRS
-from harness.checkers.signature import Cause
-from harness.checkers.stored_traits import as_stored
-from harness.records.cause_groups import group_of_one
-from harness.run_result import Summary
-from harness.scenario import Scenario
-from reports.findings import Context, Line, cards
-from reports.guarantees import guarantees
-from reports.page import ReportData, render
-from reports.story_chart import story_chart
-from reports.worlds_page import write_worlds_page
-from workloads.jobs import ExactlyOnce
-from workloads.promise.checker import PromiseChecker
-from workloads.promise.definition import define
+from reprise.cluster.systems.etcd import Etcd
+from reprise.cluster.systems.weaknesses import REDIS_LOG
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.commands.campaign.systems import went_through
+from reprise.commands.cli.output import print_summary, print_worlds
+from reprise.commands.cli.progress import progress
+from reprise.commands.cli.terminal import guarded_streams
+from reprise.harness.checkers.run.rejoin import REPAIRS
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.checkers.stored_traits import as_stored
+from reprise.harness.records.cause_groups import group_of_one
+from reprise.harness.run_result import Summary
+from reprise.harness.scenario import Scenario
+from reprise.reports.findings import Context, Line, cards
+from reprise.reports.guarantees import guarantees
+from reprise.reports.page import ReportData, render
+from reprise.reports.story_chart import story_chart
+from reprise.reports.worlds_page import write_worlds_page
+from reprise.workloads.jobs import ExactlyOnce
+from reprise.workloads.promise.checker import PromiseChecker
+from reprise.workloads.promise.definition import define
 
 
 class Terminal(io.StringIO):

@@ -7,10 +7,10 @@ from pathlib import Path
 import pytest
 from system_runs import LOSS, NODES, crash, fault, stored_run
 
-from harness.store import RunFolder
-from reports.finding_faults import FAULTS_MAX
-from reports.findings import Card, cards
-from reports.loading import read_run
+from reprise.harness.store import RunFolder
+from reprise.reports.finding_faults import FAULTS_MAX
+from reprise.reports.findings import Card, cards
+from reprise.reports.loading import read_run
 
 
 def card_of(run: RunFolder) -> Card:

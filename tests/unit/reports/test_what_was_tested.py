@@ -5,15 +5,15 @@ from pathlib import Path
 
 import pytest
 
-from commands.campaign.judge.run_record import RunRecord
-from commands.campaign.nightly.list_progress import list_progress
-from commands.campaign.search.checklist import Checklist
-from commands.cli.output import print_summary
-from commands.cli.tested_lines import PASS_LINES, with_fewer_ticks
-from commands.cli.wrapping import WIDTH
-from harness.errors import UserMistake
-from harness.run_result import Summary
-from reports.tested import gap_phrases, progress_phrase, table_of
+from reprise.commands.campaign.judge.run_record import RunRecord
+from reprise.commands.campaign.nightly.list_progress import list_progress
+from reprise.commands.campaign.search.checklist import Checklist
+from reprise.commands.cli.output import print_summary
+from reprise.commands.cli.tested_lines import PASS_LINES, with_fewer_ticks
+from reprise.commands.cli.wrapping import WIDTH
+from reprise.harness.errors import UserMistake
+from reprise.harness.run_result import Summary
+from reprise.reports.tested import gap_phrases, progress_phrase, table_of
 
 SERVICES = ("system", "worker", "mailer", "db", "broker")
 FAULTS = {

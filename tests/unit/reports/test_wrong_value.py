@@ -5,12 +5,12 @@ from checker_traces import only
 from msgspec.structs import replace
 from system_runs import MS, crash, fault
 
-from harness.check.durable_registers import DurableRegisters
-from harness.check.run_checker import Linearizability
-from harness.history.operation import Operation
-from reports.element.short_form import short_story
-from reports.finding_operations import SOURCE
-from reports.findings import Context, cards
+from reprise.harness.check.durable_registers import DurableRegisters
+from reprise.harness.check.run_checker import Linearizability
+from reprise.harness.history.operation import Operation
+from reprise.reports.element.short_form import short_story
+from reprise.reports.finding_operations import SOURCE
+from reprise.reports.findings import Context, cards
 
 STALE = [("ok", "read", 5, "n1"), ("ok", "read", 5, "n3")]
 TWICE = [("info", "write", 5, "n2"), ("ok", "read", 5, "n1"), ("ok", "write", 6, "n1"), *STALE]

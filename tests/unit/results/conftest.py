@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.worlds.linux.archives import unpack
+from reprise.cluster.worlds.linux.archives import unpack
 
 ARCHIVE = Path(__file__).parents[2] / "compat" / "store_1.tar.gz"
 

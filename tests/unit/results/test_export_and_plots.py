@@ -11,8 +11,8 @@ from pathlib import Path
 import pandas as pd
 import pytest
 
-from commands.cli import main
-from harness.store import Store
+from reprise.commands.cli import main
+from reprise.harness.store import Store
 
 pytestmark = pytest.mark.slow
 

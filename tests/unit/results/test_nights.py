@@ -13,13 +13,13 @@ from typing import Any
 import pytest
 
 import reprise
-from commands.campaign.nightly.pruning import Pruned, prune
-from commands.campaign.nightly.webhook import post_summary
-from harness.records.night_plan import NightPlan, Step
-from harness.records.night_progress import Done, Outcome, Progress, RunLine, fold
-from harness.store import Store
-from reports.night_summary import Past, night_view
-from reports.results.nights import write_trends
+from reprise.commands.campaign.nightly.pruning import Pruned, prune
+from reprise.commands.campaign.nightly.webhook import post_summary
+from reprise.harness.records.night_plan import NightPlan, Step
+from reprise.harness.records.night_progress import Done, Outcome, Progress, RunLine, fold
+from reprise.harness.store import Store
+from reprise.reports.night_summary import Past, night_view
+from reprise.reports.results.nights import write_trends
 
 NOW_S = datetime(2026, 3, 1, tzinfo=UTC).timestamp()
 

@@ -17,11 +17,11 @@ from frame_rows import assert_operations
 from synthetic_runs import synthetic_run
 
 import reprise
-from harness.errors import UserMistake
-from harness.history.operation import Operation
-from harness.store import RunFolder, Store
-from reports.results.events import events_of, read_events
-from reports.results.frames import operations_frame
+from reprise.harness.errors import UserMistake
+from reprise.harness.history.operation import Operation
+from reprise.harness.store import RunFolder, Store
+from reprise.reports.results.events import events_of, read_events
+from reprise.reports.results.frames import operations_frame
 
 pytestmark = pytest.mark.slow
 
@@ -117,7 +117,7 @@ def test_a_check_is_loaded_with_the_history_it_was_about(tmp_path: Path) -> None
     command = [
         sys.executable,
         "-m",
-        "commands.cli",
+        "reprise.commands.cli",
         "check",
         str(history),
         "--model",

@@ -10,9 +10,9 @@ import zipfile
 import pandas as pd
 import pytest
 
-from commands.cli import main
-from reports.site.folder_view import load_inside
-from reports.site.server import make_app
+from reprise.commands.cli import main
+from reprise.reports.site.folder_view import load_inside
+from reprise.reports.site.server import make_app
 
 pytestmark = pytest.mark.slow
 

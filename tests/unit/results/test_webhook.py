@@ -14,8 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from commands.campaign.nightly.webhook import post_summary
-from harness.records.night_folder import open_night
+from reprise.commands.campaign.nightly.webhook import post_summary
+from reprise.harness.records.night_folder import open_night
 
 
 class Chat(BaseHTTPRequestHandler):

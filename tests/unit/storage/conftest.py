@@ -13,8 +13,8 @@ import apsw
 import pytest
 from descriptors import closing_files_below
 
-from cluster.reference.probe import Crash, SilentProbe
-from cluster.reference.storage import vfs
+from reprise.cluster.reference.probe import Crash, SilentProbe
+from reprise.cluster.reference.storage import vfs
 
 
 class StrikingProbe(SilentProbe):

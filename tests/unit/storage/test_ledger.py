@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.reference.storage.disk import DiskFull
-from cluster.reference.storage.ledger import RecordingDisk
-from cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.reference.storage.disk import DiskFull
+from reprise.cluster.reference.storage.ledger import RecordingDisk
+from reprise.cluster.reference.storage.sim_disk import SimDisk
 
 
 @pytest.fixture

@@ -6,9 +6,9 @@ import os
 
 import pytest
 
-from cluster.reference.storage import undo_file
-from cluster.reference.storage.disk import DiskFault, DiskFull
-from cluster.reference.storage.real_disk import RealDisk, _translate
+from reprise.cluster.reference.storage import undo_file
+from reprise.cluster.reference.storage.disk import DiskFault, DiskFull
+from reprise.cluster.reference.storage.real_disk import RealDisk, _translate
 
 
 @pytest.fixture(autouse=True)

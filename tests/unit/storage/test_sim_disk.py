@@ -10,8 +10,8 @@ import timeit
 
 import pytest
 
-from cluster.reference.storage.disk import DiskFault, DiskFull
-from cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.reference.storage.disk import DiskFault, DiskFull
+from reprise.cluster.reference.storage.sim_disk import SimDisk
 
 
 def make(path="a", data=b"x" * 100):

@@ -7,9 +7,9 @@ from __future__ import annotations
 import pytest
 from crc32c import crc32c
 
-from cluster.reference.probe import Crash, SilentProbe
-from cluster.reference.storage.sim_disk import SimDisk
-from cluster.reference.storage.snapshot_files import (
+from reprise.cluster.reference.probe import Crash, SilentProbe
+from reprise.cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.reference.storage.snapshot_files import (
     SnapshotCorrupt,
     SnapshotFiles,
     SnapshotMissing,

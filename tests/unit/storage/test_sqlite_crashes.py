@@ -15,10 +15,10 @@ from collections import Counter
 
 import pytest
 
-from cluster.reference.probe import Crash, SilentProbe
-from cluster.reference.storage.directories import make_directories
-from cluster.reference.storage.sim_disk import SimDisk
-from cluster.reference.storage.sqlite_store import SqliteStore
+from reprise.cluster.reference.probe import Crash, SilentProbe
+from reprise.cluster.reference.storage.directories import make_directories
+from reprise.cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.reference.storage.sqlite_store import SqliteStore
 
 KEYS = 20
 

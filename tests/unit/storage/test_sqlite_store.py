@@ -11,13 +11,13 @@ import sys
 import apsw
 import pytest
 
-from cluster.reference.probe import SilentProbe
-from cluster.reference.storage.directories import make_directories
-from cluster.reference.storage.disk import DiskFault
-from cluster.reference.storage.sim_disk import SimDisk
-from cluster.reference.storage.sqlite_store import CHECKPOINT_LOG_BYTES, SqliteStore
-from cluster.reference.storage.state_store import StoreFailed, StoreRefused
-from cluster.reference.storage.vfs import (
+from reprise.cluster.reference.probe import SilentProbe
+from reprise.cluster.reference.storage.directories import make_directories
+from reprise.cluster.reference.storage.disk import DiskFault
+from reprise.cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.reference.storage.sqlite_store import CHECKPOINT_LOG_BYTES, SqliteStore
+from reprise.cluster.reference.storage.state_store import StoreFailed, StoreRefused
+from reprise.cluster.reference.storage.vfs import (
     PAGE_BYTES,
     VFS_NAME,
     Opening,
@@ -348,9 +348,9 @@ def test_abandoning_is_quiet_in_every_state(left_open):
 def test_an_open_store_does_not_crash_the_interpreter_at_exit():
     """A process that ends with a store open ends cleanly."""
     script = (
-        "from cluster.reference.probe import SilentProbe\n"
-        "from cluster.reference.storage.sim_disk import SimDisk\n"
-        "from cluster.reference.storage.sqlite_store import SqliteStore\n"
+        "from reprise.cluster.reference.probe import SilentProbe\n"
+        "from reprise.cluster.reference.storage.sim_disk import SimDisk\n"
+        "from reprise.cluster.reference.storage.sqlite_store import SqliteStore\n"
         "disk = SimDisk(); disk.mkdir('s')\n"
         "store = SqliteStore.open(disk, 's', SilentProbe())\n"
         "store.batch([(b'a', b'1')], sync=False)\n"

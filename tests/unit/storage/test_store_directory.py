@@ -8,10 +8,14 @@ import random
 
 import pytest
 
-from cluster.reference.probe import Crash, SilentProbe
-from cluster.reference.storage.sim_disk import SimDisk
-from cluster.reference.storage.state_store import APPLIED_INDEX_KEY, StoreFailed, StoreRefused
-from cluster.reference.storage.store_directory import StoreDirectory
+from reprise.cluster.reference.probe import Crash, SilentProbe
+from reprise.cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.reference.storage.state_store import (
+    APPLIED_INDEX_KEY,
+    StoreFailed,
+    StoreRefused,
+)
+from reprise.cluster.reference.storage.store_directory import StoreDirectory
 
 POINTS = [
     "inst.before_restore",

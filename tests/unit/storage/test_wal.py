@@ -6,11 +6,11 @@ import errno
 
 import pytest
 
-from cluster.reference.probe import Crash, SilentProbe
-from cluster.reference.storage.disk import DiskFault
-from cluster.reference.storage.sim_disk import SimDisk
-from cluster.reference.storage.wal import LogDamaged, LogFailed, WriteAheadLog
-from cluster.reference.storage.wal_frames import (
+from reprise.cluster.reference.probe import Crash, SilentProbe
+from reprise.cluster.reference.storage.disk import DiskFault
+from reprise.cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.reference.storage.wal import LogDamaged, LogFailed, WriteAheadLog
+from reprise.cluster.reference.storage.wal_frames import (
     FRAME_HEADER_BYTES,
     SEGMENT_HEADER_BYTES,
     encode_frame,

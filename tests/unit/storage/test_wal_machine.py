@@ -13,9 +13,9 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from cluster.reference.probe import Crash, SilentProbe
-from cluster.reference.storage.sim_disk import SimDisk
-from cluster.reference.storage.wal import LogDamaged, WriteAheadLog
+from reprise.cluster.reference.probe import Crash, SilentProbe
+from reprise.cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.reference.storage.wal import LogDamaged, WriteAheadLog
 
 RECORDS = st.lists(st.tuples(st.integers(0, 255), st.binary(max_size=700)), max_size=3)
 

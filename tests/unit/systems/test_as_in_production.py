@@ -10,13 +10,13 @@ from unittest.mock import MagicMock
 
 import pytest
 
-from cluster.systems.dependency import dependency
-from cluster.systems.services import make_services
-from cluster.systems.system import Node, System
-from cluster.worlds.system.library_logs import library_logs_in
-from cluster.worlds.system.preparation import make_slots
-from commands.campaign.systems.options import system_with_options
-from harness.scenario import Scenario
+from reprise.cluster.systems.dependency import dependency
+from reprise.cluster.systems.services import make_services
+from reprise.cluster.systems.system import Node, System
+from reprise.cluster.worlds.system.library_logs import library_logs_in
+from reprise.cluster.worlds.system.preparation import make_slots
+from reprise.commands.campaign.systems.options import system_with_options
+from reprise.harness.scenario import Scenario
 
 
 class Shop(System):

@@ -7,13 +7,13 @@ import json
 import pytest
 from msgspec.structs import replace
 
-from cluster.trace import Event, Fault
-from cluster.worlds.assertion_writes import Write
-from cluster.worlds.system.assertions import events_of
-from cluster.worlds.system.node import started
-from commands.campaign.judge.fact_sums import sum_facts
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.run.assertions import Assertions, never_met
+from reprise.cluster.trace import Event, Fault
+from reprise.cluster.worlds.assertion_writes import Write
+from reprise.cluster.worlds.system.assertions import events_of
+from reprise.cluster.worlds.system.node import started
+from reprise.commands.campaign.judge.fact_sums import sum_facts
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.run.assertions import Assertions, never_met
 
 
 def line(kind: str, *, condition: bool = False, hit: bool = True, must_hit: bool = True) -> bytes:

@@ -1,11 +1,11 @@
 """While the load goes on, a run can tell whether earlier work is done, and which is overdue."""
 
-from harness.generator import SECOND_NS
 from reprise import Promise, eventually, operation, read, result_of, unique
-from workloads.jobs import ExactlyOnce
-from workloads.promise.calls import Call
-from workloads.promise.definition import define
-from workloads.promise.load import Load
+from reprise.harness.generator import SECOND_NS
+from reprise.workloads.jobs import ExactlyOnce
+from reprise.workloads.promise.calls import Call
+from reprise.workloads.promise.definition import define
+from reprise.workloads.promise.load import Load
 
 
 class Shipping(Promise):

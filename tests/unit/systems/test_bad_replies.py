@@ -17,8 +17,8 @@ import pytest
 from background_work import run_to_the_end
 
 import reprise
-from cluster.requests import BAD_REPLY, Reply, ok, unknown
-from cluster.systems import (
+from reprise.cluster.requests import BAD_REPLY, Reply, ok, unknown
+from reprise.cluster.systems import (
     etcd,
     maelstrom,
     mariadb,
@@ -31,15 +31,15 @@ from cluster.systems import (
     tarantool,
     zookeeper,
 )
-from cluster.systems.system import Node
-from cluster.worlds.system.connection import SystemConnection
-from cluster.worlds.tape import Tape
-from commands.campaign.project.systems import load_system
-from commands.campaign.systems.plan import all_methods, plan_system
-from commands.campaign.systems.resolved_run import resolve
-from harness.checkers.checker import Run
-from harness.history.operation import Operation
-from harness.scenario import Scenario
+from reprise.cluster.systems.system import Node
+from reprise.cluster.worlds.system.connection import SystemConnection
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.project.systems import load_system
+from reprise.commands.campaign.systems.plan import all_methods, plan_system
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.harness.checkers.checker import Run
+from reprise.harness.history.operation import Operation
+from reprise.harness.scenario import Scenario
 
 pytestmark = pytest.mark.slow
 

@@ -5,10 +5,10 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from commands.campaign.shrink.first_guesses import blamed_scenarios, clue_of
-from harness.history.operation import NEMESIS, Operation
-from harness.records.failure_cause import Cause
-from harness.scenario import After, At, FaultEntry, Scenario
+from reprise.commands.campaign.shrink.first_guesses import blamed_scenarios, clue_of
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.records.failure_cause import Cause
+from reprise.harness.scenario import After, At, FaultEntry, Scenario
 
 IDLE = ["hold-writes", "sleep 500", "power all", "sleep 500"]
 BUSY = ["burst 30", "power all"]

@@ -6,10 +6,10 @@ import sys
 
 import pytest
 
-from cluster.systems.caught_at_top import mark_caught
-from cluster.systems.last_words import uncaught_in
-from cluster.telling_line import failure_told
-from cluster.worlds.system.scripts import source_of_script
+from reprise.cluster.systems.caught_at_top import mark_caught
+from reprise.cluster.systems.last_words import uncaught_in
+from reprise.cluster.telling_line import failure_told
+from reprise.cluster.worlds.system.scripts import source_of_script
 
 SCRIPT = """
 import asyncio, atexit, json, logging, sys, traceback

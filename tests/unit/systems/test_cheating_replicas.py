@@ -17,13 +17,13 @@ from store_runs import (
     stop,
 )
 
-from commands.campaign.judge.fact_sums import sum_facts
-from harness.checkers.run.majority import MajorityServes
-from harness.checkers.run.node_agreement import NodeAgreement
-from harness.checkers.run.rollbacks import Rollbacks
-from harness.checkers.run.synced_writes import SyncedWrites
-from harness.checkers.stored_traits import as_stored
-from reports.guarantees import guarantees
+from reprise.commands.campaign.judge.fact_sums import sum_facts
+from reprise.harness.checkers.run.majority import MajorityServes
+from reprise.harness.checkers.run.node_agreement import NodeAgreement
+from reprise.harness.checkers.run.rollbacks import Rollbacks
+from reprise.harness.checkers.run.synced_writes import SyncedWrites
+from reprise.harness.checkers.stored_traits import as_stored
+from reprise.reports.guarantees import guarantees
 
 LIMIT = 30 * SECOND
 ORDERS = (["x=1", "x=2"], ["x=1", "x=2"], ["x=2", "x=1"])

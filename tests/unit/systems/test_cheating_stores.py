@@ -8,12 +8,12 @@ import pytest
 from cheating_store import HABITS, Data, Store, run_store
 from msgspec.structs import replace
 
-from commands.campaign.systems.plan import all_methods
-from harness.checkers.checker import verdict_word
-from harness.checkers.objects.seen_appends import SeenAppends
-from harness.verdict import Judgement
-from workloads.on_systems import ON_SYSTEMS
-from workloads.system_promises import PROMISES, isolation
+from reprise.commands.campaign.systems.plan import all_methods
+from reprise.harness.checkers.checker import verdict_word
+from reprise.harness.checkers.objects.seen_appends import SeenAppends
+from reprise.harness.verdict import Judgement
+from reprise.workloads.on_systems import ON_SYSTEMS
+from reprise.workloads.system_promises import PROMISES, isolation
 
 pytestmark = pytest.mark.slow
 

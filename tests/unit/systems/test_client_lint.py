@@ -11,9 +11,9 @@ from unittest.mock import Mock
 import pytest
 from background_work import run_to_the_end
 
-from cluster.systems.system import Fail, Node, System
-from commands.campaign.systems import client_lint
-from commands.campaign.systems.client_lint import (
+from reprise.cluster.systems.system import Fail, Node, System
+from reprise.commands.campaign.systems import client_lint
+from reprise.commands.campaign.systems.client_lint import (
     METHODS,
     ClientFails,
     Lost,
@@ -21,7 +21,7 @@ from commands.campaign.systems.client_lint import (
     lint_client,
     problem_of,
 )
-from commands.cli import main
+from reprise.commands.cli import main
 
 
 class Store:
@@ -229,7 +229,7 @@ def test_the_command_names_what_fails_without_any_fault(
     file = tmp_path / "db.toml"
     file.write_text('[system]\ncommand = ["db"]\nclient = ["client"]\n')
     found = [MethodLint("add", 1, 1, ""), MethodLint("write", 0, 0, "", "it fails: 401")]
-    monkeypatch.setattr("commands.campaign.run.isolation.ensure_isolation", lambda: None)
+    monkeypatch.setattr("reprise.commands.campaign.run.isolation.ensure_isolation", lambda: None)
     monkeypatch.setattr(client_lint, "lint_system", lambda *_: (found, []))
 
     assert main(["lint", "--quiet", "--system", str(file)]) == 2
@@ -278,7 +278,7 @@ def test_a_client_that_returns_without_an_answer_is_caught() -> None:
 
 def test_every_method_that_changes_something_is_checked() -> None:
     """The workloads call these; the others only read, or their effect cannot be read back."""
-    from workloads.on_systems import ON_SYSTEMS  # noqa: PLC0415 - compared with the catalogue
+    from reprise.workloads.on_systems import ON_SYSTEMS  # noqa: PLC0415 - compared with the catalogue
 
     called: set[str] = set()
     for ways in ON_SYSTEMS.values():

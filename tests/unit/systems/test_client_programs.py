@@ -10,11 +10,11 @@ from pathlib import Path
 
 import pytest
 
-from cluster.requests import BAD_REPLY, Reply
-from cluster.systems.system import Node
-from cluster.worlds.system.client_programs import _POOLS, end_clients, keep_errors
-from cluster.worlds.system.connection import SystemConnection
-from commands.campaign.project.systems import load_system
+from reprise.cluster.requests import BAD_REPLY, Reply
+from reprise.cluster.systems.system import Node
+from reprise.cluster.worlds.system.client_programs import _POOLS, end_clients, keep_errors
+from reprise.cluster.worlds.system.connection import SystemConnection
+from reprise.commands.campaign.project.systems import load_system
 
 SECOND_NS = 1_000_000_000
 

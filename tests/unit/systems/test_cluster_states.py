@@ -8,37 +8,49 @@ import msgspec
 import pytest
 from msgspec.structs import replace
 
-from cluster.systems.etcd import Etcd
-from cluster.trace import Fault, Repaired, Stopped
-from cluster.worlds.disks import recorded_operations as disks
-from cluster.worlds.disks.crash_images.content import Content
-from cluster.worlds.disks.crash_images.losses import Image
-from cluster.worlds.disks.mounted.stream import Cut, Streamed
-from cluster.worlds.system.node import started
-from cluster.worlds.system.recorded_world import Setup
-from commands.campaign.judge.goals import Goals
-from commands.campaign.judge.run_record import CONTROL, CRASH_STATE, RECORDING, SEED, RunRecord
-from commands.campaign.judge.second_tries import after_second_try
-from commands.campaign.judge.verdict import judge
-from commands.campaign.search.checklist import AGES
-from commands.campaign.search.planner import Planner, SearchMode
-from commands.campaign.search.state_turns import OnlyStates, StateTurns
-from commands.campaign.seeds.life_plan import plan_lives
-from commands.campaign.seeds.seed_plan import listed_faults
-from commands.campaign.systems.lives import aimed_run, resumed_run
-from commands.campaign.systems.lives.life import Life, Stage
-from commands.campaign.systems.lives.losses import goal_of, way_and_kind
-from commands.campaign.systems.lives.moments import moments_by_kind
-from commands.campaign.systems.lives.states import Crash, build_states
-from commands.campaign.systems.lives.survey import Survey
-from harness.checkers.acceptance import Sighting
-from harness.checkers.signature import Cause
-from harness.history.operation import Operation
-from harness.records.fix_evidence import missing_evidence
-from harness.run_result import RunResult, Summary
-from harness.scenario import Scenario
-from nemesis.episodes.life import CATCHING_UP, CRASH_OF_ALL, NEW_LEADER, NEW_MEMBER, UNDER_LOAD
-from reports.tested import gap_phrases, states_phrase
+from reprise.cluster.systems.etcd import Etcd
+from reprise.cluster.trace import Fault, Repaired, Stopped
+from reprise.cluster.worlds.disks import recorded_operations as disks
+from reprise.cluster.worlds.disks.crash_images.content import Content
+from reprise.cluster.worlds.disks.crash_images.losses import Image
+from reprise.cluster.worlds.disks.mounted.stream import Cut, Streamed
+from reprise.cluster.worlds.system.node import started
+from reprise.cluster.worlds.system.recorded_world import Setup
+from reprise.commands.campaign.judge.goals import Goals
+from reprise.commands.campaign.judge.run_record import (
+    CONTROL,
+    CRASH_STATE,
+    RECORDING,
+    SEED,
+    RunRecord,
+)
+from reprise.commands.campaign.judge.second_tries import after_second_try
+from reprise.commands.campaign.judge.verdict import judge
+from reprise.commands.campaign.search.checklist import AGES
+from reprise.commands.campaign.search.planner import Planner, SearchMode
+from reprise.commands.campaign.search.state_turns import OnlyStates, StateTurns
+from reprise.commands.campaign.seeds.life_plan import plan_lives
+from reprise.commands.campaign.seeds.seed_plan import listed_faults
+from reprise.commands.campaign.systems.lives import aimed_run, resumed_run
+from reprise.commands.campaign.systems.lives.life import Life, Stage
+from reprise.commands.campaign.systems.lives.losses import goal_of, way_and_kind
+from reprise.commands.campaign.systems.lives.moments import moments_by_kind
+from reprise.commands.campaign.systems.lives.states import Crash, build_states
+from reprise.commands.campaign.systems.lives.survey import Survey
+from reprise.harness.checkers.acceptance import Sighting
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.history.operation import Operation
+from reprise.harness.records.fix_evidence import missing_evidence
+from reprise.harness.run_result import RunResult, Summary
+from reprise.harness.scenario import Scenario
+from reprise.nemesis.episodes.life import (
+    CATCHING_UP,
+    CRASH_OF_ALL,
+    NEW_LEADER,
+    NEW_MEMBER,
+    UNDER_LOAD,
+)
+from reprise.reports.tested import gap_phrases, states_phrase
 
 MS = 1_000_000
 NODES = ("n1", "n2", "n3")

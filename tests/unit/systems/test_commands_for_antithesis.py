@@ -12,24 +12,24 @@ import pytest
 from msgspec.structs import replace
 from tiny_world import TinyWorld
 
-from cluster.systems.compose.antithesis import DRIVERS, FOLDER, LAST, with_commands
-from cluster.systems.compose.composed import composed
-from cluster.systems.compose.deployment import Container, Deployment, Mount
-from cluster.trace import Fault
-from cluster.worlds.assertion_writes import Write
-from cluster.worlds.images.command_files import command_files
-from cluster.worlds.system.assertions import complete_setup
-from cluster.worlds.tape import Tape
-from commands.campaign.systems.options import system_with_options
-from commands.campaign.systems.plan import plan_system
-from commands.campaign.systems.resolved_run import resolve
-from harness.checkers.checker import Run
-from harness.errors import UserMistake
-from harness.history.faults import healing_position
-from harness.history.journal import Journal
-from harness.runner import interpreter
-from harness.scenario import At, FaultEntry, Scenario
-from workloads import antithesis
+from reprise.cluster.systems.compose.antithesis import DRIVERS, FOLDER, LAST, with_commands
+from reprise.cluster.systems.compose.composed import composed
+from reprise.cluster.systems.compose.deployment import Container, Deployment, Mount
+from reprise.cluster.trace import Fault
+from reprise.cluster.worlds.assertion_writes import Write
+from reprise.cluster.worlds.images.command_files import command_files
+from reprise.cluster.worlds.system.assertions import complete_setup
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.systems.options import system_with_options
+from reprise.commands.campaign.systems.plan import plan_system
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.harness.checkers.checker import Run
+from reprise.harness.errors import UserMistake
+from reprise.harness.history.faults import healing_position
+from reprise.harness.history.journal import Journal
+from reprise.harness.runner import interpreter
+from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.workloads import antithesis
 
 MS = 1_000_000
 BOX = Container(image="box", image_id="1", command=("run",), names=("box",))

@@ -8,14 +8,14 @@ from pathlib import Path
 import pytest
 
 import reprise
-from cluster.systems.compose import engine, loading
-from cluster.systems.compose.deployment import Container, Mount
-from cluster.systems.compose.host_files import is_stored
-from cluster.worlds.images.cache import Image
-from cluster.worlds.images.node_files import NodeFiles, Site
-from harness.errors import UserMistake
-from harness.store import Store
-from reports.index_page import write_index
+from reprise.cluster.systems.compose import engine, loading
+from reprise.cluster.systems.compose.deployment import Container, Mount
+from reprise.cluster.systems.compose.host_files import is_stored
+from reprise.cluster.worlds.images.cache import Image
+from reprise.cluster.worlds.images.node_files import NodeFiles, Site
+from reprise.harness.errors import UserMistake
+from reprise.harness.store import Store
+from reprise.reports.index_page import write_index
 
 START = "20261129T220159.897Z"
 

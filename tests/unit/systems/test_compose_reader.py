@@ -11,16 +11,16 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from cluster.systems.compose.composed import composed
-from cluster.systems.compose.reader import check, deployment_of
-from cluster.systems.compose.shared_networks import SharedNetworks
-from cluster.systems.services import client_nodes, named_groups
-from cluster.worlds.disks.directory_tree import DirectoryTree
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.images.cache import Image, make_room
-from cluster.worlds.images.installed import installed_parts
-from cluster.worlds.images.node_files import FILLED, NodeFiles, Site
-from cluster.worlds.linux.archives import unpack
+from reprise.cluster.systems.compose.composed import composed
+from reprise.cluster.systems.compose.reader import check, deployment_of
+from reprise.cluster.systems.compose.shared_networks import SharedNetworks
+from reprise.cluster.systems.services import client_nodes, named_groups
+from reprise.cluster.worlds.disks.directory_tree import DirectoryTree
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.images.cache import Image, make_room
+from reprise.cluster.worlds.images.installed import installed_parts
+from reprise.cluster.worlds.images.node_files import FILLED, NodeFiles, Site
+from reprise.cluster.worlds.linux.archives import unpack
 
 REDIS = {"x-reprise": {"protocol": "redis"}}
 

@@ -9,14 +9,14 @@ from pathlib import Path
 import pytest
 import yaml
 
-from cluster.systems.compose import loading
-from cluster.systems.compose.dockerignore import DockerIgnore
-from cluster.systems.compose.surroundings import CHOOSE_SERVICES, Surroundings
-from commands.campaign.project.copies import choose_copy
-from commands.campaign.project.keeping import Used, keep_project
-from harness.records.project import read_project
-from harness.scenario import Scenario, dump_scenario
-from harness.store import RunFolder, Store
+from reprise.cluster.systems.compose import loading
+from reprise.cluster.systems.compose.dockerignore import DockerIgnore
+from reprise.cluster.systems.compose.surroundings import CHOOSE_SERVICES, Surroundings
+from reprise.commands.campaign.project.copies import choose_copy
+from reprise.commands.campaign.project.keeping import Used, keep_project
+from reprise.harness.records.project import read_project
+from reprise.harness.scenario import Scenario, dump_scenario
+from reprise.harness.store import RunFolder, Store
 
 FILES = {
     "compose.yaml": """

@@ -6,18 +6,18 @@ from pathlib import Path
 
 import pytest
 
-from cluster.node_names import name_services
-from cluster.systems.compose.composed import composed
-from cluster.systems.compose.left_out import without_left_out
-from cluster.systems.compose.reader import check, deployment_of
-from cluster.systems.services import methods_of_stores, named_groups, stores_of
-from cluster.trace import Stopped
-from cluster.worlds.tape import Tape
-from commands.campaign.systems.exit_rules import RulesOfRun, needs_of
-from commands.campaign.systems.plan import plan_system
-from commands.campaign.systems.resolved_run import resolve
-from harness.errors import UserMistake
-from harness.scenario import WORKLOAD_RULES, Scenario
+from reprise.cluster.node_names import name_services
+from reprise.cluster.systems.compose.composed import composed
+from reprise.cluster.systems.compose.left_out import without_left_out
+from reprise.cluster.systems.compose.reader import check, deployment_of
+from reprise.cluster.systems.services import methods_of_stores, named_groups, stores_of
+from reprise.cluster.trace import Stopped
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.systems.exit_rules import RulesOfRun, needs_of
+from reprise.commands.campaign.systems.plan import plan_system
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import WORKLOAD_RULES, Scenario
 
 REDIS = {"image": "redis:7", "x-reprise": {"protocol": "redis"}}
 SQL = {"image": "postgres:16", "x-reprise": {"protocol": "postgresql"}}

@@ -8,11 +8,11 @@ from types import SimpleNamespace
 
 import pytest
 
-from cluster.systems.compose.deployment import Container
-from cluster.worlds.system import declared_ports
-from cluster.worlds.system.node import NodeSlot
-from cluster.worlds.system.port_history import Answer, PortHistory
-from harness.checkers.run.late_jobs import CLOSED_PORTS, ENDED_LATE, LateJobs
+from reprise.cluster.systems.compose.deployment import Container
+from reprise.cluster.worlds.system import declared_ports
+from reprise.cluster.worlds.system.node import NodeSlot
+from reprise.cluster.worlds.system.port_history import Answer, PortHistory
+from reprise.harness.checkers.run.late_jobs import CLOSED_PORTS, ENDED_LATE, LateJobs
 
 OK, ERROR = b"HTTP/1.0 200 OK\r\n\r\n", b"HTTP/1.0 502 Bad Gateway\r\n\r\n"
 

@@ -7,13 +7,13 @@ from unittest.mock import AsyncMock
 import pytest
 
 import reprise
-from cluster.systems.attributes import check_attributes
-from cluster.systems.catalogue import SHIPPED
-from cluster.systems.client_methods import methods_of
-from cluster.systems.system import Service, System, changes_members
-from commands.campaign.project.systems import load_system
-from commands.campaign.systems.known_client import known_methods
-from harness.errors import UserMistake
+from reprise.cluster.systems.attributes import check_attributes
+from reprise.cluster.systems.catalogue import SHIPPED
+from reprise.cluster.systems.client_methods import methods_of
+from reprise.cluster.systems.system import Service, System, changes_members
+from reprise.commands.campaign.project.systems import load_system
+from reprise.commands.campaign.systems.known_client import known_methods
+from reprise.harness.errors import UserMistake
 
 HOOKS = [
     *("prepare", "launcher", "environment", "after_start", "ready", "repair", "setup", "leader"),

@@ -2,12 +2,12 @@
 
 import pytest
 
-from cluster.trace import Fault, Stopped
-from harness.checkers.checker import Run
-from harness.checkers.run.entry_effects import EpisodeFacts
-from harness.checkers.run.episode_facts import ENTRIES_STRUCK
-from harness.history.operation import NEMESIS, Operation
-from nemesis.episodes.listed_faults import effect_of
+from reprise.cluster.trace import Fault, Stopped
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.run.entry_effects import EpisodeFacts
+from reprise.harness.checkers.run.episode_facts import ENTRIES_STRUCK
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.nemesis.episodes.listed_faults import effect_of
 
 NODES = ("n1", "n2", "n3")
 REMOVAL = "remove n2, kill n2, add n2"

@@ -4,11 +4,11 @@ from pathlib import Path
 
 import pytest
 
-from commands.campaign.project.systems import load_system_of
-from commands.campaign.subjects.catalogue import scenario_from_file, subject_of
-from commands.cli.options import known
-from harness.scenario import load_scenario
 from reprise import Node
+from reprise.commands.campaign.project.systems import load_system_of
+from reprise.commands.campaign.subjects.catalogue import scenario_from_file, subject_of
+from reprise.commands.cli.options import known
+from reprise.harness.scenario import load_scenario
 
 pytestmark = pytest.mark.slow
 

@@ -4,23 +4,23 @@ import pytest
 from cheating_store import LOAD_S, UP_NS, Data, Store, run_store
 from tiny_world import TinyWorld
 
-from cluster.systems.system import Fail
-from cluster.trace import Fault, Stopped
-from cluster.worlds.run_settings import RunSettings
-from cluster.worlds.run_signals import RunSignals
-from harness.checkers.checker import Run
-from harness.checkers.objects.further_rules import set_at_each_node
-from harness.checkers.run.client_doubts import ClientDoubts
-from harness.checkers.run.read_back import FinalAnswers
-from harness.checkers.run.recovery import LockAwareRecovery
-from harness.generator import each_thread, limit
-from harness.history.operation import NEMESIS, Operation
-from harness.records.failure_cause import signatures_of
-from harness.verdict import results
-from nemesis.episodes.refusals import Refusals, Refused
-from nemesis.ready import until_ready
-from workloads.drain import AcknowledgedQueue
-from workloads.user_operations import with_answers_of
+from reprise.cluster.systems.system import Fail
+from reprise.cluster.trace import Fault, Stopped
+from reprise.cluster.worlds.run_settings import RunSettings
+from reprise.cluster.worlds.run_signals import RunSignals
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.objects.further_rules import set_at_each_node
+from reprise.harness.checkers.run.client_doubts import ClientDoubts
+from reprise.harness.checkers.run.read_back import FinalAnswers
+from reprise.harness.checkers.run.recovery import LockAwareRecovery
+from reprise.harness.generator import each_thread, limit
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.records.failure_cause import signatures_of
+from reprise.harness.verdict import results
+from reprise.nemesis.episodes.refusals import Refusals, Refused
+from reprise.nemesis.ready import until_ready
+from reprise.workloads.drain import AcknowledgedQueue
+from reprise.workloads.user_operations import with_answers_of
 
 SECOND = 10**9
 KEYS = ("read", "write", "cas", "delete")

@@ -1,12 +1,12 @@
 """Shrinking leaves out the steps of episodes, and counts faults as the report does."""
 
-from commands.campaign.shrink.episode_passes import single_crash_points
-from commands.campaign.shrink.minimiser import repeat_passes
-from commands.campaign.shrink.passes import EPISODE_STEPS
-from commands.campaign.shrink.recorded_schedule import RecordedSchedule
-from harness.run_result import RunResult
-from harness.scenario import At, FaultEntry, Scenario
-from reports.fault_counts import fault_count
+from reprise.commands.campaign.shrink.episode_passes import single_crash_points
+from reprise.commands.campaign.shrink.minimiser import repeat_passes
+from reprise.commands.campaign.shrink.passes import EPISODE_STEPS
+from reprise.commands.campaign.shrink.recorded_schedule import RecordedSchedule
+from reprise.harness.run_result import RunResult
+from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.reports.fault_counts import fault_count
 
 RENAME = "arm-disk all kill after rename state 1"
 STEPS = ["sleep 100", "kill all", "sleep 20", "power n1", RENAME, "await-crash", "sleep 3"]

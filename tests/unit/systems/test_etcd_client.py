@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from cluster.systems.etcd import Client, Etcd
+from reprise.cluster.systems.etcd import Client, Etcd
 
 NODE = SimpleNamespace(address="", port=0, version="new")
 

@@ -7,35 +7,35 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from cluster.trace import Fault, Stopped
-from cluster.worlds.disks.mounted.crash_gate import CrashGate
-from cluster.worlds.disks.mounted.device import Device, DeviceFault
-from cluster.worlds.tape import Stream
-from cluster.worlds.time_spent import LATE_EFFECTS, LOAD, RECOVERIES, SPENT, TimeSpent
-from cluster.worlds.world import DiskCrash
-from commands.campaign.judge.goals import Goal, Goals
-from commands.campaign.judge.run_record import RunRecord
-from commands.campaign.judge.verdict import judge
-from commands.campaign.search.attempt_result import AttemptResult
-from commands.campaign.search.checklist import AGES, MISSES_MAX, TRIES_MAX, Checklist
-from commands.campaign.search.planner import Planner, SearchMode
-from commands.campaign.subjects.catalogue import subject_of
-from commands.campaign.systems.faults import everyday_list, planned_entries
-from commands.campaign.systems.resolved_run import resolve
-from harness.checkers.checker import Run
-from harness.checkers.run.entry_effects import Effect, EpisodeFacts, crashed_at_its_place
-from harness.checkers.run.episode_facts import ENTRIES_DONE, MESSAGES_TRIED
-from harness.errors import UserMistake
-from harness.history.operation import NEMESIS, Operation
-from harness.list_entries import AFTER_FIRST_START, fault_and_place, target_and_fault
-from harness.scenario import Drawn, Scenario, dump_scenario
-from nemesis.episodes import listed_faults
-from nemesis.episodes.entry_steps import draw_entry
-from nemesis.episodes.everyday import EVERYDAY
-from nemesis.episodes.everyday import Fault as ListedFault
-from nemesis.episodes.listed_faults import effect_of
-from nemesis.episodes.steps import check_steps
-from reports.accounts import thin_phrase
+from reprise.cluster.trace import Fault, Stopped
+from reprise.cluster.worlds.disks.mounted.crash_gate import CrashGate
+from reprise.cluster.worlds.disks.mounted.device import Device, DeviceFault
+from reprise.cluster.worlds.tape import Stream
+from reprise.cluster.worlds.time_spent import LATE_EFFECTS, LOAD, RECOVERIES, SPENT, TimeSpent
+from reprise.cluster.worlds.world import DiskCrash
+from reprise.commands.campaign.judge.goals import Goal, Goals
+from reprise.commands.campaign.judge.run_record import RunRecord
+from reprise.commands.campaign.judge.verdict import judge
+from reprise.commands.campaign.search.attempt_result import AttemptResult
+from reprise.commands.campaign.search.checklist import AGES, MISSES_MAX, TRIES_MAX, Checklist
+from reprise.commands.campaign.search.planner import Planner, SearchMode
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.commands.campaign.systems.faults import everyday_list, planned_entries
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.run.entry_effects import Effect, EpisodeFacts, crashed_at_its_place
+from reprise.harness.checkers.run.episode_facts import ENTRIES_DONE, MESSAGES_TRIED
+from reprise.harness.errors import UserMistake
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.list_entries import AFTER_FIRST_START, fault_and_place, target_and_fault
+from reprise.harness.scenario import Drawn, Scenario, dump_scenario
+from reprise.nemesis.episodes import listed_faults
+from reprise.nemesis.episodes.entry_steps import draw_entry
+from reprise.nemesis.episodes.everyday import EVERYDAY
+from reprise.nemesis.episodes.everyday import Fault as ListedFault
+from reprise.nemesis.episodes.listed_faults import effect_of
+from reprise.nemesis.episodes.steps import check_steps
+from reprise.reports.accounts import thin_phrase
 
 OUTBOX = str(Path(__file__).parents[3] / "examples/applications/outbox/system.py")
 OF_OWN = {"clean stop", "kill", "long pause", "kill of one process", "crashes at messages"}
@@ -127,7 +127,7 @@ def test_the_list_has_only_what_applies():
 
 def test_a_cluster_has_entries_for_each_role(monkeypatch):
     """What hits all nodes, or any, is the service's."""
-    monkeypatch.setattr("cluster.systems.etcd.Etcd.lacks_for_backups", lambda *_: "")
+    monkeypatch.setattr("reprise.cluster.systems.etcd.Etcd.lacks_for_backups", lambda *_: "")
     of_roles = {*OF_OWN, "power loss", "partition"} - {"crashes at messages"}
     of_roles |= {"wiped disk", "backup and restore"}
     operations = ("compact", "defragment", "hand_over")

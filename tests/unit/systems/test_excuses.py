@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.worlds.system.excuses import Outage, still_excuse
+from reprise.cluster.worlds.system.excuses import Outage, still_excuse
 
 MS = 1_000_000
 PAUSE = Outage(500 * MS, 550 * MS, has_killed=False)

@@ -2,13 +2,13 @@
 
 import pytest
 
-from commands.campaign.shrink.first_guesses import clue_of, guesses_of_system
-from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of
-from harness.history.operation import NEMESIS, Operation
-from harness.history.threads import threads_of
-from harness.records.failure_cause import Cause
-from harness.scenario import After, At, FaultEntry, Scenario
-from nemesis.episodes.fixed_waits import at_recorded_times
+from reprise.commands.campaign.shrink.first_guesses import clue_of, guesses_of_system
+from reprise.commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.threads import threads_of
+from reprise.harness.records.failure_cause import Cause
+from reprise.harness.scenario import After, At, FaultEntry, Scenario
+from reprise.nemesis.episodes.fixed_waits import at_recorded_times
 
 
 def event(at_s: float, process: int, f: str, value=None, kind="invoke") -> Operation:

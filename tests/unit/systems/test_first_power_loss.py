@@ -2,16 +2,16 @@
 
 import pytest
 
-from commands.campaign.search.attempt_result import AttemptResult
-from commands.campaign.search.planner import Planner, SearchMode
-from commands.campaign.systems.faults import untrusted_nodes
-from commands.campaign.systems.resolved_run import resolve
-from harness.checkers.run.episode_facts import FIRST_FILES_LOST
-from harness.checkers.run.unused_disks import TRUSTED_FILES
-from harness.list_entries import AFTER_FIRST_START
-from harness.run_result import Summary
-from harness.scenario import At, FaultEntry, Scenario
-from reports.services import limit_phrases
+from reprise.commands.campaign.search.attempt_result import AttemptResult
+from reprise.commands.campaign.search.planner import Planner, SearchMode
+from reprise.commands.campaign.systems.faults import untrusted_nodes
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.harness.checkers.run.episode_facts import FIRST_FILES_LOST
+from reprise.harness.checkers.run.unused_disks import TRUSTED_FILES
+from reprise.harness.list_entries import AFTER_FIRST_START
+from reprise.harness.run_result import Summary
+from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.reports.services import limit_phrases
 from tests.unit.systems.test_everyday_faults import OUTBOX, finish, listed, planner, record_of
 
 ENTRY = f"system: {AFTER_FIRST_START}"

@@ -9,12 +9,12 @@ import pytest
 from msgspec.structs import replace
 from store_runs import SECOND, call, fault, run_of, start, stop
 
-from cluster.requests import UNCAUGHT
-from cluster.systems.system import Node, System
-from cluster.worlds.system.client_programs import end_clients
-from cluster.worlds.system.connection import SystemConnection
-from cluster.worlds.system.node import role_of
-from harness.checkers.run.client_doubts import ClientDoubts
+from reprise.cluster.requests import UNCAUGHT
+from reprise.cluster.systems.system import Node, System
+from reprise.cluster.worlds.system.client_programs import end_clients
+from reprise.cluster.worlds.system.connection import SystemConnection
+from reprise.cluster.worlds.system.node import role_of
+from reprise.harness.checkers.run.client_doubts import ClientDoubts
 
 GARBLED = "uncaught JSONDecodeError: Extra data"
 

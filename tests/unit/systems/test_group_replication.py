@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.systems.mysql_group_replication import State, next_step
+from reprise.cluster.systems.mysql_group_replication import State, next_step
 
 
 def server(address: str, transactions: int = 0, **members: str) -> State:

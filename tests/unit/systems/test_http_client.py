@@ -8,8 +8,8 @@ from types import SimpleNamespace
 import httpx
 import pytest
 
-from cluster.systems.http_client import UnknownOutcome
 from reprise import BadReply, Fail, HttpClient, Missing
+from reprise.cluster.systems.http_client import UnknownOutcome
 
 pytestmark = pytest.mark.slow
 

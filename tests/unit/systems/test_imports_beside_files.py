@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from harness.errors import UserMistake
-from harness.user_files import load_module
+from reprise.harness.errors import UserMistake
+from reprise.harness.user_files import load_module
 
 
 @pytest.fixture(autouse=True)

@@ -2,9 +2,9 @@
 
 import pytest
 
-from cluster.ledger import LedgerRecord
-from cluster.worlds.disks.file_kinds import kind_of_path
-from nemesis.episodes.installs import Peer, has_skipped_the_log
+from reprise.cluster.ledger import LedgerRecord
+from reprise.cluster.worlds.disks.file_kinds import kind_of_path
+from reprise.nemesis.episodes.installs import Peer, has_skipped_the_log
 
 ENTRY_BYTES = 100
 

@@ -6,10 +6,10 @@ import pickle
 import pytest
 from msgspec.structs import replace
 
-from cluster.worlds.disks.crash_images.complete_times import complete_times, latest_within
-from cluster.worlds.disks.mounted.held_changes import BEGINNING, HeldChanges
-from cluster.worlds.disks.recorded_operations import Operation, Recording
-from commands.campaign.search.state_turns import OnlyStates, StateTurns
+from reprise.cluster.worlds.disks.crash_images.complete_times import complete_times, latest_within
+from reprise.cluster.worlds.disks.mounted.held_changes import BEGINNING, HeldChanges
+from reprise.cluster.worlds.disks.recorded_operations import Operation, Recording
+from reprise.commands.campaign.search.state_turns import OnlyStates, StateTurns
 from tests.unit.systems.test_cluster_states import MS, PLAN, life_with, tried
 from tests.unit.worlds.test_recorded_volume import Disk
 

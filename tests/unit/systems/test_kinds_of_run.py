@@ -11,25 +11,25 @@ from typing import Any
 import msgspec
 import pytest
 
-from cluster.systems.attributes import check_attributes
-from cluster.systems.etcd import Etcd
-from cluster.systems.redis import Redis
-from cluster.systems.services import further_nodes
-from cluster.systems.system import System
-from cluster.worlds.tape import Stream
-from commands.campaign.search.joint_workloads import WorkloadTurns, joined
-from commands.campaign.search.planner import SearchMode, fresh_attempt
-from commands.campaign.seeds.seed_plan import Place, in_turns, plan_seed
-from commands.campaign.shrink.smaller_scenarios import smaller_scenarios
-from commands.campaign.subjects.catalogue import subject_of
-from commands.campaign.systems.fault_choice import check_faults
-from commands.campaign.systems.faults import episode_scope, system_faults
-from commands.campaign.systems.resolved_run import resolve
-from commands.campaign.systems.went_through import went_through
-from harness.errors import UserMistake
-from harness.scenario import Scenario, dump_scenario
-from nemesis.episodes.program_schedule import draw_program_episode
-from nemesis.episodes.schedule import Scope
+from reprise.cluster.systems.attributes import check_attributes
+from reprise.cluster.systems.etcd import Etcd
+from reprise.cluster.systems.redis import Redis
+from reprise.cluster.systems.services import further_nodes
+from reprise.cluster.systems.system import System
+from reprise.cluster.worlds.tape import Stream
+from reprise.commands.campaign.search.joint_workloads import WorkloadTurns, joined
+from reprise.commands.campaign.search.planner import SearchMode, fresh_attempt
+from reprise.commands.campaign.seeds.seed_plan import Place, in_turns, plan_seed
+from reprise.commands.campaign.shrink.smaller_scenarios import smaller_scenarios
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.commands.campaign.systems.fault_choice import check_faults
+from reprise.commands.campaign.systems.faults import episode_scope, system_faults
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.commands.campaign.systems.went_through import went_through
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import Scenario, dump_scenario
+from reprise.nemesis.episodes.program_schedule import draw_program_episode
+from reprise.nemesis.episodes.schedule import Scope
 
 WORKLOADS = ("register", "set")
 

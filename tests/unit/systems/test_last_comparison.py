@@ -3,12 +3,12 @@
 import asyncio
 from itertools import count
 
-from cluster.requests import ok
-from cluster.worlds.run_signals import RunSignals
-from harness.checkers.run.node_agreement import NEVER_AT_REST
-from harness.generator import SECOND_NS
-from harness.runner.timeouts import ClientTimeouts
-from workloads.system_client import Clients, NodeCaller, _Tried
+from reprise.cluster.requests import ok
+from reprise.cluster.worlds.run_signals import RunSignals
+from reprise.harness.checkers.run.node_agreement import NEVER_AT_REST
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.runner.timeouts import ClientTimeouts
+from reprise.workloads.system_client import Clients, NodeCaller, _Tried
 
 AGREE_NS = 10 * SECOND_NS
 

@@ -5,10 +5,10 @@ import sys
 
 import pytest
 
-from cluster.systems.caught_at_top import mark_caught
-from cluster.systems.last_words import failure_after_outage, reports_corruption
-from cluster.trace import Stopped
-from commands.campaign.systems.exit_rules import gives_up
+from reprise.cluster.systems.caught_at_top import mark_caught
+from reprise.cluster.systems.last_words import failure_after_outage, reports_corruption
+from reprise.cluster.trace import Stopped
+from reprise.commands.campaign.systems.exit_rules import gives_up
 
 LEAKS = """
 ==7==ERROR: LeakSanitizer: detected memory leaks

@@ -4,15 +4,15 @@ from pathlib import Path
 
 import pytest
 
-from cluster.systems.attributes import check_values
-from commands.campaign.search.planner import Planner, SearchMode
-from commands.campaign.seeds.seed_plan import Place
-from commands.campaign.systems.faults import everyday_list
-from commands.campaign.systems.resolved_run import resolve
-from harness.scenario import Drawn, Scenario
-from nemesis.episodes.entry_steps import draw_entry
-from nemesis.episodes.everyday import EVERYDAY
-from nemesis.episodes.steps import check_steps
+from reprise.cluster.systems.attributes import check_values
+from reprise.commands.campaign.search.planner import Planner, SearchMode
+from reprise.commands.campaign.seeds.seed_plan import Place
+from reprise.commands.campaign.systems.faults import everyday_list
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.harness.scenario import Drawn, Scenario
+from reprise.nemesis.episodes.entry_steps import draw_entry
+from reprise.nemesis.episodes.everyday import EVERYDAY
+from reprise.nemesis.episodes.steps import check_steps
 from tests.unit.systems.test_everyday_faults import DRAW, facts_of, finish, listed, planner
 
 RAFT = str(Path(__file__).parents[3] / "examples/raft_store/system.py")

@@ -5,20 +5,20 @@ from pathlib import Path
 import pytest
 from msgspec.structs import replace
 
-from cluster.systems.described import described
-from cluster.systems.system import System, has_backups
-from commands.campaign.seeds.life_plan import plan_lives
-from commands.campaign.seeds.seed_plan import Place, plan_seed
-from commands.campaign.systems.execution import check_system
-from commands.campaign.systems.faults import everyday_list
-from commands.campaign.systems.resolved_run import resolve
-from commands.campaign.systems.restorable import why_no_restore
-from commands.campaign.systems.went_through import left_out
-from harness.errors import UserMistake
-from harness.scenario import At, Drawn, FaultEntry, Scenario
-from nemesis.episodes.entry_steps import draw_entry
-from nemesis.episodes.everyday import EVERYDAY
-from nemesis.episodes.steps import check_steps
+from reprise.cluster.systems.described import described
+from reprise.cluster.systems.system import System, has_backups
+from reprise.commands.campaign.seeds.life_plan import plan_lives
+from reprise.commands.campaign.seeds.seed_plan import Place, plan_seed
+from reprise.commands.campaign.systems.execution import check_system
+from reprise.commands.campaign.systems.faults import everyday_list
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.commands.campaign.systems.restorable import why_no_restore
+from reprise.commands.campaign.systems.went_through import left_out
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import At, Drawn, FaultEntry, Scenario
+from reprise.nemesis.episodes.entry_steps import draw_entry
+from reprise.nemesis.episodes.everyday import EVERYDAY
+from reprise.nemesis.episodes.steps import check_steps
 from tests.unit.systems.test_everyday_faults import DRAW
 
 RAFT = str(Path(__file__).parents[3] / "examples/raft_store/system.py")

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from harness.checkers.run.entry_effects import Effect, counted
-from nemesis.episodes import listed_faults
-from nemesis.episodes.everyday import Fault
+from reprise.harness.checkers.run.entry_effects import Effect, counted
+from reprise.nemesis.episodes import listed_faults
+from reprise.nemesis.episodes.everyday import Fault
 
 
 @pytest.mark.parametrize("part", ["name", "applies", "needs", "steps", "effect"])

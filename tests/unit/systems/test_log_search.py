@@ -8,8 +8,8 @@ from collections.abc import Callable, Sequence
 
 import pytest
 
-from cluster.systems.system import System
-from cluster.worlds.system.log_search import BLOCK_BYTES, find_matches
+from reprise.cluster.systems.system import System
+from reprise.cluster.worlds.system.log_search import BLOCK_BYTES, find_matches
 
 PYTHON_THREAD = (
     'Exception in thread Thread-1 (merge):\nTraceback (most recent call last):\n  File "db.py", '

@@ -9,8 +9,8 @@ from typing import Any
 
 import pytest
 
-from cluster.systems.maelstrom import Client, SetClient
-from cluster.systems.system import Fail, Node
+from reprise.cluster.systems.maelstrom import Client, SetClient
+from reprise.cluster.systems.system import Fail, Node
 
 
 class Writer:

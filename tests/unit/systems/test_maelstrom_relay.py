@@ -12,9 +12,9 @@ from typing import Any
 
 import pytest
 
-from cluster.systems.maelstrom import Maelstrom, relay
-from cluster.systems.programs import maelstrom_relay
-from cluster.systems.system import Node
+from reprise.cluster.systems.maelstrom import Maelstrom, relay
+from reprise.cluster.systems.programs import maelstrom_relay
+from reprise.cluster.systems.system import Node
 
 
 def relay_of(name: str) -> tuple[Any, list[bytes], list[bytes]]:

@@ -16,13 +16,13 @@ from urllib.parse import quote, quote_plus
 
 import pytest
 
-from cluster.masking.in_force import mask_error, masked, masked_head
-from cluster.masking.mask import Mask, Secrets
-from cluster.masking.recognition import is_harmless, passwords_of, passwords_of_file
-from cluster.worlds.log_excerpt import log_excerpt
-from cluster.worlds.log_tail import log_tail
-from cluster.worlds.masked_folder import RunSecrets, mask_folder
-from cluster.worlds.system.log_search import find_matches
+from reprise.cluster.masking.in_force import mask_error, masked, masked_head
+from reprise.cluster.masking.mask import Mask, Secrets
+from reprise.cluster.masking.recognition import is_harmless, passwords_of, passwords_of_file
+from reprise.cluster.worlds.log_excerpt import log_excerpt
+from reprise.cluster.worlds.log_tail import log_tail
+from reprise.cluster.worlds.masked_folder import RunSecrets, mask_folder
+from reprise.cluster.worlds.system.log_search import find_matches
 
 WORD = "Zq7-horse-battery"
 STARS = b"*" * len(WORD)
@@ -162,7 +162,7 @@ def test_the_folder_of_a_killed_harness_is_masked(tmp_path):
     (copies := tmp_path / "nodes/db/disk/image/copies").mkdir(parents=True)
     (log := tmp_path / "nodes/db/node.log").write_text(WORD)
     harness = f"""
-from cluster.worlds.masked_folder import *
+from reprise.cluster.worlds.masked_folder import *
 secrets = RunSecrets(Path({str(tmp_path)!r}), is_guarded=True)
 secrets.add(Secrets(({WORD!r},)))
 os.kill(os.getpid(), 9)

@@ -9,7 +9,7 @@ import pytest
 from nats.errors import Error
 from nats.js.errors import APIError
 
-from cluster.systems.nats import Client
+from reprise.cluster.systems.nats import Client
 
 
 @pytest.mark.slow

@@ -6,10 +6,10 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from cluster.systems.nats import Client, Nats
-from cluster.weakness import known_as
-from commands.campaign.systems.options import system_with_options
-from harness.scenario import Scenario
+from reprise.cluster.systems.nats import Client, Nats
+from reprise.cluster.weakness import known_as
+from reprise.commands.campaign.systems.options import system_with_options
+from reprise.harness.scenario import Scenario
 
 
 def system_with(folder, releases, *, world="local", kind=Nats, **options):

@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from commands.campaign.nightly.loading import build_and_load
-from commands.campaign.run.places import ignore
-from commands.cli import run
-from commands.cli.options import request_from
-from commands.cli.scenarios import scenarios_from
+from reprise.commands.campaign.nightly.loading import build_and_load
+from reprise.commands.campaign.run.places import ignore
+from reprise.commands.cli import run
+from reprise.commands.cli.options import request_from
+from reprise.commands.cli.scenarios import scenarios_from
 
 pytestmark = pytest.mark.slow
 

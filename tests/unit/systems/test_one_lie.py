@@ -13,13 +13,13 @@ from cheating_store import LAYOUTS, run_store
 from lying_store import ABOUT_A_KIND, FOR_GOOD, LIES, KindLyingStore, LyingStore
 from naive_stores import could_be_correct
 
-from commands.campaign.project.extensions import register
-from harness.checkers.checker import verdict_word
-from harness.checkers.run.accounts import unanswered_kinds
-from harness.history.operation import WRITE_AGAIN
-from workloads.catalogue import WORKLOADS
-from workloads.on_systems import ON_SYSTEMS
-from workloads.system_promises import PROMISES
+from reprise.commands.campaign.project.extensions import register
+from reprise.harness.checkers.checker import verdict_word
+from reprise.harness.checkers.run.accounts import unanswered_kinds
+from reprise.harness.history.operation import WRITE_AGAIN
+from reprise.workloads.catalogue import WORKLOADS
+from reprise.workloads.on_systems import ON_SYSTEMS
+from reprise.workloads.system_promises import PROMISES
 
 pytestmark = pytest.mark.slow
 

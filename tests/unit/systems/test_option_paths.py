@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from cluster.systems.maelstrom import Maelstrom
-from commands.campaign.project.systems import absolute_paths
-from commands.campaign.systems.versions import _table
+from reprise.cluster.systems.maelstrom import Maelstrom
+from reprise.commands.campaign.project.systems import absolute_paths
+from reprise.commands.campaign.systems.versions import _table
 
 
 @pytest.fixture(params=["plain", "my project", 'it\'s "a" DOM\\user {port}', "a,b"])

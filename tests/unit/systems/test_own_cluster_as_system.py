@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from pathlib import Path
 
-from cluster.systems.system import Node
-from commands.campaign.project.systems import load_system, with_options
+from reprise.cluster.systems.system import Node
+from reprise.commands.campaign.project.systems import load_system, with_options
 
 EXAMPLE = Path(__file__).parents[3] / "examples" / "systems" / "own_cluster.py"
 

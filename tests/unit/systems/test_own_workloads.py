@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from commands.campaign.project.extensions import (
+from reprise.commands.campaign.project.extensions import (
     _FILES,
     keep_files,
     register,
@@ -16,15 +16,15 @@ from commands.campaign.project.extensions import (
     registered_files,
     reload,
 )
-from commands.campaign.project.systems import load_system
-from commands.cli import main
-from harness.checkers.checker import Run
-from harness.errors import UserMistake
-from harness.history.operation import Operation
-from harness.store import RunFolder
-from nemesis.catalogue import NEMESES
-from workloads.catalogue import WORKLOADS
-from workloads.on_systems import ON_SYSTEMS, variant_for
+from reprise.commands.campaign.project.systems import load_system
+from reprise.commands.cli import main
+from reprise.harness.checkers.checker import Run
+from reprise.harness.errors import UserMistake
+from reprise.harness.history.operation import Operation
+from reprise.harness.store import RunFolder
+from reprise.nemesis.catalogue import NEMESES
+from reprise.workloads.catalogue import WORKLOADS
+from reprise.workloads.on_systems import ON_SYSTEMS, variant_for
 
 
 @pytest.fixture(autouse=True)

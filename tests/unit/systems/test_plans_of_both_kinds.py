@@ -6,17 +6,17 @@ from typing import Any
 
 import pytest
 
-from cluster.systems.system import System
-from cluster.trace import Fault
-from cluster.worlds.tape import Tape
-from commands.campaign.project.systems import load_system
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.systems import faults
-from commands.campaign.systems.plan import plan_system
-from commands.campaign.systems.resolved_run import resolve
-from harness.checkers.checker import Checker, Run
-from harness.scenario import Scenario
-from nemesis.catalogue import NEMESES
+from reprise.cluster.systems.system import System
+from reprise.cluster.trace import Fault
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.project.systems import load_system
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.systems import faults
+from reprise.commands.campaign.systems.plan import plan_system
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.harness.checkers.checker import Checker, Run
+from reprise.harness.scenario import Scenario
+from reprise.nemesis.catalogue import NEMESES
 
 
 @pytest.fixture(autouse=True)

@@ -11,19 +11,19 @@ from typing import Any
 import msgspec
 import pytest
 
-from cluster.requests import Reply, ok, refused, unknown
-from cluster.trace import Event, Fault
-from cluster.worlds.real_time.timeline import WallTimeline
-from cluster.worlds.tape import Tape
-from harness.checkers.checker import Run, Verdict
-from harness.generator import limit
-from harness.history.journal import Journal
-from harness.runner.client import IdleNemesis
-from harness.runner.interpreter import run
-from harness.runner.test import Test, arrange
-from harness.runner.timeouts import ClientTimeouts
-from workloads.catalogue import WORKLOADS
-from workloads.on_systems import Clients, on_system, variant_for
+from reprise.cluster.requests import Reply, ok, refused, unknown
+from reprise.cluster.trace import Event, Fault
+from reprise.cluster.worlds.real_time.timeline import WallTimeline
+from reprise.cluster.worlds.tape import Tape
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.generator import limit
+from reprise.harness.history.journal import Journal
+from reprise.harness.runner.client import IdleNemesis
+from reprise.harness.runner.interpreter import run
+from reprise.harness.runner.test import Test, arrange
+from reprise.harness.runner.timeouts import ClientTimeouts
+from reprise.workloads.catalogue import WORKLOADS
+from reprise.workloads.on_systems import Clients, on_system, variant_for
 
 pytestmark = pytest.mark.slow
 

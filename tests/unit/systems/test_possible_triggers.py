@@ -6,11 +6,11 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from commands.campaign.systems.execution import check_system
-from commands.campaign.systems.possible_triggers import ACTIONS, STEPS_INSTEAD
-from commands.cli import main
-from harness.errors import UserMistake
-from harness.scenario import Scenario
+from reprise.commands.campaign.systems.execution import check_system
+from reprise.commands.campaign.systems.possible_triggers import ACTIONS, STEPS_INSTEAD
+from reprise.commands.cli import main
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import Scenario
 
 WORLDS = Path(__file__).parents[3] / "cluster" / "worlds"
 

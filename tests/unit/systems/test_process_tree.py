@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.worlds.linux.process_tree import ProcessFacts, renumbered, victims_among
+from reprise.cluster.worlds.linux.process_tree import ProcessFacts, renumbered, victims_among
 
 
 def chain(*commands: str) -> list[ProcessFacts]:

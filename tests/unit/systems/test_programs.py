@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
-from cluster.worlds.errors import WorldMissing
-from cluster.worlds.system.programs import find_program, which
+from reprise.cluster.worlds.errors import WorldMissing
+from reprise.cluster.worlds.system.programs import find_program, which
 
 
 def program(folder: Path, name: str) -> Path:
@@ -26,7 +26,9 @@ def test_a_link_to_another_system_is_passed_over(
     mariadb = program(tmp_path / "debian", "mariadbd")
     link = mariadb.with_name("mysqld")
     link.symlink_to(mariadb.name)
-    monkeypatch.setattr("cluster.worlds.system.programs.search_path", lambda: f"{tmp_path}/debian")
+    monkeypatch.setattr(
+        "reprise.cluster.worlds.system.programs.search_path", lambda: f"{tmp_path}/debian"
+    )
 
     with pytest.raises(
         WorldMissing, match=f"mysqld is not installed: {link} is a link to mariadbd"

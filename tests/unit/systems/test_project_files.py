@@ -12,19 +12,19 @@ from pathlib import Path
 
 import pytest
 
-from commands.campaign.project import keeping
-from commands.campaign.project.copies import choose_copy, relative_paths
-from commands.campaign.project.keeping import Used, keep_project
-from commands.campaign.project.libraries import library_hashes
-from commands.campaign.project.lookup import find_project
-from commands.campaign.project.systems import absolute_paths
-from commands.campaign.shrink.regression_test import write_test
-from harness.errors import UserMistake
-from harness.records.failure_cause import Cause
-from harness.records.night_folder import NightFolder
-from harness.records.project import read_project
-from harness.scenario import Scenario, dump_scenario
-from harness.store import NotARunFolder, RunFolder
+from reprise.commands.campaign.project import keeping
+from reprise.commands.campaign.project.copies import choose_copy, relative_paths
+from reprise.commands.campaign.project.keeping import Used, keep_project
+from reprise.commands.campaign.project.libraries import library_hashes
+from reprise.commands.campaign.project.lookup import find_project
+from reprise.commands.campaign.project.systems import absolute_paths
+from reprise.commands.campaign.shrink.regression_test import write_test
+from reprise.harness.errors import UserMistake
+from reprise.harness.records.failure_cause import Cause
+from reprise.harness.records.night_folder import NightFolder
+from reprise.harness.records.project import read_project
+from reprise.harness.scenario import Scenario, dump_scenario
+from reprise.harness.store import NotARunFolder, RunFolder
 
 
 def write(root: Path, files: dict[str, str]) -> None:

@@ -10,12 +10,12 @@ import pytest
 from msgspec.structs import replace
 
 import reprise
-from harness.check.run_checker import LinearizableObject
-from harness.history.paired import paired
-from harness.history.promised import call_value
 from reprise import Operation, Promise, Run, operation, unique
-from workloads.promise.definition import define
-from workloads.promise.model import check_model
+from reprise.harness.check.run_checker import LinearizableObject
+from reprise.harness.history.paired import paired
+from reprise.harness.history.promised import call_value
+from reprise.workloads.promise.definition import define
+from reprise.workloads.promise.model import check_model
 
 pytestmark = pytest.mark.slow
 

@@ -8,24 +8,24 @@ from pathlib import Path
 
 import pytest
 
-from cluster.systems import etcd
-from cluster.systems.compose.composed import composed
-from cluster.systems.compose.logins import login_of, password_files
-from cluster.systems.compose.printed_yaml import read_printed
-from cluster.systems.compose.reader import deployment_of
-from cluster.systems.described import described
-from cluster.systems.protocols import PROTOCOLS
-from cluster.systems.protocols.mongodb import scram_answer
-from cluster.systems.protocols.server import Server
-from cluster.systems.refused_logins import LOGIN_REFUSED
-from cluster.systems.services import tells_leader
-from cluster.systems.system import Node, Service
-from cluster.weakness import known_as
-from cluster.worlds.hosts.docker.system_hosts import ContainerHosts
-from commands.campaign.systems.known_client import known_methods
-from commands.campaign.systems.options import system_with_options
-from commands.campaign.systems.went_through import left_out, went_through
-from harness.scenario import Scenario
+from reprise.cluster.systems import etcd
+from reprise.cluster.systems.compose.composed import composed
+from reprise.cluster.systems.compose.logins import login_of, password_files
+from reprise.cluster.systems.compose.printed_yaml import read_printed
+from reprise.cluster.systems.compose.reader import deployment_of
+from reprise.cluster.systems.described import described
+from reprise.cluster.systems.protocols import PROTOCOLS
+from reprise.cluster.systems.protocols.mongodb import scram_answer
+from reprise.cluster.systems.protocols.server import Server
+from reprise.cluster.systems.refused_logins import LOGIN_REFUSED
+from reprise.cluster.systems.services import tells_leader
+from reprise.cluster.systems.system import Node, Service
+from reprise.cluster.weakness import known_as
+from reprise.cluster.worlds.hosts.docker.system_hosts import ContainerHosts
+from reprise.commands.campaign.systems.known_client import known_methods
+from reprise.commands.campaign.systems.options import system_with_options
+from reprise.commands.campaign.systems.went_through import left_out, went_through
+from reprise.harness.scenario import Scenario
 
 LOSS = "set: acknowledged-survives (lost); after: a power loss"
 

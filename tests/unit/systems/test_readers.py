@@ -4,9 +4,9 @@ import asyncio
 
 import pytest
 
-from cluster.requests import ok, unknown
-from harness.runner.timeouts import ClientTimeouts
-from workloads.system_client import Clients, NodeCaller, Unsuccessful, _Tried
+from reprise.cluster.requests import ok, unknown
+from reprise.harness.runner.timeouts import ClientTimeouts
+from reprise.workloads.system_client import Clients, NodeCaller, Unsuccessful, _Tried
 
 TIMEOUT_NS = 1000
 

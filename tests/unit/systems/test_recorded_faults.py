@@ -8,12 +8,12 @@ from typing import Any
 
 import pytest
 
-from cluster.trace import RoleChanged
-from commands.campaign.systems.recorded_faults import written_down
-from harness.errors import UserMistake
-from harness.generator import SECOND_NS
-from harness.history.operation import NEMESIS, Operation
-from harness.scenario import At, FaultEntry, Scenario
+from reprise.cluster.trace import RoleChanged
+from reprise.commands.campaign.systems.recorded_faults import written_down
+from reprise.harness.errors import UserMistake
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.scenario import At, FaultEntry, Scenario
 
 ORDER = ["n2", "n1", "n3"]
 

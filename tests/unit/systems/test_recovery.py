@@ -7,10 +7,10 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from cluster.trace import Fault
-from harness.checkers.checker import Run
-from harness.checkers.run.recovery import Recovery
-from harness.history.operation import NEMESIS, Operation
+from reprise.cluster.trace import Fault
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.run.recovery import Recovery
+from reprise.harness.history.operation import NEMESIS, Operation
 
 SECOND_NS = 1_000_000_000
 

@@ -6,15 +6,15 @@ from pathlib import Path
 
 import pytest
 
-from cluster.systems.compose.composed import composed
-from cluster.systems.compose.reader import deployment_of
-from cluster.systems.described import described
-from cluster.systems.redis_client import ErrorReply
-from cluster.systems.refused_commands import CommandRefused
-from cluster.systems.system import Fail, Node
-from commands.campaign.systems.known_client import known_methods
 from reprise import redis_client_with
-from workloads.on_systems import ON_SYSTEMS, can_run
+from reprise.cluster.systems.compose.composed import composed
+from reprise.cluster.systems.compose.reader import deployment_of
+from reprise.cluster.systems.described import described
+from reprise.cluster.systems.redis_client import ErrorReply
+from reprise.cluster.systems.refused_commands import CommandRefused
+from reprise.cluster.systems.system import Fail, Node
+from reprise.commands.campaign.systems.known_client import known_methods
+from reprise.workloads.on_systems import ON_SYSTEMS, can_run
 
 NODE = Node("n1", number=1, address="", port=0, data=Path(), folder=Path(), runs=lambda _: None)
 

@@ -2,12 +2,12 @@
 
 import pytest
 
-from commands.campaign.project.systems import load_system
-from commands.campaign.systems.execution import check_system
-from commands.campaign.systems.known_client import known_methods
-from commands.cli import main
-from harness.errors import UserMistake
-from harness.scenario import Scenario
+from reprise.commands.campaign.project.systems import load_system
+from reprise.commands.campaign.systems.execution import check_system
+from reprise.commands.campaign.systems.known_client import known_methods
+from reprise.commands.cli import main
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import Scenario
 
 SYSTEM = """
 from reprise import System
@@ -36,7 +36,7 @@ def system_file(folder, body="return Client(node)", init="self.node = node") -> 
     [
         "return Client(node)",
         "made = Client(node); made.read(1); return made",
-        "from commands.templates import system; return system.Client(node)",
+        "from reprise.commands.templates import system; return system.Client(node)",
     ],
 )
 def test_a_workload_that_the_client_lacks_is_refused_without_an_annotation(tmp_path, body):

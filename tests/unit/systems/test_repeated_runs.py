@@ -9,20 +9,20 @@ from typing import Any
 import msgspec
 import pytest
 
-from commands.campaign.run.outcome import Finished
-from commands.campaign.shrink.smaller_scenarios import smaller_scenarios, with_fewer_nodes
-from commands.campaign.shrink.statistical import describe_shrunk, shrink_system
-from commands.campaign.shrink.trials import PROOF, Tally, is_proved
-from commands.campaign.systems import repeats
-from commands.campaign.systems.execution import check_system
-from commands.campaign.systems.repeats import Failure, recorded_failure, repeat_failure
-from commands.cli import main
-from commands.cli.options import known
-from harness.errors import RunFailed, UserMistake
-from harness.history.operation import Operation
-from harness.records.failure_cause import Cause
-from harness.scenario import At, FaultEntry, Scenario, dump_scenario
-from harness.store import RunFolder
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.shrink.smaller_scenarios import smaller_scenarios, with_fewer_nodes
+from reprise.commands.campaign.shrink.statistical import describe_shrunk, shrink_system
+from reprise.commands.campaign.shrink.trials import PROOF, Tally, is_proved
+from reprise.commands.campaign.systems import repeats
+from reprise.commands.campaign.systems.execution import check_system
+from reprise.commands.campaign.systems.repeats import Failure, recorded_failure, repeat_failure
+from reprise.commands.cli import main
+from reprise.commands.cli.options import known
+from reprise.harness.errors import RunFailed, UserMistake
+from reprise.harness.history.operation import Operation
+from reprise.harness.records.failure_cause import Cause
+from reprise.harness.scenario import At, FaultEntry, Scenario, dump_scenario
+from reprise.harness.store import RunFolder
 
 LOST = {"checker": "set", "invariant": "I22", "what": "element 1 was added and then lost"}
 

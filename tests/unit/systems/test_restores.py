@@ -6,22 +6,22 @@ from types import SimpleNamespace
 import pytest
 from msgspec.structs import replace
 
-from cluster.trace import Restored, Stopped
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import finding
-from harness.checkers.objects.fenced_lock import FencedLock
-from harness.checkers.objects.last_values import LastValues
-from harness.checkers.objects.revisions import Revisions
-from harness.checkers.run.availability import CATCH_UP
-from harness.checkers.run.restores import Restores, across_restores
-from harness.checkers.traits import Traits
-from harness.history.operation import NEMESIS, Operation
-from harness.history.paired import pair
-from harness.history.restored import Window, taken_back
-from reports.finding_context import Context
-from reports.findings import cards
-from workloads.acknowledged import Acknowledged
-from workloads.system_promises import PROMISES, isolation, with_further_rules
+from reprise.cluster.trace import Restored, Stopped
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import finding
+from reprise.harness.checkers.objects.fenced_lock import FencedLock
+from reprise.harness.checkers.objects.last_values import LastValues
+from reprise.harness.checkers.objects.revisions import Revisions
+from reprise.harness.checkers.run.availability import CATCH_UP
+from reprise.harness.checkers.run.restores import Restores, across_restores
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.paired import pair
+from reprise.harness.history.restored import Window, taken_back
+from reprise.reports.finding_context import Context
+from reprise.reports.findings import cards
+from reprise.workloads.acknowledged import Acknowledged
+from reprise.workloads.system_promises import PROMISES, isolation, with_further_rules
 
 NODES = ("n1", "n2", "n3")
 APPLIED, KILLED, RESTORED = 100, 200, 300

@@ -10,23 +10,23 @@ from typing import Any
 import msgspec
 import pytest
 
-from commands.campaign.judge.run_record import RunRecord
-from commands.campaign.run.executor import idle_share
-from commands.campaign.search import job
-from commands.campaign.search.budget import besides_load_s, budget_from, left_for_load_s
-from commands.campaign.search.many_seeds import SearchState
-from commands.campaign.search.planner import SearchMode
-from commands.cli import main
-from commands.cli.output import cause_lines, print_summary
-from harness.checkers.acceptance import MASKED
-from harness.checkers.run.entry_effects import EpisodeFacts
-from harness.checkers.run.shared_data import DISTURBED
-from harness.errors import RunFailed
-from harness.history.operation import NEMESIS, Operation
-from harness.run_result import Summary
-from harness.scenario import Scenario
-from harness.store import Store
-from nemesis.episodes.listed_faults import effect_of
+from reprise.commands.campaign.judge.run_record import RunRecord
+from reprise.commands.campaign.run.executor import idle_share
+from reprise.commands.campaign.search import job
+from reprise.commands.campaign.search.budget import besides_load_s, budget_from, left_for_load_s
+from reprise.commands.campaign.search.many_seeds import SearchState
+from reprise.commands.campaign.search.planner import SearchMode
+from reprise.commands.cli import main
+from reprise.commands.cli.output import cause_lines, print_summary
+from reprise.harness.checkers.acceptance import MASKED
+from reprise.harness.checkers.run.entry_effects import EpisodeFacts
+from reprise.harness.checkers.run.shared_data import DISTURBED
+from reprise.harness.errors import RunFailed
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.run_result import Summary
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import Store
+from reprise.nemesis.episodes.listed_faults import effect_of
 
 SCENARIO = Scenario(workload="set", system="redis", world="local", seed=5)
 ALL_FAULTS = {"kills": 1, "power_losses": 1, "faults": {"pause": 1, "cut": 1}}

@@ -8,17 +8,17 @@ from types import SimpleNamespace
 
 import pytest
 
-from cluster.masking.mask import Mask, Secrets
-from cluster.masking.recognition import passwords_of
-from cluster.masking.variables import secrets_among
-from cluster.systems.described import described
-from cluster.systems.secrets_around import (
+from reprise.cluster.masking.mask import Mask, Secrets
+from reprise.cluster.masking.recognition import passwords_of
+from reprise.cluster.masking.variables import secrets_among
+from reprise.cluster.systems.described import described
+from reprise.cluster.systems.secrets_around import (
     secrets_in_simulation,
     secrets_of_start,
     secrets_of_system,
 )
-from cluster.worlds.masked_folder import masking
-from cluster.worlds.system.node import NodeSlot
+from reprise.cluster.worlds.masked_folder import masking
+from reprise.cluster.worlds.system.node import NodeSlot
 
 ORDINARY = """
 USER=postgres DEBUG=1 LANG=en_US.UTF-8 HOSTNAME=fv-az1234-567 TERM=xterm-256color CI=true

@@ -11,30 +11,34 @@ from unittest.mock import AsyncMock, call
 import pytest
 from generator_runs import Draws, quick
 
-from cluster.node_names import is_majority
-from cluster.systems.attributes import check_attributes
-from cluster.systems.described import described
-from cluster.systems.system import Node, Service, System
-from cluster.trace import Stopped
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.run_settings import RunSettings
-from cluster.worlds.run_signals import RunSignals
-from commands.campaign.systems.execution import check_system
-from commands.campaign.systems.faults import system_faults
-from commands.campaign.systems.resolved_run import resolve
-from commands.campaign.systems.services import excusing_exits, naming_the_port, with_port_advice
-from commands.cli.accepted_lines import allowed_lines
-from harness.checkers.checker import Run
-from harness.checkers.run.stats import Stats
-from harness.checkers.run.unexpected_exits import UnexpectedExits
-from harness.errors import UserMistake
-from harness.generator import limit, new_context
-from harness.history.operation import Operation
-from harness.run_result import RunResult, Summary
-from harness.scenario import At, FaultEntry, Scenario
-from nemesis.episodes.faults import Faults
-from nemesis.partition import links_of
-from reports.services import services_phrase
+from reprise.cluster.node_names import is_majority
+from reprise.cluster.systems.attributes import check_attributes
+from reprise.cluster.systems.described import described
+from reprise.cluster.systems.system import Node, Service, System
+from reprise.cluster.trace import Stopped
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.run_settings import RunSettings
+from reprise.cluster.worlds.run_signals import RunSignals
+from reprise.commands.campaign.systems.execution import check_system
+from reprise.commands.campaign.systems.faults import system_faults
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.commands.campaign.systems.services import (
+    excusing_exits,
+    naming_the_port,
+    with_port_advice,
+)
+from reprise.commands.cli.accepted_lines import allowed_lines
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.run.stats import Stats
+from reprise.harness.checkers.run.unexpected_exits import UnexpectedExits
+from reprise.harness.errors import UserMistake
+from reprise.harness.generator import limit, new_context
+from reprise.harness.history.operation import Operation
+from reprise.harness.run_result import RunResult, Summary
+from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.nemesis.episodes.faults import Faults
+from reprise.nemesis.partition import links_of
+from reprise.reports.services import services_phrase
 
 NODES = ("n1", "n2", "etcd-1", "etcd-2", "etcd-3")
 FILE = """

@@ -3,10 +3,10 @@
 import pytest
 from cheating_store import Data, Store, run_store
 
-from commands.campaign.search.joint_workloads import is_excused, joined
-from harness.checkers.run.shared_data import DISTURBED, SharedData
-from harness.runner.client import WrongAnswer
-from harness.verdict import results
+from reprise.commands.campaign.search.joint_workloads import is_excused, joined
+from reprise.harness.checkers.run.shared_data import DISTURBED, SharedData
+from reprise.harness.runner.client import WrongAnswer
+from reprise.harness.verdict import results
 
 pytestmark = pytest.mark.slow
 

@@ -15,14 +15,14 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from cluster.systems import etcd, mariadb, mongodb, nats, rabbitmq, redis, zookeeper
-from cluster.systems import mysql_group_replication as group
-from cluster.systems.catalogue import SHIPPED
-from cluster.systems.redis_client import _REFUSALS, ErrorReply
-from cluster.systems.refused_logins import LOGIN_REFUSED
-from cluster.systems.replies import BadReply
-from cluster.systems.system import Fail, Node
-from commands.campaign.project.systems import load_system, with_options
+from reprise.cluster.systems import etcd, mariadb, mongodb, nats, rabbitmq, redis, zookeeper
+from reprise.cluster.systems import mysql_group_replication as group
+from reprise.cluster.systems.catalogue import SHIPPED
+from reprise.cluster.systems.redis_client import _REFUSALS, ErrorReply
+from reprise.cluster.systems.refused_logins import LOGIN_REFUSED
+from reprise.cluster.systems.replies import BadReply
+from reprise.cluster.systems.system import Fail, Node
+from reprise.commands.campaign.project.systems import load_system, with_options
 
 NODE = Node("n1", number=1, address="", port=0, data=Path(), folder=Path(), runs=lambda _: None)
 

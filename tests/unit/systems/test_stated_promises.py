@@ -7,24 +7,24 @@ from types import SimpleNamespace
 import pytest
 from cheating_store import LOAD_S, MS, Data, Store, run_store
 
-from commands.campaign.judge.goals import Goals
-from commands.campaign.judge.run_record import RunRecord
-from commands.campaign.judge.verdict import judge
-from commands.campaign.project.extensions import register
-from commands.campaign.project.systems import load_system
-from commands.campaign.systems.joint_scenarios import with_renamed
-from commands.campaign.systems.supported_workloads import supported_workloads
-from harness.checkers.run.accounts import used_up_kinds
-from harness.checkers.signature import cause_in, rough_cause_in
-from harness.errors import UserMistake
-from harness.scenario import Scenario
-from harness.verdict import results
-from nemesis.episodes.refusals import Refusals, Refused
-from reports.guarantees import guarantees
 from reprise import Fail, Missing, Operation
-from workloads.catalogue import WORKLOADS
-from workloads.on_systems import ON_SYSTEMS
-from workloads.promise.results import restored, stored
+from reprise.commands.campaign.judge.goals import Goals
+from reprise.commands.campaign.judge.run_record import RunRecord
+from reprise.commands.campaign.judge.verdict import judge
+from reprise.commands.campaign.project.extensions import register
+from reprise.commands.campaign.project.systems import load_system
+from reprise.commands.campaign.systems.joint_scenarios import with_renamed
+from reprise.commands.campaign.systems.supported_workloads import supported_workloads
+from reprise.harness.checkers.run.accounts import used_up_kinds
+from reprise.harness.checkers.signature import cause_in, rough_cause_in
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import Scenario
+from reprise.harness.verdict import results
+from reprise.nemesis.episodes.refusals import Refusals, Refused
+from reprise.reports.guarantees import guarantees
+from reprise.workloads.catalogue import WORKLOADS
+from reprise.workloads.on_systems import ON_SYSTEMS
+from reprise.workloads.promise.results import restored, stored
 
 pytestmark = pytest.mark.slow
 
@@ -649,7 +649,7 @@ def test_a_late_second_effect_is_found(settle_s, recovery_s, monkeypatch):
 
     monkeypatch.setattr("cheating_store.Described.settle_s", settle_s)
     monkeypatch.setattr("cheating_store.Described.recovery_timeout_s", recovery_s)
-    monkeypatch.setattr("workloads.promise.load._has_faults", lambda _trace: True)
+    monkeypatch.setattr("reprise.workloads.promise.load._has_faults", lambda _trace: True)
 
     judgement, _ = run_store(Store("honest", Redelivers), "jobs")
 
@@ -674,7 +674,7 @@ def test_an_episode_waits_for_a_stuck_worker(effects, lasting):
 def test_no_promise_passes_if_python_skips_asserts(monkeypatch):
     """Images and CI jobs may set PYTHONOPTIMIZE, under which every rule would hold."""
     optimizing = SimpleNamespace(flags=SimpleNamespace(optimize=1))
-    monkeypatch.setattr("workloads.promise.checker.sys", optimizing)
+    monkeypatch.setattr("reprise.workloads.promise.checker.sys", optimizing)
 
     judgement, _ = run_store(Store("honest"), "jobs")
 

@@ -4,19 +4,19 @@ import io
 
 import pytest
 
-from cluster.log_record import read_record
-from cluster.systems.last_words import uncaught_in
-from cluster.systems.log_errors import LOG_ERRORS
-from cluster.telling_line import CAUGHT, failure_told
-from cluster.trace import Stopped
-from cluster.worlds.system.log_search import find_matches
-from cluster.worlds.system.node import backtrace_of
-from commands.campaign.explore.program.workplace import Ending
-from harness.checkers.acceptance import Acceptance
-from harness.checkers.evidence import finding
-from harness.checkers.exits import ExitSigner
-from harness.checkers.finding import Finding
-from harness.checkers.signature import cause_in, error_and_place
+from reprise.cluster.log_record import read_record
+from reprise.cluster.systems.last_words import uncaught_in
+from reprise.cluster.systems.log_errors import LOG_ERRORS
+from reprise.cluster.telling_line import CAUGHT, failure_told
+from reprise.cluster.trace import Stopped
+from reprise.cluster.worlds.system.log_search import find_matches
+from reprise.cluster.worlds.system.node import backtrace_of
+from reprise.commands.campaign.explore.program.workplace import Ending
+from reprise.harness.checkers.acceptance import Acceptance
+from reprise.harness.checkers.evidence import finding
+from reprise.harness.checkers.exits import ExitSigner
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.signature import cause_in, error_and_place
 
 RESET = "ConnectionResetError: [Errno 104] Connection reset by peer"
 DIED = "RuntimeError: worker thread died"

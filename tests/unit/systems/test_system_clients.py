@@ -7,9 +7,9 @@ from pathlib import Path
 
 import pytest
 
-from cluster.systems.mariadb import outcome
-from cluster.systems.redis_sentinel import ConfirmedClient
-from cluster.systems.system import Fail, Node
+from reprise.cluster.systems.mariadb import outcome
+from reprise.cluster.systems.redis_sentinel import ConfirmedClient
+from reprise.cluster.systems.system import Fail, Node
 
 
 class Written:

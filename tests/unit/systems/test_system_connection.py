@@ -10,10 +10,10 @@ from typing import Any
 
 import pytest
 
-from cluster.requests import Reply
-from cluster.systems.system import Fail, Node, System
-from cluster.worlds.system.calls import CallThread, call
-from cluster.worlds.system.connection import SystemConnection
+from reprise.cluster.requests import Reply
+from reprise.cluster.systems.system import Fail, Node, System
+from reprise.cluster.worlds.system.calls import CallThread, call
+from reprise.cluster.worlds.system.connection import SystemConnection
 
 SECOND_NS = 1_000_000_000
 

@@ -9,19 +9,24 @@ from typing import Any
 
 import pytest
 
-from cluster.systems.catalogue import SHIPPED
-from cluster.systems.system import Node, System
-from cluster.worlds.system.programs import command_of
-from commands.campaign.project.systems import changed_options, load_system, name_of, with_options
-from commands.campaign.subjects.catalogue import scenario_from_file
-from commands.campaign.systems.execution import found_system
-from commands.cli import main
-from harness.errors import UserMistake
-from harness.scenario import Scenario
-from harness.toml_writer import dumps
+from reprise.cluster.systems.catalogue import SHIPPED
+from reprise.cluster.systems.system import Node, System
+from reprise.cluster.worlds.system.programs import command_of
+from reprise.commands.campaign.project.systems import (
+    changed_options,
+    load_system,
+    name_of,
+    with_options,
+)
+from reprise.commands.campaign.subjects.catalogue import scenario_from_file
+from reprise.commands.campaign.systems.execution import found_system
+from reprise.commands.cli import main
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import Scenario
+from reprise.harness.toml_writer import dumps
 
 PYTHON = """
-from cluster.systems.system import System
+from reprise.cluster.systems.system import System
 
 class MyDb(System):
     def command(self, node):

@@ -7,18 +7,18 @@ from typing import Any
 
 import pytest
 
-from cluster.systems.described import Description
-from cluster.systems.system import Node
-from cluster.worlds.system.programs import command_of
-from commands.campaign.project.systems import load_system
-from commands.campaign.systems.execution import check_system
-from harness.errors import UserMistake
-from harness.scenario import Scenario
-from harness.toml_writer import dumps
+from reprise.cluster.systems.described import Description
+from reprise.cluster.systems.system import Node
+from reprise.cluster.worlds.system.programs import command_of
+from reprise.commands.campaign.project.systems import load_system
+from reprise.commands.campaign.systems.execution import check_system
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import Scenario
+from reprise.harness.toml_writer import dumps
 
 TOML = '# café\n[system]\ncommand = ["db", "{port}"]\nprotocol = "redis"\nport = 7001\n'
 PYTHON = """# café
-from cluster.systems.system import System
+from reprise.cluster.systems.system import System
 
 class Db(System):
     def command(self, node):

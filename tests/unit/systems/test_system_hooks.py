@@ -7,11 +7,11 @@ from pathlib import Path
 
 import pytest
 
-from cluster.systems.etcd import Etcd
-from cluster.systems.system import Fail, Node, System
-from commands.campaign.project.systems import load_system
-from commands.campaign.systems.client_lint import _lint_hooks
-from harness.errors import UserMistake
+from reprise.cluster.systems.etcd import Etcd
+from reprise.cluster.systems.system import Fail, Node, System
+from reprise.commands.campaign.project.systems import load_system
+from reprise.commands.campaign.systems.client_lint import _lint_hooks
+from reprise.harness.errors import UserMistake
 
 TOML = '[system]\ncommand = ["db"]\nclient = ["c"]\noptions = { every = 9, sync = ["a", "b"] }\n'
 

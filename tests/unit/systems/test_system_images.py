@@ -8,12 +8,12 @@ from typing import Any
 
 import pytest
 
-from cluster.worlds.hosts.docker.system_image import ImageSource
-from cluster.worlds.system.programs import portable
-from commands.campaign.project.systems import load_system
-from commands.campaign.run.images import image_source, image_sources
-from harness.errors import UserMistake
-from harness.scenario import Scenario
+from reprise.cluster.worlds.hosts.docker.system_image import ImageSource
+from reprise.cluster.worlds.system.programs import portable
+from reprise.commands.campaign.project.systems import load_system
+from reprise.commands.campaign.run.images import image_source, image_sources
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import Scenario
 
 
 def source(system: str, **options: Any) -> ImageSource:

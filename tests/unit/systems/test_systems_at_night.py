@@ -6,11 +6,11 @@ from pathlib import Path
 
 import pytest
 
-from commands.campaign.nightly.plan import PlanContext, load_plan
-from commands.campaign.subjects.reference.subject import USUAL
-from commands.cli import main
-from commands.cli.options import known
-from harness.errors import UserMistake
+from reprise.commands.campaign.nightly.plan import PlanContext, load_plan
+from reprise.commands.campaign.subjects.reference.subject import USUAL
+from reprise.commands.cli import main
+from reprise.commands.cli.options import known
+from reprise.harness.errors import UserMistake
 
 PLAN = """
 name = "systems"
@@ -74,9 +74,9 @@ def test_files_are_found_beside_the_plan(tmp_path: Path) -> None:
     (tmp_path / "db.toml").write_text(
         '[system]\ncommand = ["db"]\nprotocol = "redis"\noptions = { conf = "" }\n'
     )
-    (tmp_path / "ids.py").write_text("from workloads.jobs import workload\n")
+    (tmp_path / "ids.py").write_text("from reprise.workloads.jobs import workload\n")
     (tmp_path / "slow.py").write_text(
-        "from nemesis.catalogue import NEMESES\nnemesis = NEMESES['kill']\n"
+        "from reprise.nemesis.catalogue import NEMESES\nnemesis = NEMESES['kill']\n"
     )
     (tmp_path / "one.toml").write_text(SCENARIO)
     about = PlanContext(

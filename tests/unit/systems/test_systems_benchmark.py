@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from commands.campaign.project.systems import load_system
+from reprise.commands.campaign.project.systems import load_system
 
 PATH = Path(__file__).parents[3] / "benchmarks" / "systems.py"
 

@@ -9,10 +9,10 @@ import pytest
 from generator_runs import Draws, quick
 
 import reprise
-from cluster.systems.catalogue import SHIPPED
-from cluster.systems.system import Node, System
-from harness.generator import clients, new_context
-from workloads.on_systems import ON_SYSTEMS
+from reprise.cluster.systems.catalogue import SHIPPED
+from reprise.cluster.systems.system import Node, System
+from reprise.harness.generator import clients, new_context
+from reprise.workloads.on_systems import ON_SYSTEMS
 
 DOCS = Path(__file__).parents[3] / "docs"
 PAGE, PYTHON, SHIPS = (

@@ -4,7 +4,12 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.telling_line import MESSAGE_MAX, announced_error, telling_line, without_particulars
+from reprise.cluster.telling_line import (
+    MESSAGE_MAX,
+    announced_error,
+    telling_line,
+    without_particulars,
+)
 
 TRACEBACK = 'Traceback (most recent call last):\n  File "a.py", line 3, in f\n    assert rows\n'
 REDIS = "7:M 02 Mar 2026 10:00:01.123"

@@ -6,19 +6,19 @@ from typing import Any
 
 import pytest
 
-from cluster.systems.system import System
-from cluster.worlds.linux import machine_speed
-from cluster.worlds.system.hooks import start_timeout_s
-from commands.campaign.project.systems import load_system
-from commands.campaign.systems.options import system_with_options
-from harness.checkers.checker import Run
-from harness.checkers.run.recovery import Recovery
-from harness.errors import UserMistake
-from harness.generator import SECOND_NS
-from harness.history.operation import NEMESIS, Operation
-from harness.runner.timeouts import ClientTimeouts, final_timeout_ns, recovery_limits
-from harness.scenario import Scenario
-from workloads.drain import DrainedQueue
+from reprise.cluster.systems.system import System
+from reprise.cluster.worlds.linux import machine_speed
+from reprise.cluster.worlds.system.hooks import start_timeout_s
+from reprise.commands.campaign.project.systems import load_system
+from reprise.commands.campaign.systems.options import system_with_options
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.run.recovery import Recovery
+from reprise.harness.errors import UserMistake
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.runner.timeouts import ClientTimeouts, final_timeout_ns, recovery_limits
+from reprise.harness.scenario import Scenario
+from reprise.workloads.drain import DrainedQueue
 
 HEALED = Operation(f="start", process=NEMESIS, type="info", time_ns=SECOND_NS)
 

@@ -8,12 +8,12 @@ from types import SimpleNamespace
 
 import pytest
 
-from cluster.backtraces import crash_behind
-from cluster.systems.last_words import is_about_outage, uncaught_in
-from cluster.telling_line import telling_line
-from cluster.worlds.disks.recording import source_lines
-from cluster.worlds.disks.recording.source_lines import SourceLine, is_runtime, is_standard
-from commands.campaign.systems.python_stacks import runs_python
+from reprise.cluster.backtraces import crash_behind
+from reprise.cluster.systems.last_words import is_about_outage, uncaught_in
+from reprise.cluster.telling_line import telling_line
+from reprise.cluster.worlds.disks.recording import source_lines
+from reprise.cluster.worlds.disks.recording.source_lines import SourceLine, is_runtime, is_standard
+from reprise.commands.campaign.systems.python_stacks import runs_python
 
 EVENT = """node:events:505
     throw er; // Unhandled 'error' event

@@ -4,8 +4,8 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
-from commands.campaign.shrink.trials import PROOF_MIN, Tally, Trials, is_proved
-from harness.scenario import At, FaultEntry, Scenario
+from reprise.commands.campaign.shrink.trials import PROOF_MIN, Tally, Trials, is_proved
+from reprise.harness.scenario import At, FaultEntry, Scenario
 
 KILLS = [FaultEntry(f="kill", when=At(time_s=at_s)) for at_s in (1, 4, 7)]
 ORIGINAL = Scenario(workload="set", system="redis", nodes=1, time_limit_s=9, faults=KILLS)

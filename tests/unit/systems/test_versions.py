@@ -7,17 +7,17 @@ from typing import Any
 
 import pytest
 
-from cluster.systems.system import Node, System
-from cluster.trace import VersionStarted
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.system.programs import command_of, program_versions
-from commands.campaign.project.systems import load_system
-from commands.campaign.systems.fault_choice import check_faults
-from commands.campaign.systems.options import system_with_options
-from commands.campaign.systems.versions import first_versions, running_versions
-from harness.errors import UserMistake
-from harness.scenario import At, FaultEntry, Scenario
-from reports.wording import version_phrase, versions_phrase
+from reprise.cluster.systems.system import Node, System
+from reprise.cluster.trace import VersionStarted
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.system.programs import command_of, program_versions
+from reprise.commands.campaign.project.systems import load_system
+from reprise.commands.campaign.systems.fault_choice import check_faults
+from reprise.commands.campaign.systems.options import system_with_options
+from reprise.commands.campaign.systems.versions import first_versions, running_versions
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.reports.wording import version_phrase, versions_phrase
 
 
 def node(version: str) -> Node:

@@ -5,10 +5,10 @@ from types import SimpleNamespace
 
 import pytest
 
-from cluster.worlds.run_settings import RunSettings
-from cluster.worlds.run_signals import RunSignals
-from harness.generator import SECOND_NS
-from nemesis.episodes.work_steps import WorkSteps
+from reprise.cluster.worlds.run_settings import RunSettings
+from reprise.cluster.worlds.run_signals import RunSignals
+from reprise.harness.generator import SECOND_NS
+from reprise.nemesis.episodes.work_steps import WorkSteps
 
 
 class SlowWorker:

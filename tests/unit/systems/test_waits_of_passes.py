@@ -5,13 +5,13 @@ from types import SimpleNamespace
 import msgspec
 import pytest
 
-from commands.campaign.judge.run_record import CONTROL, CRASH_STATE, RunRecord
-from commands.campaign.search.waiting_states import WaitingStates
-from harness.checkers.run.waits_sat_out import WAITED_OUT, waits_sat_out
-from harness.history.operation import NEMESIS, Operation
-from harness.records.cluster_states import StateCounts
-from harness.run_result import Summary
-from reports.tested import gap_phrases
+from reprise.commands.campaign.judge.run_record import CONTROL, CRASH_STATE, RunRecord
+from reprise.commands.campaign.search.waiting_states import WaitingStates
+from reprise.harness.checkers.run.waits_sat_out import WAITED_OUT, waits_sat_out
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.records.cluster_states import StateCounts
+from reprise.harness.run_result import Summary
+from reprise.reports.tested import gap_phrases
 
 SECOND = 10**9
 REFUSED = "the recovery timeout of 30 s for read at a node that only answered refused"

@@ -10,28 +10,28 @@ from typing import Any
 import msgspec
 import pytest
 
-from cluster.requests import Reply, ok, refused, unknown
-from cluster.systems.etcd import Client as EtcdClient
-from cluster.systems.postgresql import Client as PostgreSQLClient
-from cluster.systems.redis import Client as RedisClient
-from cluster.systems.system import System
-from cluster.trace import Fault, Logged
-from cluster.worlds.real_time.timeline import WallTimeline
-from cluster.worlds.tape import Tape
-from commands.campaign.project.systems import load_system
-from commands.campaign.systems.execution import check_system
-from commands.campaign.systems.fault_choice import check_faults
-from commands.campaign.systems.options import system_with_options
-from commands.campaign.systems.plan import plan_system
-from commands.campaign.systems.resolved_run import resolve
-from harness.checkers.checker import Run
-from harness.checkers.run.logged_errors import LoggedErrors
-from harness.errors import UserMistake
-from harness.history.operation import Operation
-from harness.scenario import Scenario
-from harness.user_files import load_module
-from workloads.on_systems import ON_SYSTEMS, SystemClient, variant_for
-from workloads.system_client import READERS
+from reprise.cluster.requests import Reply, ok, refused, unknown
+from reprise.cluster.systems.etcd import Client as EtcdClient
+from reprise.cluster.systems.postgresql import Client as PostgreSQLClient
+from reprise.cluster.systems.redis import Client as RedisClient
+from reprise.cluster.systems.system import System
+from reprise.cluster.trace import Fault, Logged
+from reprise.cluster.worlds.real_time.timeline import WallTimeline
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.project.systems import load_system
+from reprise.commands.campaign.systems.execution import check_system
+from reprise.commands.campaign.systems.fault_choice import check_faults
+from reprise.commands.campaign.systems.options import system_with_options
+from reprise.commands.campaign.systems.plan import plan_system
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.run.logged_errors import LoggedErrors
+from reprise.harness.errors import UserMistake
+from reprise.harness.history.operation import Operation
+from reprise.harness.scenario import Scenario
+from reprise.harness.user_files import load_module
+from reprise.workloads.on_systems import ON_SYSTEMS, SystemClient, variant_for
+from reprise.workloads.system_client import READERS
 
 KEY_VALUE = ("read", "write")
 

@@ -4,21 +4,21 @@ from pathlib import Path
 
 import pytest
 
-from cluster.masking.written import (
+from reprise.cluster.masking.written import (
     STAND_IN,
     variables_for,
     with_passwords,
     with_stand_ins,
     without_passwords,
 )
-from cluster.worlds.linux.portable_files import make_portable
-from commands.campaign.project.copies import choose_copy
-from commands.campaign.project.keeping import Used, keep_project
-from commands.campaign.run.outcome import stored_text
-from commands.campaign.subjects.known_names import known
-from harness.records.project import read_project
-from harness.scenario import Scenario, load_scenario
-from harness.store import RunFolder
+from reprise.cluster.worlds.linux.portable_files import make_portable
+from reprise.commands.campaign.project.copies import choose_copy
+from reprise.commands.campaign.project.keeping import Used, keep_project
+from reprise.commands.campaign.run.outcome import stored_text
+from reprise.commands.campaign.subjects.known_names import known
+from reprise.harness.records.project import read_project
+from reprise.harness.scenario import Scenario, load_scenario
+from reprise.harness.store import RunFolder
 
 KEY = "Gq7Lm2Xv9Tz4Rk8w"
 

@@ -4,11 +4,11 @@ import asyncio
 
 import pytest
 
-from cluster.requests import ok
-from cluster.worlds.run_settings import RunSettings
-from harness.checkers.run.replica_outlook import AFTERWARDS
-from harness.generator import SECOND_NS
-from harness.runner.node_states import compare_nodes
+from reprise.cluster.requests import ok
+from reprise.cluster.worlds.run_settings import RunSettings
+from reprise.harness.checkers.run.replica_outlook import AFTERWARDS
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.runner.node_states import compare_nodes
 
 LIMIT_S, ENTRIES, MS = 300, 100, 1_000_000
 

@@ -6,7 +6,7 @@ from unittest.mock import Mock
 from kazoo.client import KazooClient
 from kazoo.exceptions import NoNodeError
 
-from cluster.systems.zookeeper import Client
+from reprise.cluster.systems.zookeeper import Client
 
 
 def test_a_delete_is_sent_also_through_a_server_that_lacks_the_key(monkeypatch):

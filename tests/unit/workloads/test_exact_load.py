@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.worlds.tape import Stream
-from commands.campaign.reference.simulation import simulate
-from commands.cli.options import known
-from harness.errors import UserMistake
-from harness.generator import PENDING, Context, new_context
-from harness.scenario import Scenario, dump_scenario, load_scenario
-from workloads.exact import exact_load, toml_value
+from reprise.cluster.worlds.tape import Stream
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.commands.cli.options import known
+from reprise.harness.errors import UserMistake
+from reprise.harness.generator import PENDING, Context, new_context
+from reprise.harness.scenario import Scenario, dump_scenario, load_scenario
+from reprise.workloads.exact import exact_load, toml_value
 
 RAW = [
     {"f": "write", "at_s": 0.5, "client": 1, "value": ["k", 1]},

@@ -2,12 +2,12 @@
 
 import pytest
 
-from cluster.worlds.tape import Stream
-from commands.campaign.reference.simulation import simulate
-from harness.errors import UserMistake
-from harness.generator import PENDING, new_context
-from harness.scenario import Scenario
-from workloads.reference.fixed import ASK_AGAIN_NS, fixed_load, steps_from
+from reprise.cluster.worlds.tape import Stream
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.harness.errors import UserMistake
+from reprise.harness.generator import PENDING, new_context
+from reprise.harness.scenario import Scenario
+from reprise.workloads.reference.fixed import ASK_AGAIN_NS, fixed_load, steps_from
 
 RAW = [{"f": "write", "value": ["k", 1]}, {"f": "write", "value": ["k", 2], "delay_s": 0.5}]
 

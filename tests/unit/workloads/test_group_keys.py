@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.reference.group_keys import key_in, keys_over
-from cluster.reference.machine.key_ranges import group_of
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.plan import make_plan
-from harness.errors import UserMistake
-from harness.scenario import Scenario
-from workloads.catalogue import WORKLOADS
+from reprise.cluster.reference.group_keys import key_in, keys_over
+from reprise.cluster.reference.machine.key_ranges import group_of
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import Scenario
+from reprise.workloads.catalogue import WORKLOADS
 
 
 def test_with_one_group_keys_have_their_plain_names() -> None:

@@ -7,15 +7,15 @@ The faulty clusters have state machines with one small bug each, planted like se
 import msgspec
 import pytest
 
-from cluster.reference.machine.components import Components
-from cluster.reference.machine.kv_requests import STALE, KvResponse
-from cluster.reference.machine.machine import StateMachine
-from cluster.worlds.tape import Stream, Tape
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.simulation import simulate, simulate_plan
-from harness.generator import new_context
-from harness.scenario import Scenario
-from workloads.catalogue import WORKLOADS
+from reprise.cluster.reference.machine.components import Components
+from reprise.cluster.reference.machine.kv_requests import STALE, KvResponse
+from reprise.cluster.reference.machine.machine import StateMachine
+from reprise.cluster.worlds.tape import Stream, Tape
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.simulation import simulate, simulate_plan
+from reprise.harness.generator import new_context
+from reprise.harness.scenario import Scenario
+from reprise.workloads.catalogue import WORKLOADS
 
 
 class StaleReads(StateMachine):

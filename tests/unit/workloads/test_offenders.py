@@ -4,8 +4,8 @@ import runpy
 
 import pytest
 
-from workloads.promise.calls import Call
-from workloads.promise.offenders import offending_values
+from reprise.workloads.promise.calls import Call
+from reprise.workloads.promise.offenders import offending_values
 
 CALLS = [Call("order", (700_000 + n, 2), f"id-{n}", ok=True) for n in (1, 2, 3)]
 

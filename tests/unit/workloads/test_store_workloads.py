@@ -10,24 +10,24 @@ import msgspec
 import pytest
 from click.testing import CliRunner
 
-from cluster.reference.bugs.catalogue import CATALOGUE
-from cluster.reference.machine.entries import OPCODE_KV
-from cluster.reference.machine.kv_requests import MICRO_OPERATIONS_MAX, KvResponse
-from cluster.requests import Reply, ok, refused, unknown
-from cluster.worlds.tape import Stream
-from commands.campaign.reference.simulation import simulate
-from commands.cli.run import command
-from harness.generator import new_context
-from harness.history.operation import Operation
-from harness.scenario import Scenario
-from workloads.catalogue import ON_REFERENCE, WORKLOADS
-from workloads.reference.bank import BankClient
-from workloads.reference.kv_client import INSISTING_MAX, KeyValueConnection
-from workloads.reference.lock import LockClient
-from workloads.reference.queue import QueueClient
-from workloads.reference.session import SessionClient
-from workloads.reference.transactions import TransactionClient, logged
-from workloads.transactions import LAST_READ_KEYS_MAX, first_key
+from reprise.cluster.reference.bugs.catalogue import CATALOGUE
+from reprise.cluster.reference.machine.entries import OPCODE_KV
+from reprise.cluster.reference.machine.kv_requests import MICRO_OPERATIONS_MAX, KvResponse
+from reprise.cluster.requests import Reply, ok, refused, unknown
+from reprise.cluster.worlds.tape import Stream
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.commands.cli.run import command
+from reprise.harness.generator import new_context
+from reprise.harness.history.operation import Operation
+from reprise.harness.scenario import Scenario
+from reprise.workloads.catalogue import ON_REFERENCE, WORKLOADS
+from reprise.workloads.reference.bank import BankClient
+from reprise.workloads.reference.kv_client import INSISTING_MAX, KeyValueConnection
+from reprise.workloads.reference.lock import LockClient
+from reprise.workloads.reference.queue import QueueClient
+from reprise.workloads.reference.session import SessionClient
+from reprise.workloads.reference.transactions import TransactionClient, logged
+from reprise.workloads.transactions import LAST_READ_KEYS_MAX, first_key
 
 STORE = sorted(set(ON_REFERENCE) - {"lifecycle", "registry", "register", "set"})
 MAY_FAIL = {"cas", "transfer", "release", "write"}

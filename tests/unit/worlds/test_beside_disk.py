@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.worlds.disks.beside_disk import FilesBesideDisk
+from reprise.cluster.worlds.disks.beside_disk import FilesBesideDisk
 
 
 @pytest.mark.parametrize(

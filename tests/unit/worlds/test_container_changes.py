@@ -2,9 +2,9 @@
 
 import pytest
 
-from cluster.worlds.disks.container_changes import Changes, not_rebuilt
-from cluster.worlds.disks.crash_images.content import Content
-from cluster.worlds.disks.crash_images.losses import Image
+from reprise.cluster.worlds.disks.container_changes import Changes, not_rebuilt
+from reprise.cluster.worlds.disks.crash_images.content import Content
+from reprise.cluster.worlds.disks.crash_images.losses import Image
 
 
 def changes(files, removed=()):

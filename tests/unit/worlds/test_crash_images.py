@@ -10,13 +10,13 @@ from random import Random
 import pytest
 from scripted_disk import PAGE, Script, files_of
 
-from cluster.worlds.disks.crash_images.content import Content
-from cluster.worlds.disks.crash_images.image_files import differences, write_image
-from cluster.worlds.disks.crash_images.losses import CrashState, image_of
-from cluster.worlds.disks.mounted.backing import Backing
-from cluster.worlds.disks.mounted.device import Device
-from cluster.worlds.disks.mounted.recorder import Recorder
-from cluster.worlds.disks.mounted.volume import Volume
+from reprise.cluster.worlds.disks.crash_images.content import Content
+from reprise.cluster.worlds.disks.crash_images.image_files import differences, write_image
+from reprise.cluster.worlds.disks.crash_images.losses import CrashState, image_of
+from reprise.cluster.worlds.disks.mounted.backing import Backing
+from reprise.cluster.worlds.disks.mounted.device import Device
+from reprise.cluster.worlds.disks.mounted.recorder import Recorder
+from reprise.cluster.worlds.disks.mounted.volume import Volume
 
 OLD = b"o" * PAGE
 

@@ -8,13 +8,13 @@ import json
 
 import pytest
 
-from cluster.worlds.linux.programs import LocalRunner, missing_programs, search_path
-from cluster.worlds.network.link_plan import Equipment, LinkPlan
-from cluster.worlds.network.links import Drops, Matrix, read_drops, render, render_removal
-from cluster.worlds.network.links_rates import is_held, overtakable, render_tree, uses_netem
-from cluster.worlds.network.packet_queue import render_rules
-from cluster.worlds.network.packet_queue_fates import OTHER_ADDRESSES, Receiver, Wire
-from cluster.worlds.world import LinkFault
+from reprise.cluster.worlds.linux.programs import LocalRunner, missing_programs, search_path
+from reprise.cluster.worlds.network.link_plan import Equipment, LinkPlan
+from reprise.cluster.worlds.network.links import Drops, Matrix, read_drops, render, render_removal
+from reprise.cluster.worlds.network.links_rates import is_held, overtakable, render_tree, uses_netem
+from reprise.cluster.worlds.network.packet_queue import render_rules
+from reprise.cluster.worlds.network.packet_queue_fates import OTHER_ADDRESSES, Receiver, Wire
+from reprise.cluster.worlds.world import LinkFault
 
 MS = 1_000_000
 ADDRESSES = {"n1": "10.0.0.1", "n2": "10.0.0.2", "n3": "10.0.0.3"}

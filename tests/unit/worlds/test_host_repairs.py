@@ -8,8 +8,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.repair_journal import Change, ChangeLog, repair
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.linux.repair_journal import Change, ChangeLog, repair
 
 NOBODY = 0
 """No process has this start time: whoever is listed with it is dead."""
@@ -135,7 +135,7 @@ def refuse_tables(folder: Path, monkeypatch: pytest.MonkeyPatch, *, everywhere: 
         (folder / program).write_text(f"#!/bin/sh\n{script}\n")
         (folder / program).chmod(0o755)
     monkeypatch.setenv("PATH", f"{folder}:{os.environ['PATH']}")
-    monkeypatch.setattr("cluster.worlds.linux.programs.elevation", tuple)
+    monkeypatch.setattr("reprise.cluster.worlds.linux.programs.elevation", tuple)
 
 
 @pytest.mark.parametrize("family", ["bridge", "ip"])

@@ -2,9 +2,9 @@
 
 import os
 
-from cluster.worlds.hosts.ssh.installed import undoing_installation
-from cluster.worlds.linux import programs
-from cluster.worlds.linux.repair_journal import ChangeLog
+from reprise.cluster.worlds.hosts.ssh.installed import undoing_installation
+from reprise.cluster.worlds.linux import programs
+from reprise.cluster.worlds.linux.repair_journal import ChangeLog
 
 
 def test_new_programs_and_packages_are_removed_and_no_others(tmp_path, monkeypatch):
@@ -17,7 +17,9 @@ def test_new_programs_and_packages_are_removed_and_no_others(tmp_path, monkeypat
     monkeypatch.setenv("PATH", f"{folder}{os.pathsep}{os.environ['PATH']}")
     monkeypatch.setattr(programs, "elevation", tuple)
     # Only this folder is watched, so that no program of the machine can be taken for a new one.
-    monkeypatch.setattr("cluster.worlds.hosts.ssh.installed.search_path", lambda: str(folder))
+    monkeypatch.setattr(
+        "reprise.cluster.worlds.hosts.ssh.installed.search_path", lambda: str(folder)
+    )
     states.write_text("installed bash\nconfig-files libdb\n")
     changes = ChangeLog(tmp_path, "run")
 

@@ -10,9 +10,9 @@ from contextlib import suppress
 
 import pytest
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.real_time import event_loop, timeline
-from cluster.worlds.reference.processes.host import AwaitedProcess
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.real_time import event_loop, timeline
+from reprise.cluster.worlds.reference.processes.host import AwaitedProcess
 
 pytestmark = [pytest.mark.slow, pytest.mark.timeout(60)]
 

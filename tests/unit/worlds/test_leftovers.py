@@ -9,9 +9,14 @@ import sys
 import msgspec
 import pytest
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux import cleanup
-from cluster.worlds.linux.cleanup import ProcessList, end_leftovers, lists_directory, start_ticks
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.linux import cleanup
+from reprise.cluster.worlds.linux.cleanup import (
+    ProcessList,
+    end_leftovers,
+    lists_directory,
+    start_ticks,
+)
 
 pytestmark = pytest.mark.real
 

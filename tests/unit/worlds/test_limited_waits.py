@@ -8,8 +8,8 @@ from pathlib import Path
 
 import pytest
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.waits import lock_within, run_within
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.waits import lock_within, run_within
 
 ROOT = Path(__file__).parents[3]
 WITHOUT_LIMIT = {

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.worlds.linux import linux_calls
+from reprise.cluster.worlds.linux import linux_calls
 
 
 def test_constants_equal_those_of_a_python_that_has_them():

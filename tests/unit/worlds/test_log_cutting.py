@@ -1,7 +1,7 @@
 """A log that is cut keeps its times."""
 
-from cluster.worlds.log_cutting import FIRST_BYTES, LAST_BYTES, cut_logs, times_without
-from cluster.worlds.log_times import LogTimes
+from reprise.cluster.worlds.log_cutting import FIRST_BYTES, LAST_BYTES, cut_logs, times_without
+from reprise.cluster.worlds.log_times import LogTimes
 
 
 def test_bytes_behind_the_cut_keep_their_times():

@@ -2,7 +2,7 @@
 
 import pytest
 
-from cluster.worlds.log_excerpt import WINDOW_BYTES, excerpt, log_excerpt
+from reprise.cluster.worlds.log_excerpt import WINDOW_BYTES, excerpt, log_excerpt
 
 CHATTER = "".join(f"12:00:{second:02} starting\n" for second in range(50))
 JAVA = "\tat a.B.c(B.java:1)\n" * 80

@@ -4,7 +4,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.worlds.linux import machine_speed
+from reprise.cluster.worlds.linux import machine_speed
 
 
 @pytest.mark.parametrize(("work_s", "factor"), [(0.002, 1), (0.008, 1), (0.032, 8), (1.0, 20)])

@@ -7,10 +7,10 @@ import os
 
 import pytest
 
-from cluster.power_loss import PAGE_BYTES
-from cluster.worlds.disks.mapped_files import MappedFile
-from cluster.worlds.disks.mounted.spans import Span
-from cluster.worlds.linux import linux_calls
+from reprise.cluster.power_loss import PAGE_BYTES
+from reprise.cluster.worlds.disks.mapped_files import MappedFile
+from reprise.cluster.worlds.disks.mounted.spans import Span
+from reprise.cluster.worlds.linux import linux_calls
 
 DATA_BYTES, SIZE = 4 << 20, 8 << 20
 

@@ -7,8 +7,8 @@ from pathlib import Path
 
 AS_A_USER = """
 import os, pathlib, sys
-from cluster.masking.mask import Secrets
-from cluster.worlds.masked_folder import mask_folder
+from reprise.cluster.masking.mask import Secrets
+from reprise.cluster.worlds.masked_folder import mask_folder
 os.chdir(sys.argv[1])
 os.setuid(os.getuid() or 65534)
 file = pathlib.Path("nodes/n1/data/key")

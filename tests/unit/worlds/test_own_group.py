@@ -7,10 +7,10 @@ from pathlib import Path
 
 import pytest
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.control_group import ControlGroup
-from cluster.worlds.linux.repair_journal import ChangeLog
-from cluster.worlds.world import Limits
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.linux.control_group import ControlGroup
+from reprise.cluster.worlds.linux.repair_journal import ChangeLog
+from reprise.cluster.worlds.world import Limits
 
 LIMITS = Limits(cpu_percent=50, memory_bytes=1000)
 

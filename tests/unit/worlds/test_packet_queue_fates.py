@@ -7,15 +7,15 @@ import struct
 
 import pytest
 
-from cluster.worlds.network.packet_queue_fates import DelayQueue, Fate, fate_of
-from cluster.worlds.network.packet_queue_netlink import (
+from reprise.cluster.worlds.network.packet_queue_fates import DelayQueue, Fate, fate_of
+from reprise.cluster.worlds.network.packet_queue_netlink import (
     QueuedPacket,
     addresses_of,
     configuration,
     read_packets,
     verdict,
 )
-from cluster.worlds.world import LinkFault
+from reprise.cluster.worlds.world import LinkFault
 
 MS = 1_000_000
 PACKETS = 4000

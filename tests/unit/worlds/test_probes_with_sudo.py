@@ -4,7 +4,7 @@ import subprocess
 
 import pytest
 
-from cluster.worlds.linux import programs
+from reprise.cluster.worlds.linux import programs
 
 
 @pytest.mark.parametrize(

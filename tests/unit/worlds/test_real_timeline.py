@@ -8,7 +8,7 @@ import asyncio
 
 import pytest
 
-from cluster.worlds.real_time.timeline import WallTimeline
+from reprise.cluster.worlds.real_time.timeline import WallTimeline
 
 MS = 1_000_000
 

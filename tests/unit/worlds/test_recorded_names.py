@@ -2,11 +2,11 @@
 
 import os
 
-from cluster.worlds.disks.mounted.backing import Backing
-from cluster.worlds.disks.mounted.device import Device
-from cluster.worlds.disks.mounted.recorded_volume import RecordedVolume
-from cluster.worlds.disks.mounted.recorder import Recorder
-from cluster.worlds.disks.mounted.stream import read_stream
+from reprise.cluster.worlds.disks.mounted.backing import Backing
+from reprise.cluster.worlds.disks.mounted.device import Device
+from reprise.cluster.worlds.disks.mounted.recorded_volume import RecordedVolume
+from reprise.cluster.worlds.disks.mounted.recorder import Recorder
+from reprise.cluster.worlds.disks.mounted.stream import read_stream
 
 
 def test_a_write_has_a_path_as_long_as_its_file_has_any_name(tmp_path):

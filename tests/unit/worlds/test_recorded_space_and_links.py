@@ -5,9 +5,9 @@ import random
 
 import pytest
 
-from cluster.worlds.disks.crash_images.crash_states import further_states, partial_losses
-from cluster.worlds.disks.crash_images.image_files import read_image, write_image
-from cluster.worlds.disks.crash_images.losses import CrashState, image_of
+from reprise.cluster.worlds.disks.crash_images.crash_states import further_states, partial_losses
+from reprise.cluster.worlds.disks.crash_images.image_files import read_image, write_image
+from reprise.cluster.worlds.disks.crash_images.losses import CrashState, image_of
 from tests.unit.worlds.test_recorded_volume import Disk, change_at_random, contents
 
 KEEP_SIZE, PUNCH_HOLE, ZERO_RANGE = 1, 2, 16

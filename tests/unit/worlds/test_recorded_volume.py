@@ -6,14 +6,14 @@ from pathlib import Path
 
 import pytest
 
-from cluster.worlds.disks.crash_images.image_files import read_image, write_image
-from cluster.worlds.disks.crash_images.losses import CrashState, image_of
-from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
-from cluster.worlds.disks.mounted import stream
-from cluster.worlds.disks.mounted.backing import Backing
-from cluster.worlds.disks.mounted.device import Device
-from cluster.worlds.disks.mounted.recorded_volume import RecordedVolume
-from cluster.worlds.disks.mounted.recorder import Recorder
+from reprise.cluster.worlds.disks.crash_images.image_files import read_image, write_image
+from reprise.cluster.worlds.disks.crash_images.losses import CrashState, image_of
+from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
+from reprise.cluster.worlds.disks.mounted import stream
+from reprise.cluster.worlds.disks.mounted.backing import Backing
+from reprise.cluster.worlds.disks.mounted.device import Device
+from reprise.cluster.worlds.disks.mounted.recorded_volume import RecordedVolume
+from reprise.cluster.worlds.disks.mounted.recorder import Recorder
 
 
 class Disk:

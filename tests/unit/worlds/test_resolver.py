@@ -3,8 +3,8 @@
 import pytest
 from dns import message, rcode
 
-from cluster.systems.compose.deployment import Container
-from cluster.worlds.images.resolver import answer, zone_of
+from reprise.cluster.systems.compose.deployment import Container
+from reprise.cluster.worlds.images.resolver import answer, zone_of
 
 ADDRESSES = {"web-1": "10.0.0.1", "web-2": "10.0.0.2"}
 CONTAINERS = {

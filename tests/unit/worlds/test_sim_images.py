@@ -4,9 +4,9 @@ from __future__ import annotations
 
 import pytest
 
-from cluster.reference.storage.sim_disk import SimDisk
-from cluster.worlds.reference.simulator.disk_images import legal_images
-from cluster.worlds.tape import Tape
+from reprise.cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.worlds.reference.simulator.disk_images import legal_images
+from reprise.cluster.worlds.tape import Tape
 
 
 def below(bound: int) -> int:

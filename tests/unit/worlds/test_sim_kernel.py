@@ -6,9 +6,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from cluster.reference.node.clock import NodeClock
-from cluster.worlds.reference.simulator.kernel import Deadlock, Future, Kernel, SimMailbox
-from cluster.worlds.tape import Tape
+from reprise.cluster.reference.node.clock import NodeClock
+from reprise.cluster.worlds.reference.simulator.kernel import Deadlock, Future, Kernel, SimMailbox
+from reprise.cluster.worlds.tape import Tape
 
 
 def test_events_of_one_instant_run_in_the_order_they_were_scheduled() -> None:

@@ -1,7 +1,7 @@
 """The simulated network: each link draws the fate of its messages, and `heal` ends faults."""
 
-from cluster.worlds.reference.simulator.network import LinkModel, Network
-from cluster.worlds.tape import FRACTION_STEPS, Tape
+from reprise.cluster.worlds.reference.simulator.network import LinkModel, Network
+from reprise.cluster.worlds.tape import FRACTION_STEPS, Tape
 
 STEADY = LinkModel(delay_min_ns=100, delay_max_ns=100)
 WILD = LinkModel(delay_min_ns=100, delay_max_ns=200, loss=0.25, duplication=0.25)

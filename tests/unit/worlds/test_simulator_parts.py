@@ -17,22 +17,34 @@ from types import SimpleNamespace
 
 import pytest
 
-from cluster.worlds.hosts.simulator.clocks import EPOCH_NS, MILLISECOND_NS, SECOND_NS, NodeClock
-from cluster.worlds.hosts.simulator.cycles import resting_state
-from cluster.worlds.hosts.simulator.guests import Node, Pollers, Thread
-from cluster.worlds.hosts.simulator.links import CLIENTS, Links, retry_ns
-from cluster.worlds.hosts.simulator.prepared import _pack, _unpack
-from cluster.worlds.hosts.simulator.scheduler import MONOTONIC, NEVER, NOW, WALL, Scheduler, throw
-from cluster.worlds.hosts.simulator.spins import Spins
-from cluster.worlds.hosts.simulator.system_calls import (
+from reprise.cluster.worlds.hosts.simulator.clocks import (
+    EPOCH_NS,
+    MILLISECOND_NS,
+    SECOND_NS,
+    NodeClock,
+)
+from reprise.cluster.worlds.hosts.simulator.cycles import resting_state
+from reprise.cluster.worlds.hosts.simulator.guests import Node, Pollers, Thread
+from reprise.cluster.worlds.hosts.simulator.links import CLIENTS, Links, retry_ns
+from reprise.cluster.worlds.hosts.simulator.prepared import _pack, _unpack
+from reprise.cluster.worlds.hosts.simulator.scheduler import (
+    MONOTONIC,
+    NEVER,
+    NOW,
+    WALL,
+    Scheduler,
+    throw,
+)
+from reprise.cluster.worlds.hosts.simulator.spins import Spins
+from reprise.cluster.worlds.hosts.simulator.system_calls import (
     HARMLESS,
     NUMBERS,
     REAL_PAUSE,
     SHORTCUTS,
     seccomp_filter,
 )
-from cluster.worlds.linux.abi import call as call_library
-from cluster.worlds.world import LinkFault
+from reprise.cluster.worlds.linux.abi import call as call_library
+from reprise.cluster.worlds.world import LinkFault
 
 MS = MILLISECOND_NS
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.worlds.hosts.namespaces import wall_clock
+from reprise.cluster.worlds.hosts.namespaces import wall_clock
 
 
 def test_the_bytes_are_the_assembled_source(tmp_path: Path) -> None:

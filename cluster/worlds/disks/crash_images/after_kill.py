@@ -10,8 +10,8 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
-from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
-from cluster.worlds.disks.recorded_operations import HOLE, ROOT, Operation, Place
+from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
+from reprise.cluster.worlds.disks.recorded_operations import HOLE, ROOT, Operation, Place
 
 _APART = 1 << 48
 """Added to the numbers of the second run's new files, and to the positions of its data."""

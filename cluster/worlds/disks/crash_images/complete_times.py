@@ -12,9 +12,9 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
-from cluster.worlds.disks.mounted.messages import HOLD_NS
-from cluster.worlds.disks.mounted.spans import Span, merged
-from cluster.worlds.disks.recorded_operations import Operation, Recording
+from reprise.cluster.worlds.disks.mounted.messages import HOLD_NS
+from reprise.cluster.worlds.disks.mounted.spans import Span, merged
+from reprise.cluster.worlds.disks.recorded_operations import Operation, Recording
 
 _NEVER: Final = 1 << 62
 _AROUND_TRUNCATE_NS: Final = 2 * HOLD_NS

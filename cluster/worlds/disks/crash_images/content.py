@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from hashlib import sha1
 
-from cluster.power_loss import PAGE_BYTES
-from cluster.worlds.disks.mounted.spans import Span
+from reprise.cluster.power_loss import PAGE_BYTES
+from reprise.cluster.worlds.disks.mounted.spans import Span
 
 _ZEROS = bytes(PAGE_BYTES)
 

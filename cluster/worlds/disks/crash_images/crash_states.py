@@ -13,10 +13,10 @@ from typing import TypeVar
 
 from msgspec.structs import replace
 
-from cluster.power_loss import PAGE_BYTES, SECTOR_BYTES
-from cluster.worlds.disks.crash_images.losses import CrashState
-from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk, made_by
-from cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN, Operation, Recording
+from reprise.cluster.power_loss import PAGE_BYTES, SECTOR_BYTES
+from reprise.cluster.worlds.disks.crash_images.losses import CrashState
+from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk, made_by
+from reprise.cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN, Operation, Recording
 
 Candidate = tuple[str, CrashState]
 """A key of `STATE_KINDS`, and a state of that kind."""

@@ -9,13 +9,13 @@ from collections.abc import Collection, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
 
-from cluster.worlds.disks.crash_images.content import Content
-from cluster.worlds.disks.crash_images.losses import Image
-from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
-from cluster.worlds.disks.extended_attributes import extended_of, give_extended
-from cluster.worlds.disks.recorded_operations import Recording
-from cluster.worlds.file_tree import entries_below, files_below
-from cluster.worlds.linux.sparse_files import data_blocks
+from reprise.cluster.worlds.disks.crash_images.content import Content
+from reprise.cluster.worlds.disks.crash_images.losses import Image
+from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
+from reprise.cluster.worlds.disks.extended_attributes import extended_of, give_extended
+from reprise.cluster.worlds.disks.recorded_operations import Recording
+from reprise.cluster.worlds.file_tree import entries_below, files_below
+from reprise.cluster.worlds.linux.sparse_files import data_blocks
 
 
 @contextmanager

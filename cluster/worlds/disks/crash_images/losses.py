@@ -20,18 +20,18 @@ from collections.abc import Iterator, Sequence
 
 import msgspec
 
-from cluster.power_loss import PAGE_BYTES, Undo
-from cluster.worlds.disks.crash_images.content import Content
-from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk, made_by
-from cluster.worlds.disks.extended_attributes import Extended
-from cluster.worlds.disks.mounted.spans import (
+from reprise.cluster.power_loss import PAGE_BYTES, Undo
+from reprise.cluster.worlds.disks.crash_images.content import Content
+from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk, made_by
+from reprise.cluster.worlds.disks.extended_attributes import Extended
+from reprise.cluster.worlds.disks.mounted.spans import (
     Span,
     merged,
     outside,
     stored_by_cut,
     whole_pages,
 )
-from cluster.worlds.disks.recorded_operations import ROOT, SHIFTS
+from reprise.cluster.worlds.disks.recorded_operations import ROOT, SHIFTS
 
 _NEVER = 1 << 62
 

@@ -9,15 +9,21 @@ from collections.abc import Callable
 from functools import partial
 from typing import Any
 
-from cluster.power_loss import PAGE_BYTES, Undo
-from cluster.worlds.disks.crash_images.content import Content
-from cluster.worlds.disks.extended_attributes import Extended
-from cluster.worlds.disks.mounted.spans import Span
-from cluster.worlds.disks.mounted.syncs import Sync, Syncs
-from cluster.worlds.disks.mounted.timeline import Step
-from cluster.worlds.disks.mounted.unsynced_bytes import UnsyncedBytes
-from cluster.worlds.disks.mounted.unsynced_names import UnsyncedNames
-from cluster.worlds.disks.recorded_operations import HOLE, ROOT, SHIFTS, Operation, Recording
+from reprise.cluster.power_loss import PAGE_BYTES, Undo
+from reprise.cluster.worlds.disks.crash_images.content import Content
+from reprise.cluster.worlds.disks.extended_attributes import Extended
+from reprise.cluster.worlds.disks.mounted.spans import Span
+from reprise.cluster.worlds.disks.mounted.syncs import Sync, Syncs
+from reprise.cluster.worlds.disks.mounted.timeline import Step
+from reprise.cluster.worlds.disks.mounted.unsynced_bytes import UnsyncedBytes
+from reprise.cluster.worlds.disks.mounted.unsynced_names import UnsyncedNames
+from reprise.cluster.worlds.disks.recorded_operations import (
+    HOLE,
+    ROOT,
+    SHIFTS,
+    Operation,
+    Recording,
+)
 
 UNSYNCED_MAX = 2048
 """With more un-synced changes of one file the older half counts as written back. So the time for

@@ -1,6 +1,6 @@
 """The daemon of one mounted disk.
 
-``python -m cluster.worlds.disks.mounted --source DIR --mount DIR --control SOCKET`` prints
+``python -m reprise.cluster.worlds.disks.mounted --source DIR --mount DIR --control SOCKET`` prints
 ``ready`` once the mount works. It exits at the end of standard input, on SIGTERM, or when the disk
 is unmounted. Exit code 1: it could not mount; the last line on standard error says why.
 """
@@ -13,21 +13,21 @@ import resource
 import sys
 from pathlib import Path
 
-from cluster.worlds.disks.mounted.assertion_file import WithAssertionFile
-from cluster.worlds.disks.mounted.backing import Backing
-from cluster.worlds.disks.mounted.connection import Connection
-from cluster.worlds.disks.mounted.control import Control, end_with_harness
-from cluster.worlds.disks.mounted.device import Device
-from cluster.worlds.disks.mounted.power_disk import MOUNT_REFUSED, remove_stale
-from cluster.worlds.disks.mounted.recorded_volume import RecordedVolume
-from cluster.worlds.disks.mounted.recorder import Recorder
-from cluster.worlds.disks.mounted.requests import Requests
-from cluster.worlds.linux.cleanup import start_ticks
+from reprise.cluster.worlds.disks.mounted.assertion_file import WithAssertionFile
+from reprise.cluster.worlds.disks.mounted.backing import Backing
+from reprise.cluster.worlds.disks.mounted.connection import Connection
+from reprise.cluster.worlds.disks.mounted.control import Control, end_with_harness
+from reprise.cluster.worlds.disks.mounted.device import Device
+from reprise.cluster.worlds.disks.mounted.power_disk import MOUNT_REFUSED, remove_stale
+from reprise.cluster.worlds.disks.mounted.recorded_volume import RecordedVolume
+from reprise.cluster.worlds.disks.mounted.recorder import Recorder
+from reprise.cluster.worlds.disks.mounted.requests import Requests
+from reprise.cluster.worlds.linux.cleanup import start_ticks
 
 
 def main() -> int:
     """Mount and serve; return the exit code."""
-    parser = argparse.ArgumentParser(prog="python -m cluster.worlds.disks.mounted")
+    parser = argparse.ArgumentParser(prog="python -m reprise.cluster.worlds.disks.mounted")
     parser.add_argument("--source", required=True, type=Path, help="folder for the real files")
     parser.add_argument("--mount", required=True, help="mount point")
     parser.add_argument("--control", required=True, help="path of the control socket")

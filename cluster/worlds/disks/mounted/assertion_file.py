@@ -11,10 +11,10 @@ import stat
 import time
 from pathlib import Path
 
-from cluster.worlds.assertion_writes import MOUNTED_FILE, RECORD, Write
-from cluster.worlds.disks.mounted.operations import EXTRA_HANDLE, Operations
-from cluster.worlds.disks.mounted.protocol import Status
-from cluster.worlds.disks.mounted.recorded_volume import RecordedVolume
+from reprise.cluster.worlds.assertion_writes import MOUNTED_FILE, RECORD, Write
+from reprise.cluster.worlds.disks.mounted.operations import EXTRA_HANDLE, Operations
+from reprise.cluster.worlds.disks.mounted.protocol import Status
+from reprise.cluster.worlds.disks.mounted.recorded_volume import RecordedVolume
 
 _HANDLE = (1 << 63) - 1
 """Above the handles of the volume, so the kernel caches none of its pages."""

@@ -23,11 +23,16 @@ from fnmatch import fnmatchcase
 from pathlib import Path
 from typing import Literal
 
-from cluster.power_loss import Below, Undo
-from cluster.worlds.disks.mounted.spans import any_sectors, in_order, leaves_zeros, with_zeros
-from cluster.worlds.disks.mounted.sparse_file import undo_in_place
-from cluster.worlds.disks.mounted.unsynced_bytes import UnsyncedBytes
-from cluster.worlds.disks.mounted.unsynced_names import Link, UnsyncedNames
+from reprise.cluster.power_loss import Below, Undo
+from reprise.cluster.worlds.disks.mounted.spans import (
+    any_sectors,
+    in_order,
+    leaves_zeros,
+    with_zeros,
+)
+from reprise.cluster.worlds.disks.mounted.sparse_file import undo_in_place
+from reprise.cluster.worlds.disks.mounted.unsynced_bytes import UnsyncedBytes
+from reprise.cluster.worlds.disks.mounted.unsynced_names import Link, UnsyncedNames
 
 Losable = tuple[Literal["bytes", "name"], str]
 """The bytes of files whose path matches a shell pattern, or the changes of such names."""

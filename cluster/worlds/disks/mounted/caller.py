@@ -13,7 +13,7 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.worlds.disks.mounted.spans import Span
+from reprise.cluster.worlds.disks.mounted.spans import Span
 
 _MSYNC, _WRITES = {
     "x86_64": ("26", ("1", "18", "20", "296", "328")),

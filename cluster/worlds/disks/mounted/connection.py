@@ -15,11 +15,11 @@ from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.worlds.disks.mounted.held_changes import BEGINNING, HeldChanges
-from cluster.worlds.disks.mounted.mount_table import FILE_SYSTEM, unmount_at
-from cluster.worlds.disks.mounted.protocol import REPLY, WRITE_BYTES_MAX
-from cluster.worlds.linux import entering
-from cluster.worlds.waits import run_within
+from reprise.cluster.worlds.disks.mounted.held_changes import BEGINNING, HeldChanges
+from reprise.cluster.worlds.disks.mounted.mount_table import FILE_SYSTEM, unmount_at
+from reprise.cluster.worlds.disks.mounted.protocol import REPLY, WRITE_BYTES_MAX
+from reprise.cluster.worlds.linux import entering
+from reprise.cluster.worlds.waits import run_within
 
 _NO_SETUID, _NO_DEVICES = 2, 4
 _REQUEST_BYTES_MAX = WRITE_BYTES_MAX + 4096

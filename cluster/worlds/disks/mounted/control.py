@@ -23,10 +23,10 @@ from typing import Any
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.worlds.disks.mounted.first_files import Observer
-from cluster.worlds.disks.mounted.hook_callers import is_hook
-from cluster.worlds.disks.mounted.messages import (
+from reprise.cluster.decoding import prepared
+from reprise.cluster.worlds.disks.mounted.first_files import Observer
+from reprise.cluster.worlds.disks.mounted.hook_callers import is_hook
+from reprise.cluster.worlds.disks.mounted.messages import (
     END_S,
     Arm,
     BeginFirstStart,
@@ -47,11 +47,11 @@ from cluster.worlds.disks.mounted.messages import (
     StatusReply,
     lost_work,
 )
-from cluster.worlds.disks.mounted.mount_table import unmount_at
-from cluster.worlds.disks.mounted.operations import Operations
-from cluster.worlds.disks.mounted.socket_name import short_name
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux import entering
+from reprise.cluster.worlds.disks.mounted.mount_table import unmount_at
+from reprise.cluster.worlds.disks.mounted.operations import Operations
+from reprise.cluster.worlds.disks.mounted.socket_name import short_name
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.linux import entering
 
 _RETRY_S = 0.05
 _SET_DEATH_SIGNAL = 1

@@ -11,12 +11,12 @@ import threading
 from collections.abc import Callable
 from fnmatch import fnmatchcase
 
-from cluster.ledger import legible
-from cluster.power_loss import SECTOR_BYTES
-from cluster.worlds.disks.file_kinds import is_of_kind
-from cluster.worlds.disks.mounted.messages import Strike
-from cluster.worlds.disks.mounted.spans import Span
-from cluster.worlds.world import DiskCrash
+from reprise.cluster.ledger import legible
+from reprise.cluster.power_loss import SECTOR_BYTES
+from reprise.cluster.worlds.disks.file_kinds import is_of_kind
+from reprise.cluster.worlds.disks.mounted.messages import Strike
+from reprise.cluster.worlds.disks.mounted.spans import Span
+from reprise.cluster.worlds.world import DiskCrash
 
 
 class CrashGate:

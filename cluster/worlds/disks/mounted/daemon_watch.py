@@ -16,13 +16,13 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.long_waits import LONG_S, say_waiting
-from cluster.worlds.disks.mounted.messages import Status
-from cluster.worlds.disks.mounted.mount_table import unmount_at
-from cluster.worlds.disks.mounted.socket_name import short_name
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.machine_speed import slowness
-from cluster.worlds.linux.watchdog import TICK_S, WATCHDOG
+from reprise.cluster.long_waits import LONG_S, say_waiting
+from reprise.cluster.worlds.disks.mounted.messages import Status
+from reprise.cluster.worlds.disks.mounted.mount_table import unmount_at
+from reprise.cluster.worlds.disks.mounted.socket_name import short_name
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.linux.machine_speed import slowness
+from reprise.cluster.worlds.linux.watchdog import TICK_S, WATCHDOG
 
 ANSWER_S = 60.0
 """How long a daemon may be silent. Generous, because a power loss of many files takes long."""

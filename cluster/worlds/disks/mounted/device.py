@@ -17,7 +17,7 @@ from typing import Literal
 
 import msgspec
 
-from cluster.worlds.disks.file_kinds import is_of_kind
+from reprise.cluster.worlds.disks.file_kinds import is_of_kind
 
 
 class DeviceFault(msgspec.Struct, frozen=True):

@@ -11,9 +11,9 @@ from collections import deque
 from collections.abc import Callable, Mapping
 from typing import Final, NamedTuple
 
-from cluster.worlds.disks.mounted.syncs import Sync, Syncs
-from cluster.worlds.disks.mounted.unsynced_bytes import UnsyncedBytes
-from cluster.worlds.disks.mounted.unsynced_names import Link, UnsyncedNames
+from reprise.cluster.worlds.disks.mounted.syncs import Sync, Syncs
+from reprise.cluster.worlds.disks.mounted.unsynced_bytes import UnsyncedBytes
+from reprise.cluster.worlds.disks.mounted.unsynced_names import Link, UnsyncedNames
 
 WRITEBACK_NS: Final = 30 * 10**9
 """Linux writes a file back when its oldest un-synced change is this old, see the default of

@@ -13,7 +13,7 @@ import threading
 import time
 from collections.abc import Callable
 
-from cluster.worlds.disks.mounted.caller import is_in_fsync, is_over
+from reprise.cluster.worlds.disks.mounted.caller import is_in_fsync, is_over
 
 _SEIZE, _INTERRUPT = 0x4206, 0x4207
 _CHECK_S = 0.005

@@ -14,9 +14,9 @@ import time
 from contextlib import suppress
 from typing import Final
 
-from cluster.power_loss import PAGE_BYTES
-from cluster.worlds.disks.mounted import protocol
-from cluster.worlds.disks.mounted.messages import GOT_PAGE, HOLD_NS, HOLDS_CHANGE
+from reprise.cluster.power_loss import PAGE_BYTES
+from reprise.cluster.worlds.disks.mounted import protocol
+from reprise.cluster.worlds.disks.mounted.messages import GOT_PAGE, HOLD_NS, HOLDS_CHANGE
 
 BEGINNING: Final = struct.Struct("4xI8xQ16xI4xQII")
 """Operation and inode; the flags of an open or setattr; offset, length and flags of a write."""

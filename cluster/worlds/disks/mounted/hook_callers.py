@@ -10,7 +10,7 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Final
 
-from cluster.worlds.disks.mounted.caller import read_of_memory
+from reprise.cluster.worlds.disks.mounted.caller import read_of_memory
 
 HOOK_VARIABLE: Final = "REPRISE_HOOK"
 _THREADS_REMEMBERED: Final = 4096

@@ -9,8 +9,8 @@ from __future__ import annotations
 import os
 import stat
 
-from cluster.worlds.disks.mounted.backing import Backing
-from cluster.worlds.disks.mounted.unsynced_names import Link
+from reprise.cluster.worlds.disks.mounted.backing import Backing
+from reprise.cluster.worlds.disks.mounted.unsynced_names import Link
 
 
 class KeptFiles:

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 import msgspec
 
-from cluster.ledger import legible
-from cluster.worlds.disks.mounted.device import DeviceFault
-from cluster.worlds.world import DiskCrash
+from reprise.cluster.ledger import legible
+from reprise.cluster.worlds.disks.mounted.device import DeviceFault
+from reprise.cluster.worlds.world import DiskCrash
 
 END_S = 5.0
 """How long a daemon may take to end, once the harness has closed its standard input."""

@@ -15,10 +15,10 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import NamedTuple
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux import entering
-from cluster.worlds.linux.cleanup import start_ticks, status_of
-from cluster.worlds.waits import run_within
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.linux import entering
+from reprise.cluster.worlds.linux.cleanup import start_ticks, status_of
+from reprise.cluster.worlds.waits import run_within
 
 FILE_SYSTEM = "fuse.reprise-power"
 """The file system type of these disks in the mount table."""

@@ -35,13 +35,13 @@ from typing import IO, Literal, Self
 
 import msgspec
 
-from cluster.command_name import CALLED
-from cluster.decoding import prepared
-from cluster.ledger import LedgerRecord
-from cluster.mount_protocol import FORGETTING_S
-from cluster.worlds.disks.mounted.daemon_watch import DaemonWatch
-from cluster.worlds.disks.mounted.device import DeviceFault
-from cluster.worlds.disks.mounted.messages import (
+from reprise.cluster.command_name import CALLED
+from reprise.cluster.decoding import prepared
+from reprise.cluster.ledger import LedgerRecord
+from reprise.cluster.mount_protocol import FORGETTING_S
+from reprise.cluster.worlds.disks.mounted.daemon_watch import DaemonWatch
+from reprise.cluster.worlds.disks.mounted.device import DeviceFault
+from reprise.cluster.worlds.disks.mounted.messages import (
     END_S,
     Arm,
     BeginFirstStart,
@@ -62,13 +62,13 @@ from cluster.worlds.disks.mounted.messages import (
     StatusReply,
     Strike,
 )
-from cluster.worlds.disks.mounted.mount_table import unmount_stale
-from cluster.worlds.disks.mounted.socket_name import short_name
-from cluster.worlds.errors import HostUnfit, WorldFailed, WorldUnavailable
-from cluster.worlds.linux.cleanup import runtime_directory, start_ticks
-from cluster.worlds.linux.programs import module_path
-from cluster.worlds.platforms import IN_A_CONTAINER, require_linux
-from cluster.worlds.world import DiskCrash
+from reprise.cluster.worlds.disks.mounted.mount_table import unmount_stale
+from reprise.cluster.worlds.disks.mounted.socket_name import short_name
+from reprise.cluster.worlds.errors import HostUnfit, WorldFailed, WorldUnavailable
+from reprise.cluster.worlds.linux.cleanup import runtime_directory, start_ticks
+from reprise.cluster.worlds.linux.programs import module_path
+from reprise.cluster.worlds.platforms import IN_A_CONTAINER, require_linux
+from reprise.cluster.worlds.world import DiskCrash
 
 NameRule = Literal["ext4", "posix"]
 """Which sync makes file names durable, see `PowerDisk`."""
@@ -351,7 +351,7 @@ class PowerDisk:
         folders = ["--source", str(self.source), "--mount", str(self.mount)]
         owner = [] if self._owner is None else ["--owner", *map(str, self._owner)]
         rule = ["--name-rule", self._name_rule, *([] if self._zeros else ["--no-zeros"])]
-        module = [sys.executable, "-P", "-m", "cluster.worlds.disks.mounted"]
+        module = [sys.executable, "-P", "-m", "reprise.cluster.worlds.disks.mounted"]
         return [*module, *folders, "--control", str(private / "control"), *rule, *owner]
 
     def _messages(self) -> list[str]:

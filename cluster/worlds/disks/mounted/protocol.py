@@ -6,7 +6,7 @@ import os
 from struct import Struct
 from typing import Final, NamedTuple
 
-from cluster.mount_protocol import CACHE_S
+from reprise.cluster.mount_protocol import CACHE_S
 
 LOOKUP, FORGET, GETATTR, SETATTR, READLINK, SYMLINK = 1, 2, 3, 4, 5, 6
 MKNOD, MKDIR, UNLINK, RMDIR, RENAME, LINK, OPEN, READ, WRITE, STATFS, RELEASE = range(8, 19)

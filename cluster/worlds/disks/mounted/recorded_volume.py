@@ -16,16 +16,16 @@ from typing import IO, Any
 
 from msgspec.structs import replace
 
-from cluster.worlds.disks.extended_attributes import extended_of
-from cluster.worlds.disks.mounted.handle import Handle, is_mapped
-from cluster.worlds.disks.mounted.spans import Span
-from cluster.worlds.disks.mounted.stream import StreamWriter
-from cluster.worlds.disks.mounted.syncs import Sync
-from cluster.worlds.disks.mounted.unsynced_names import Link
-from cluster.worlds.disks.mounted.volume import Owner, Volume
-from cluster.worlds.disks.recorded_operations import ROOT, Kind, Operation, Place
-from cluster.worlds.file_tree import entries_below
-from cluster.worlds.linux.sparse_files import data_blocks
+from reprise.cluster.worlds.disks.extended_attributes import extended_of
+from reprise.cluster.worlds.disks.mounted.handle import Handle, is_mapped
+from reprise.cluster.worlds.disks.mounted.spans import Span
+from reprise.cluster.worlds.disks.mounted.stream import StreamWriter
+from reprise.cluster.worlds.disks.mounted.syncs import Sync
+from reprise.cluster.worlds.disks.mounted.unsynced_names import Link
+from reprise.cluster.worlds.disks.mounted.volume import Owner, Volume
+from reprise.cluster.worlds.disks.recorded_operations import ROOT, Kind, Operation, Place
+from reprise.cluster.worlds.file_tree import entries_below
+from reprise.cluster.worlds.linux.sparse_files import data_blocks
 
 _KINDS: dict[int, Kind] = {stat.S_IFREG: "create", stat.S_IFDIR: "mkdir", stat.S_IFLNK: "symlink"}
 

@@ -24,7 +24,7 @@ from itertools import takewhile
 
 import msgspec
 
-from cluster.ledger import LedgerRecord, legible
+from reprise.cluster.ledger import LedgerRecord, legible
 
 _RECORDS_MAX = 200_000
 _DATA_BYTES_MAX = 64 << 20

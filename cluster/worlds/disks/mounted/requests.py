@@ -19,11 +19,11 @@ from contextlib import suppress
 from functools import partial
 from itertools import count
 
-from cluster.worlds.disks.mounted import protocol
-from cluster.worlds.disks.mounted.connection import Connection
-from cluster.worlds.disks.mounted.nodes import Nodes, Place
-from cluster.worlds.disks.mounted.operations import EXTRA_HANDLE, Operations
-from cluster.worlds.disks.mounted.protocol import (
+from reprise.cluster.worlds.disks.mounted import protocol
+from reprise.cluster.worlds.disks.mounted.connection import Connection
+from reprise.cluster.worlds.disks.mounted.nodes import Nodes, Place
+from reprise.cluster.worlds.disks.mounted.operations import EXTRA_HANDLE, Operations
+from reprise.cluster.worlds.disks.mounted.protocol import (
     CHANGES,
     COUNT,
     NUMBER,

@@ -7,8 +7,8 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from cluster.power_loss import PAGE_BYTES
-from cluster.worlds.disks.mounted.spans import Span, merged, whole_pages
+from reprise.cluster.power_loss import PAGE_BYTES
+from reprise.cluster.worlds.disks.mounted.spans import Span, merged, whole_pages
 
 
 class ReservedSpace:

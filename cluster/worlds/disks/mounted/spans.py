@@ -11,7 +11,7 @@ from bisect import bisect_right
 from collections.abc import Iterable, Sequence
 from itertools import pairwise
 
-from cluster.power_loss import PAGE_BYTES, SECTOR_BYTES, Below, Undo, drawn_sectors
+from reprise.cluster.power_loss import PAGE_BYTES, SECTOR_BYTES, Below, Undo, drawn_sectors
 
 _DRAWS_MAX = 1 << 16
 """A file with more un-synced sectors is torn in larger pieces."""

@@ -8,8 +8,8 @@ import os
 import stat
 from collections.abc import Iterator, Sequence
 
-from cluster.power_loss import PAGE_BYTES, Undo
-from cluster.worlds.disks.mounted.spans import Span, whole_pages
+from reprise.cluster.power_loss import PAGE_BYTES, Undo
+from reprise.cluster.worlds.disks.mounted.spans import Span, whole_pages
 
 KEEP_SIZE, PUNCH_HOLE = 0x01, 0x02
 """Modes of fallocate(2)."""

@@ -13,7 +13,7 @@ from typing import IO, Final
 import msgspec
 from msgspec.structs import replace
 
-from cluster.worlds.disks.recorded_operations import Operation, Recording, Stack
+from reprise.cluster.worlds.disks.recorded_operations import Operation, Recording, Stack
 
 OPERATIONS_MAX: Final = 100_000
 BYTES_MAX: Final = 128 << 20

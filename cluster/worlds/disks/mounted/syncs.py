@@ -11,11 +11,11 @@ from functools import partial
 
 import msgspec
 
-from cluster.worlds.disks.mounted.journal import Journal
-from cluster.worlds.disks.mounted.spans import Span
-from cluster.worlds.disks.mounted.timeline import Step, Timeline
-from cluster.worlds.disks.mounted.unsynced_bytes import UnsyncedBytes
-from cluster.worlds.disks.mounted.unsynced_names import Link, UnsyncedNames
+from reprise.cluster.worlds.disks.mounted.journal import Journal
+from reprise.cluster.worlds.disks.mounted.spans import Span
+from reprise.cluster.worlds.disks.mounted.timeline import Step, Timeline
+from reprise.cluster.worlds.disks.mounted.unsynced_bytes import UnsyncedBytes
+from reprise.cluster.worlds.disks.mounted.unsynced_names import Link, UnsyncedNames
 
 
 class Sync(msgspec.Struct):

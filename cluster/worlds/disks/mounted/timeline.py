@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterable
 
-from cluster.worlds.disks.mounted.unsynced_bytes import FileState, UnsyncedBytes
+from reprise.cluster.worlds.disks.mounted.unsynced_bytes import FileState, UnsyncedBytes
 
 _STEPS_MAX = 1 << 14
 """With more noted steps of one file, its waiting syncs count as written back."""

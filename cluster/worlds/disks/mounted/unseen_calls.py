@@ -17,10 +17,10 @@ import threading
 from contextlib import suppress
 from typing import Final
 
-from cluster.worlds.disks.mounted.power_disk import PowerDisk
-from cluster.worlds.disks.mounted.sparse_file import SHIFTING_MODES
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.held_calls import NUMBERS
+from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
+from reprise.cluster.worlds.disks.mounted.sparse_file import SHIFTING_MODES
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.linux.held_calls import NUMBERS
 
 _RECEIVE, _SEND, _CONTINUE = 0xC0502100, 0xC0182101, 1
 _CALL: Final = struct.Struct("QI4xi12xi4xi36x")

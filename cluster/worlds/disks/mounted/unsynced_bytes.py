@@ -11,8 +11,8 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from cluster.power_loss import Undo
-from cluster.worlds.disks.mounted.spans import Span, outside, stored_by_cut, whole_pages
+from reprise.cluster.power_loss import Undo
+from reprise.cluster.worlds.disks.mounted.spans import Span, outside, stored_by_cut, whole_pages
 
 _RECORDS_MAX = 1 << 16
 _REPLACED_BYTES_MAX = 256 << 20

@@ -16,7 +16,7 @@ from collections.abc import Callable, Collection, Mapping
 
 import msgspec
 
-from cluster.power_loss import Below, change_entries
+from reprise.cluster.power_loss import Below, change_entries
 
 _PASSING = "\0"
 """The name that a file has in the middle of an exchange. No directory ever shows it."""

@@ -18,16 +18,16 @@ import stat
 from collections.abc import Callable
 from functools import partial
 
-from cluster.power_loss import PAGE_BYTES, Below
-from cluster.worlds.disks.mounted.backing import Backing
-from cluster.worlds.disks.mounted.device import Device
-from cluster.worlds.disks.mounted.first_files import FirstFiles, Observer
-from cluster.worlds.disks.mounted.handle import Handle, is_mapped
-from cluster.worlds.disks.mounted.kept_files import KeptFiles
-from cluster.worlds.disks.mounted.recorder import Recorder
-from cluster.worlds.disks.mounted.reserved_space import ReservedSpace
-from cluster.worlds.disks.mounted.spans import Span, cutting_short
-from cluster.worlds.disks.mounted.sparse_file import (
+from reprise.cluster.power_loss import PAGE_BYTES, Below
+from reprise.cluster.worlds.disks.mounted.backing import Backing
+from reprise.cluster.worlds.disks.mounted.device import Device
+from reprise.cluster.worlds.disks.mounted.first_files import FirstFiles, Observer
+from reprise.cluster.worlds.disks.mounted.handle import Handle, is_mapped
+from reprise.cluster.worlds.disks.mounted.kept_files import KeptFiles
+from reprise.cluster.worlds.disks.mounted.recorder import Recorder
+from reprise.cluster.worlds.disks.mounted.reserved_space import ReservedSpace
+from reprise.cluster.worlds.disks.mounted.spans import Span, cutting_short
+from reprise.cluster.worlds.disks.mounted.sparse_file import (
     KEEP_SIZE,
     PUNCH_HOLE,
     SHIFTING_MODES,
@@ -35,9 +35,9 @@ from cluster.worlds.disks.mounted.sparse_file import (
     punch,
     undo_of,
 )
-from cluster.worlds.disks.mounted.syncs import Sync, Syncs
-from cluster.worlds.disks.mounted.unsynced_bytes import APPENDS_APART, UnsyncedBytes
-from cluster.worlds.disks.mounted.unsynced_names import Link, UnsyncedNames
+from reprise.cluster.worlds.disks.mounted.syncs import Sync, Syncs
+from reprise.cluster.worlds.disks.mounted.unsynced_bytes import APPENDS_APART, UnsyncedBytes
+from reprise.cluster.worlds.disks.mounted.unsynced_names import Link, UnsyncedNames
 
 Owner = tuple[int, int] | None
 """User and group of a new file; None: those of the daemon."""

@@ -20,9 +20,9 @@ from collections.abc import Sequence
 from contextlib import ExitStack, suppress
 from typing import IO, Final
 
-from cluster.worlds.disks.mounted.messages import GOT_PAGE, HOLDS_CHANGE
-from cluster.worlds.disks.mounted.power_disk import PowerDisk
-from cluster.worlds.disks.mounted.spans import Span
+from reprise.cluster.worlds.disks.mounted.messages import GOT_PAGE, HOLDS_CHANGE
+from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
+from reprise.cluster.worlds.disks.mounted.spans import Span
 
 _PERIOD_S: Final = 0.05
 _ROUNDS_IN_A_ROW: Final = 4

@@ -1,8 +1,8 @@
 """Records processes that were started elsewhere, one after the other.
 
-``python -m cluster.worlds.disks.recording FOLDER DATA TRACEBACKS`` reads the id of a process from
-each line of standard input, and prints an empty line once it traces that; it follows it until it
-ends. At the end of the input it prints the pickled `Recording`, or the error.
+``python -m reprise.cluster.worlds.disks.recording FOLDER DATA TRACEBACKS`` reads the id of a
+process from each line of standard input, and prints an empty line once it traces that; it follows
+it until it ends. At the end of the input it prints the pickled `Recording`, or the error.
 """
 
 from __future__ import annotations
@@ -11,10 +11,10 @@ import pickle
 import resource
 import sys
 
-from cluster.worlds.disks.recorded_operations import Recording, TooLong
-from cluster.worlds.disks.recording.calls import Calls
-from cluster.worlds.disks.recording.files import Files
-from cluster.worlds.disks.recording.stacks import Stacks
+from reprise.cluster.worlds.disks.recorded_operations import Recording, TooLong
+from reprise.cluster.worlds.disks.recording.calls import Calls
+from reprise.cluster.worlds.disks.recording.files import Files
+from reprise.cluster.worlds.disks.recording.stacks import Stacks
 
 
 def record(folder: str, data: str, tracebacks: str) -> Recording:

@@ -9,10 +9,10 @@ from contextlib import suppress
 from mmap import MAP_ANONYMOUS
 from struct import pack
 
-from cluster.worlds.disks.recording.allocation import allocate
-from cluster.worlds.disks.recording.tracer import Call, Handler, Tracer, from_here
-from cluster.worlds.linux.abi import AT_CWD
-from cluster.worlds.linux.call_numbers import NUMBERS
+from reprise.cluster.worlds.disks.recording.allocation import allocate
+from reprise.cluster.worlds.disks.recording.tracer import Call, Handler, Tracer, from_here
+from reprise.cluster.worlds.linux.abi import AT_CWD
+from reprise.cluster.worlds.linux.call_numbers import NUMBERS
 
 _ADDRESS_BYTES_MAX = 128
 _ENTRY_LENGTH = slice(16, 18)

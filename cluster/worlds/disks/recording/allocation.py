@@ -6,10 +6,10 @@ import errno
 import os
 from ctypes import c_long
 
-from cluster.power_loss import PAGE_BYTES
-from cluster.worlds.disks.mounted.sparse_file import KEEP_SIZE, PUNCH_HOLE, undo_of
-from cluster.worlds.disks.recording.tracer import Call
-from cluster.worlds.linux import abi
+from reprise.cluster.power_loss import PAGE_BYTES
+from reprise.cluster.worlds.disks.mounted.sparse_file import KEEP_SIZE, PUNCH_HOLE, undo_of
+from reprise.cluster.worlds.disks.recording.tracer import Call
+from reprise.cluster.worlds.linux import abi
 
 COLLAPSE_RANGE, ZERO_RANGE, INSERT_RANGE = 0x08, 0x10, 0x20
 ONLY_ON_DISKS = (ZERO_RANGE, ZERO_RANGE | KEEP_SIZE, COLLAPSE_RANGE, INSERT_RANGE)

@@ -11,19 +11,19 @@ from mmap import MAP_ANONYMOUS, MAP_SHARED, PROT_WRITE
 from struct import unpack
 from typing import Any
 
-from cluster.power_loss import PAGE_BYTES
-from cluster.worlds.disks.mounted.sparse_file import KEEP_SIZE, PUNCH_HOLE
-from cluster.worlds.disks.recorded_operations import NO_FAULT, Fault, Kind, Recording
-from cluster.worlds.disks.recording import allocation
-from cluster.worlds.disks.recording.accesses import entry_at, is_stored
-from cluster.worlds.disks.recording.files import File, Files
-from cluster.worlds.disks.recording.filters import Filters
-from cluster.worlds.disks.recording.mappings import Mappings
-from cluster.worlds.disks.recording.stacks import Stacks
-from cluster.worlds.disks.recording.tracer import Call, Handler, Killed, Tracer, from_here
-from cluster.worlds.disks.recording.write_calls import Write, short_length
-from cluster.worlds.linux.abi import AT_CWD, int32
-from cluster.worlds.linux.call_numbers import NUMBERS
+from reprise.cluster.power_loss import PAGE_BYTES
+from reprise.cluster.worlds.disks.mounted.sparse_file import KEEP_SIZE, PUNCH_HOLE
+from reprise.cluster.worlds.disks.recorded_operations import NO_FAULT, Fault, Kind, Recording
+from reprise.cluster.worlds.disks.recording import allocation
+from reprise.cluster.worlds.disks.recording.accesses import entry_at, is_stored
+from reprise.cluster.worlds.disks.recording.files import File, Files
+from reprise.cluster.worlds.disks.recording.filters import Filters
+from reprise.cluster.worlds.disks.recording.mappings import Mappings
+from reprise.cluster.worlds.disks.recording.stacks import Stacks
+from reprise.cluster.worlds.disks.recording.tracer import Call, Handler, Killed, Tracer, from_here
+from reprise.cluster.worlds.disks.recording.write_calls import Write, short_length
+from reprise.cluster.worlds.linux.abi import AT_CWD, int32
+from reprise.cluster.worlds.linux.call_numbers import NUMBERS
 
 _TEMPORARY = os.O_TMPFILE & ~os.O_DIRECTORY
 _CHANGES_AT_OPEN = os.O_CREAT | os.O_TRUNC | _TEMPORARY

@@ -9,9 +9,9 @@ from typing import Any, BinaryIO
 
 import msgspec
 
-from cluster.worlds.disks.extended_attributes import extended_of
-from cluster.worlds.disks.mounted.sparse_file import undo_of
-from cluster.worlds.disks.recorded_operations import ROOT, Kind, Operation, Place, TooLong
+from reprise.cluster.worlds.disks.extended_attributes import extended_of
+from reprise.cluster.worlds.disks.mounted.sparse_file import undo_of
+from reprise.cluster.worlds.disks.recorded_operations import ROOT, Kind, Operation, Place, TooLong
 
 OPERATIONS_MAX = 200_000
 DATA_BYTES_MAX = 512 << 20

@@ -12,7 +12,7 @@ from contextlib import suppress
 
 import msgspec
 
-from cluster.worlds.disks.recording.tracer import Call, status_of
+from reprise.cluster.worlds.disks.recording.tracer import Call, status_of
 
 _LINES_MAX = 4096
 """How many lines of each pipe are remembered."""

@@ -5,13 +5,13 @@ from __future__ import annotations
 import os
 from functools import partial
 
-from cluster.power_loss import PAGE_BYTES
-from cluster.worlds.disks.mapped_files import MappedFile
-from cluster.worlds.disks.mounted.caller import mapped_span
-from cluster.worlds.disks.mounted.spans import Span
-from cluster.worlds.disks.recording.files import UNNAMED, File, Files
-from cluster.worlds.disks.recording.tracer import Call, Tracer
-from cluster.worlds.linux.abi import read_file
+from reprise.cluster.power_loss import PAGE_BYTES
+from reprise.cluster.worlds.disks.mapped_files import MappedFile
+from reprise.cluster.worlds.disks.mounted.caller import mapped_span
+from reprise.cluster.worlds.disks.mounted.spans import Span
+from reprise.cluster.worlds.disks.recording.files import UNNAMED, File, Files
+from reprise.cluster.worlds.disks.recording.tracer import Call, Tracer
+from reprise.cluster.worlds.linux.abi import read_file
 
 _COMPARISONS_MAX = 5
 

@@ -9,7 +9,7 @@ from contextlib import suppress
 from ctypes import CFUNCTYPE, POINTER, byref, c_bool, c_int, c_uint64, c_void_p
 from functools import cache
 
-from cluster.worlds.linux.abi import read_file
+from reprise.cluster.worlds.linux.abi import read_file
 
 _FRAMES_MAX = 24
 _PROCESSES_MAX = 8

@@ -13,9 +13,9 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.python_path import module_path
-from cluster.worlds.disks.recorded_operations import Operation, Recording, TooLong
-from cluster.worlds.errors import WorldFailed
+from reprise.cluster.python_path import module_path
+from reprise.cluster.worlds.disks.recorded_operations import Operation, Recording, TooLong
+from reprise.cluster.worlds.errors import WorldFailed
 
 
 class OutsideRecorder:

@@ -12,12 +12,13 @@ from struct import error as StructError  # noqa: N812 - it is a class
 from struct import unpack_from
 from typing import NamedTuple
 
-from cluster.frames import GO_LIBRARY
-from cluster.worlds.disks.recorded_operations import Stack
-from cluster.worlds.disks.recording.native_stacks import unwinder
+from reprise.cluster.frames import GO_LIBRARY
+from reprise.cluster.python_path import IMPORT_FOLDER, ROOT
+from reprise.cluster.worlds.disks.recorded_operations import Stack
+from reprise.cluster.worlds.disks.recording.native_stacks import unwinder
 
 _RUNTIME = re.compile(
-    r"/(ld-|lib(c|pthread|stdc\+\+|c\+\+|gcc_s)[.-]|(lib)?python(\d|$)|lib-dynload/|reprise_child)"
+    r"/(ld-|lib(c|pthread|stdc\+\+|c\+\+|gcc_s)[.-]|(lib)?python(\d|$)|lib-dynload/)"
     r"[^/]*$"
 )
 """Program files that only pass a call on."""
@@ -29,8 +30,7 @@ _LIBRARY_SOURCE = re.compile(
 _GO_LIBRARY = re.compile(rf"{GO_LIBRARY}|(vendor/)?golang\.org/x/(sys|net|crypto)/|mime[./]")
 _GO_NOTE = b"\4\0\0\0Go\0\0"
 """Go's linker puts the id of the build into the first page of a program."""
-_OURS = os.path.realpath(f"{__file__}/../../../../..")
-_OUR_FILES = tuple(f"{_OURS}/{one}" for one in ("commands/", "cluster/", "reprise_"))
+_OUR_FILES = (f"{ROOT}/commands/", f"{ROOT}/cluster/", f"{IMPORT_FOLDER}/reprise/")
 _PYTHON_LINE = re.compile(r'File "(.*)", line (\d+) in (.*)')
 _SYMBOL = re.compile(r"^([0-9a-f]+) ([0-9a-f]+) [TtWw] ([^@\n]+)", re.MULTILINE)
 _LINES_MAX = 16

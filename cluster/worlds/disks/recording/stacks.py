@@ -8,10 +8,10 @@ import resource
 import signal
 from contextlib import suppress
 
-from cluster.worlds.disks.recorded_operations import Stack
-from cluster.worlds.disks.recording.native_stacks import NativeStacks
-from cluster.worlds.disks.recording.tracer import Call
-from cluster.worlds.linux.abi import read_file
+from reprise.cluster.worlds.disks.recorded_operations import Stack
+from reprise.cluster.worlds.disks.recording.native_stacks import NativeStacks
+from reprise.cluster.worlds.disks.recording.tracer import Call
+from reprise.cluster.worlds.linux.abi import read_file
 
 ORDER = "REPRISE_PYTHON_STACKS"
 """The variable of the environment that `python_start.sitecustomize` reads."""

@@ -17,7 +17,7 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from struct import Struct, pack
 
-from cluster.worlds.linux.abi import AT_CWD, int32, read_file
+from reprise.cluster.worlds.linux.abi import AT_CWD, int32, read_file
 
 _CONTINUE, _GET_REGISTER, _SET_REGISTER, _TO_NEXT_STOP = 7, 3, 6, 24
 _GET_EVENT, _SEIZE, _INTERRUPT, _LISTEN, _GET_CALL = 0x4201, 0x4206, 0x4207, 0x4208, 0x420E

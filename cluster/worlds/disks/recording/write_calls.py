@@ -7,9 +7,9 @@ import os
 from collections.abc import Sequence
 from struct import iter_unpack, pack
 
-from cluster.power_loss import PAGE_BYTES
-from cluster.worlds.disks.recording.tracer import Call
-from cluster.worlds.linux import linux_calls
+from reprise.cluster.power_loss import PAGE_BYTES
+from reprise.cluster.worlds.disks.recording.tracer import Call
+from reprise.cluster.worlds.linux import linux_calls
 
 _LIKE_AT_OPEN = {
     linux_calls.RWF_DSYNC: os.O_DSYNC,

@@ -16,12 +16,12 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from cluster.command_name import CALLED
-from cluster.systems.compose.engine import IMAGE_S, NO_PULL
-from cluster.worlds.errors import WorldFailed, WorldMissing
-from cluster.worlds.hosts.docker.waits import await_image
-from cluster.worlds.hosts.docker.wheels import IMAGE
-from cluster.worlds.waits import lock_within, run_within
+from reprise.cluster.command_name import CALLED
+from reprise.cluster.systems.compose.engine import IMAGE_S, NO_PULL
+from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
+from reprise.cluster.worlds.hosts.docker.waits import await_image
+from reprise.cluster.worlds.hosts.docker.wheels import IMAGE
+from reprise.cluster.worlds.waits import lock_within, run_within
 
 if TYPE_CHECKING:
     from docker import DockerClient

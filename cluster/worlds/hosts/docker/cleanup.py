@@ -15,7 +15,7 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from cluster.worlds.linux.cleanup import start_ticks
+from reprise.cluster.worlds.linux.cleanup import start_ticks
 
 if TYPE_CHECKING:
     from docker import DockerClient

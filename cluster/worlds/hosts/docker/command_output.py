@@ -5,8 +5,8 @@ from __future__ import annotations
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.docker.cleanup import labels
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.hosts.docker.cleanup import labels
 
 if TYPE_CHECKING:
     from docker import DockerClient

@@ -10,17 +10,17 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from cluster.systems.compose import deployment
-from cluster.systems.compose.settings import is_spared
-from cluster.worlds.assertion_writes import MOUNTED_FILE
-from cluster.worlds.disks.container_changes import Changes
-from cluster.worlds.hosts.docker.further_command import FurtherCommand
-from cluster.worlds.hosts.docker.system_host import ContainerHost
-from cluster.worlds.hosts.docker.system_program import ContainerProgram
-from cluster.worlds.hosts.docker.writable_layer import changes_of, put_changes
-from cluster.worlds.hosts.namespaces.process import RunningProgram
-from cluster.worlds.images.node_files import FILLED, NodeFiles, Site, filled
-from cluster.worlds.linux.limits import limit_open_files
+from reprise.cluster.systems.compose import deployment
+from reprise.cluster.systems.compose.settings import is_spared
+from reprise.cluster.worlds.assertion_writes import MOUNTED_FILE
+from reprise.cluster.worlds.disks.container_changes import Changes
+from reprise.cluster.worlds.hosts.docker.further_command import FurtherCommand
+from reprise.cluster.worlds.hosts.docker.system_host import ContainerHost
+from reprise.cluster.worlds.hosts.docker.system_program import ContainerProgram
+from reprise.cluster.worlds.hosts.docker.writable_layer import changes_of, put_changes
+from reprise.cluster.worlds.hosts.namespaces.process import RunningProgram
+from reprise.cluster.worlds.images.node_files import FILLED, NodeFiles, Site, filled
+from reprise.cluster.worlds.linux.limits import limit_open_files
 
 if TYPE_CHECKING:
     from docker.models.containers import Container

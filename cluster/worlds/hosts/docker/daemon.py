@@ -15,12 +15,12 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from cluster.command_name import CALLED, IN_CONTROL_CONTAINER
-from cluster.systems.missing_library import install_command
-from cluster.worlds.control_container import NO_SHARING
-from cluster.worlds.errors import HostUnfit, WorldUnavailable
-from cluster.worlds.linux.programs import missing_programs
-from cluster.worlds.platforms import require_linux
+from reprise.cluster.command_name import CALLED, IN_CONTROL_CONTAINER
+from reprise.cluster.systems.missing_library import install_command
+from reprise.cluster.worlds.control_container import NO_SHARING
+from reprise.cluster.worlds.errors import HostUnfit, WorldUnavailable
+from reprise.cluster.worlds.linux.programs import missing_programs
+from reprise.cluster.worlds.platforms import require_linux
 
 if TYPE_CHECKING:
     from docker import DockerClient

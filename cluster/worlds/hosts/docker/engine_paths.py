@@ -14,10 +14,10 @@ import secrets
 import threading
 from pathlib import Path
 
-from cluster.worlds.control_container import FOLDERS, STATE, VOLUME
-from cluster.worlds.errors import WorldMissing
-from cluster.worlds.linux.programs import LocalRunner
-from cluster.worlds.linux.repair_journal import Change, ChangeLog, changes_directory
+from reprise.cluster.worlds.control_container import FOLDERS, STATE, VOLUME
+from reprise.cluster.worlds.errors import WorldMissing
+from reprise.cluster.worlds.linux.programs import LocalRunner
+from reprise.cluster.worlds.linux.repair_journal import Change, ChangeLog, changes_directory
 
 
 class EnginePaths:

@@ -11,13 +11,13 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from cluster.worlds.errors import UNKNOWN_EXIT
-from cluster.worlds.hosts.docker.system_program import (
+from reprise.cluster.worlds.errors import UNKNOWN_EXIT
+from reprise.cluster.worlds.hosts.docker.system_program import (
     ContainerProgram,
     FollowedProgram,
     copy_output,
 )
-from cluster.worlds.hosts.docker.waits import DAEMON_S
+from reprise.cluster.worlds.hosts.docker.waits import DAEMON_S
 
 if TYPE_CHECKING:
     from docker import DockerClient

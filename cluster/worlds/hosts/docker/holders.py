@@ -9,11 +9,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
-from cluster.worlds.hosts.docker.cleanup import labels
-from cluster.worlds.hosts.docker.daemon import require_visible
-from cluster.worlds.hosts.docker.waits import waiting_for_docker
-from cluster.worlds.images.resolver import ADDRESS
-from cluster.worlds.network.faults import NodeInterface
+from reprise.cluster.worlds.hosts.docker.cleanup import labels
+from reprise.cluster.worlds.hosts.docker.daemon import require_visible
+from reprise.cluster.worlds.hosts.docker.waits import waiting_for_docker
+from reprise.cluster.worlds.images.resolver import ADDRESS
+from reprise.cluster.worlds.network.faults import NodeInterface
 
 if TYPE_CHECKING:
     from docker import DockerClient

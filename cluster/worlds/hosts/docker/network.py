@@ -9,8 +9,8 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.docker.cleanup import HARNESS, labels
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.hosts.docker.cleanup import HARNESS, labels
 
 if TYPE_CHECKING:
     from docker import DockerClient

@@ -13,17 +13,17 @@ from ipaddress import IPv4Interface
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from cluster.systems.compose.deployment import gateway_of
-from cluster.worlds.hosts.docker.cleanup import remove_run
-from cluster.worlds.hosts.docker.compose_host import ComposeHost
-from cluster.worlds.hosts.docker.holders import namespace_of
-from cluster.worlds.hosts.docker.network import gateway_for
-from cluster.worlds.hosts.docker.system_host import ContainerHost
-from cluster.worlds.hosts.docker.system_hosts import ContainerHosts
-from cluster.worlds.hosts.namespaces.namespaces import NetworkNamespace, join
-from cluster.worlds.hosts.namespaces.plain_host import PlainHost
-from cluster.worlds.hosts.namespaces.private_network import enter, resolving
-from cluster.worlds.linux.short_path import same_path
+from reprise.cluster.systems.compose.deployment import gateway_of
+from reprise.cluster.worlds.hosts.docker.cleanup import remove_run
+from reprise.cluster.worlds.hosts.docker.compose_host import ComposeHost
+from reprise.cluster.worlds.hosts.docker.holders import namespace_of
+from reprise.cluster.worlds.hosts.docker.network import gateway_for
+from reprise.cluster.worlds.hosts.docker.system_host import ContainerHost
+from reprise.cluster.worlds.hosts.docker.system_hosts import ContainerHosts
+from reprise.cluster.worlds.hosts.namespaces.namespaces import NetworkNamespace, join
+from reprise.cluster.worlds.hosts.namespaces.plain_host import PlainHost
+from reprise.cluster.worlds.hosts.namespaces.private_network import enter, resolving
+from reprise.cluster.worlds.linux.short_path import same_path
 
 if TYPE_CHECKING:
     from docker import DockerClient

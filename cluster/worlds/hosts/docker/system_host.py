@@ -13,17 +13,17 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, NamedTuple
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.docker.cleanup import labels
-from cluster.worlds.hosts.docker.engine_paths import EnginePaths
-from cluster.worlds.hosts.docker.system_program import ContainerProgram
-from cluster.worlds.hosts.docker.waits import DAEMON_S, waiting_for_docker
-from cluster.worlds.hosts.namespaces.process import RunningProgram
-from cluster.worlds.hosts.namespaces.program_host import ProgramHost
-from cluster.worlds.linux.call_counter import CallCounter, can_count
-from cluster.worlds.linux.limits import GroupLimits, group_of
-from cluster.worlds.linux.repair_journal import ChangeLog
-from cluster.worlds.world import Limits
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.hosts.docker.cleanup import labels
+from reprise.cluster.worlds.hosts.docker.engine_paths import EnginePaths
+from reprise.cluster.worlds.hosts.docker.system_program import ContainerProgram
+from reprise.cluster.worlds.hosts.docker.waits import DAEMON_S, waiting_for_docker
+from reprise.cluster.worlds.hosts.namespaces.process import RunningProgram
+from reprise.cluster.worlds.hosts.namespaces.program_host import ProgramHost
+from reprise.cluster.worlds.linux.call_counter import CallCounter, can_count
+from reprise.cluster.worlds.linux.limits import GroupLimits, group_of
+from reprise.cluster.worlds.linux.repair_journal import ChangeLog
+from reprise.cluster.worlds.world import Limits
 
 if TYPE_CHECKING:
     from docker import DockerClient

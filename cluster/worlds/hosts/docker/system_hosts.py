@@ -18,34 +18,34 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 from zlib import crc32
 
-from cluster.node_names import OWN, service_of
-from cluster.systems.compose import deployment
-from cluster.systems.compose.keys import HOST_GATEWAY
-from cluster.systems.compose.shared_networks import SharedNetworks
-from cluster.worlds.disks.mounted.power_disk import NameRule, require_fuse
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.docker.base import base_image
-from cluster.worlds.hosts.docker.cleanup import remove_leftovers, remove_run
-from cluster.worlds.hosts.docker.command_output import output_of
-from cluster.worlds.hosts.docker.compose_host import ComposeHost
-from cluster.worlds.hosts.docker.daemon import (
+from reprise.cluster.node_names import OWN, service_of
+from reprise.cluster.systems.compose import deployment
+from reprise.cluster.systems.compose.keys import HOST_GATEWAY
+from reprise.cluster.systems.compose.shared_networks import SharedNetworks
+from reprise.cluster.worlds.disks.mounted.power_disk import NameRule, require_fuse
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.hosts.docker.base import base_image
+from reprise.cluster.worlds.hosts.docker.cleanup import remove_leftovers, remove_run
+from reprise.cluster.worlds.hosts.docker.command_output import output_of
+from reprise.cluster.worlds.hosts.docker.compose_host import ComposeHost
+from reprise.cluster.worlds.hosts.docker.daemon import (
     connect,
     require_daemon_here,
     require_host,
 )
-from cluster.worlds.hosts.docker.engine_paths import EnginePaths
-from cluster.worlds.hosts.docker.holders import interface_of, start_holder
-from cluster.worlds.hosts.docker.network import SubnetBusy, make_fixed_network, make_network
-from cluster.worlds.hosts.docker.system_host import ContainerHost, Place
-from cluster.worlds.hosts.docker.waits import waiting_for_docker
-from cluster.worlds.hosts.namespaces.recorded_folder import MOUNTS
-from cluster.worlds.images.cache import images_for
-from cluster.worlds.images.node_files import Site
-from cluster.worlds.linux.guard import Guard
-from cluster.worlds.linux.repair_journal import ChangeLog, changes_directory, repair
-from cluster.worlds.linux.short_path import short_path
-from cluster.worlds.network.faults import HostNetwork
-from cluster.worlds.system.programs import portable
+from reprise.cluster.worlds.hosts.docker.engine_paths import EnginePaths
+from reprise.cluster.worlds.hosts.docker.holders import interface_of, start_holder
+from reprise.cluster.worlds.hosts.docker.network import SubnetBusy, make_fixed_network, make_network
+from reprise.cluster.worlds.hosts.docker.system_host import ContainerHost, Place
+from reprise.cluster.worlds.hosts.docker.waits import waiting_for_docker
+from reprise.cluster.worlds.hosts.namespaces.recorded_folder import MOUNTS
+from reprise.cluster.worlds.images.cache import images_for
+from reprise.cluster.worlds.images.node_files import Site
+from reprise.cluster.worlds.linux.guard import Guard
+from reprise.cluster.worlds.linux.repair_journal import ChangeLog, changes_directory, repair
+from reprise.cluster.worlds.linux.short_path import short_path
+from reprise.cluster.worlds.network.faults import HostNetwork
+from reprise.cluster.worlds.system.programs import portable
 
 if TYPE_CHECKING:
     from docker import DockerClient

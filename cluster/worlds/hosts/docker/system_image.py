@@ -14,12 +14,12 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from cluster.long_waits import named_wait
-from cluster.systems.compose.engine import CommandFailed, build_from, build_image
-from cluster.systems.compose.image_content import content_hash
-from cluster.worlds.errors import WorldFailed, WorldMissing
-from cluster.worlds.hosts.docker.base import base_image, has_image
-from cluster.worlds.hosts.docker.wheels import IMAGE
+from reprise.cluster.long_waits import named_wait
+from reprise.cluster.systems.compose.engine import CommandFailed, build_from, build_image
+from reprise.cluster.systems.compose.image_content import content_hash
+from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
+from reprise.cluster.worlds.hosts.docker.base import base_image, has_image
+from reprise.cluster.worlds.hosts.docker.wheels import IMAGE
 
 if TYPE_CHECKING:
     from docker import DockerClient

@@ -16,10 +16,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from cluster.worlds.errors import UNKNOWN_EXIT, WorldFailed
-from cluster.worlds.hosts.docker.waits import DAEMON_S
-from cluster.worlds.hosts.namespaces.process import members_of, process_space
-from cluster.worlds.linux import linux_calls
+from reprise.cluster.worlds.errors import UNKNOWN_EXIT, WorldFailed
+from reprise.cluster.worlds.hosts.docker.waits import DAEMON_S
+from reprise.cluster.worlds.hosts.namespaces.process import members_of, process_space
+from reprise.cluster.worlds.linux import linux_calls
 
 if TYPE_CHECKING:
     from docker.models.containers import Container

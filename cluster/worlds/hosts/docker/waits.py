@@ -7,9 +7,9 @@ from collections.abc import Callable, Iterator
 from concurrent.futures import Future
 from contextlib import contextmanager
 
-from cluster.long_waits import named_wait
-from cluster.systems.compose.engine import IMAGE_S
-from cluster.worlds.errors import WorldFailed
+from reprise.cluster.long_waits import named_wait
+from reprise.cluster.systems.compose.engine import IMAGE_S
+from reprise.cluster.worlds.errors import WorldFailed
 
 DAEMON_S = 60
 """The library has this limit for most of its calls, but none for waits, streams and images."""

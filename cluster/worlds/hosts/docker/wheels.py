@@ -17,9 +17,9 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.systems.compose.engine import IMAGE_S
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.waits import run_within
+from reprise.cluster.systems.compose.engine import IMAGE_S
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.waits import run_within
 
 IMAGE = Path(__file__).parents[3] / "image"
 """The folder with the Dockerfile."""

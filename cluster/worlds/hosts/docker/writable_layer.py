@@ -8,9 +8,9 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from cluster.worlds.disks.container_changes import Changes
-from cluster.worlds.disks.crash_images.image_files import read_image
-from cluster.worlds.hosts.docker.waits import waiting_for_docker
+from reprise.cluster.worlds.disks.container_changes import Changes
+from reprise.cluster.worlds.disks.crash_images.image_files import read_image
+from reprise.cluster.worlds.hosts.docker.waits import waiting_for_docker
 
 if TYPE_CHECKING:
     from docker.models.containers import Container

@@ -27,8 +27,8 @@ import sys
 TYPE_CHECKING = False
 """As in `typing`, whose import would take a third of the start."""
 if TYPE_CHECKING or __package__:
-    from cluster.worlds.linux import entering, held_calls, linux_calls, open_watch
-    from cluster.worlds.linux.left_running import HOOK_LEFT_RUNNING, LEFT_RUNNING
+    from reprise.cluster.worlds.linux import entering, held_calls, linux_calls, open_watch
+    from reprise.cluster.worlds.linux.left_running import HOOK_LEFT_RUNNING, LEFT_RUNNING
 else:
     sys.path.append(os.path.join(os.path.dirname(__file__), "../../linux"))
     import entering

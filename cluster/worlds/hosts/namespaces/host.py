@@ -7,20 +7,25 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import IO, TYPE_CHECKING
 
-from cluster.worlds.disks.mounted.power_disk import NameRule
-from cluster.worlds.disks.mounted.unseen_calls import answer_calls
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.namespaces.namespaces import NetworkNamespace
-from cluster.worlds.hosts.namespaces.orders import Surroundings, make_order
-from cluster.worlds.hosts.namespaces.process import Program, RunningProgram
-from cluster.worlds.hosts.namespaces.program_host import DiskCrash, Ended, ProgramHost, Struck
-from cluster.worlds.linux.control_group import ControlGroup
-from cluster.worlds.linux.repair_journal import ChangeLog
-from cluster.worlds.system.programs import search_path
-from cluster.worlds.world import Limits
+from reprise.cluster.worlds.disks.mounted.power_disk import NameRule
+from reprise.cluster.worlds.disks.mounted.unseen_calls import answer_calls
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.hosts.namespaces.namespaces import NetworkNamespace
+from reprise.cluster.worlds.hosts.namespaces.orders import Surroundings, make_order
+from reprise.cluster.worlds.hosts.namespaces.process import Program, RunningProgram
+from reprise.cluster.worlds.hosts.namespaces.program_host import (
+    DiskCrash,
+    Ended,
+    ProgramHost,
+    Struck,
+)
+from reprise.cluster.worlds.linux.control_group import ControlGroup
+from reprise.cluster.worlds.linux.repair_journal import ChangeLog
+from reprise.cluster.worlds.system.programs import search_path
+from reprise.cluster.worlds.world import Limits
 
 if TYPE_CHECKING:
-    from cluster.worlds.hosts.namespaces.first import Order
+    from reprise.cluster.worlds.hosts.namespaces.first import Order
 
 __all__ = ["DiskCrash", "Ended", "IsolatedHost", "Struck"]
 

@@ -16,31 +16,31 @@ from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
 from pathlib import Path
 
-from cluster.node_names import OWN
-from cluster.systems.compose.deployment import Container
-from cluster.systems.compose.shared_networks import SharedNetworks
-from cluster.worlds.disks.mounted.power_disk import NameRule
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.namespaces.host import IsolatedHost
-from cluster.worlds.hosts.namespaces.image_host import ImageHost
-from cluster.worlds.hosts.namespaces.message_gate import MessageGate
-from cluster.worlds.hosts.namespaces.namespaces import (
+from reprise.cluster.node_names import OWN
+from reprise.cluster.systems.compose.deployment import Container
+from reprise.cluster.systems.compose.shared_networks import SharedNetworks
+from reprise.cluster.worlds.disks.mounted.power_disk import NameRule
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.hosts.namespaces.host import IsolatedHost
+from reprise.cluster.worlds.hosts.namespaces.image_host import ImageHost
+from reprise.cluster.worlds.hosts.namespaces.message_gate import MessageGate
+from reprise.cluster.worlds.hosts.namespaces.namespaces import (
     NetworkNamespace,
     addresses,
     bridge_for,
     join,
     mac_address_of,
 )
-from cluster.worlds.hosts.namespaces.plain_host import PlainHost
-from cluster.worlds.hosts.namespaces.private_network import enter, resolving
-from cluster.worlds.hosts.namespaces.recorded_folder import MOUNTS
-from cluster.worlds.hosts.namespaces.unprivileged import require_isolation
-from cluster.worlds.images.cache import images_for
-from cluster.worlds.images.node_files import Site
-from cluster.worlds.linux.repair_journal import ChangeLog, changes_directory, repair
-from cluster.worlds.linux.short_path import same_path, short_path
-from cluster.worlds.network.faults import HostNetwork, NodeInterface
-from cluster.worlds.system.programs import find_program, version_of
+from reprise.cluster.worlds.hosts.namespaces.plain_host import PlainHost
+from reprise.cluster.worlds.hosts.namespaces.private_network import enter, resolving
+from reprise.cluster.worlds.hosts.namespaces.recorded_folder import MOUNTS
+from reprise.cluster.worlds.hosts.namespaces.unprivileged import require_isolation
+from reprise.cluster.worlds.images.cache import images_for
+from reprise.cluster.worlds.images.node_files import Site
+from reprise.cluster.worlds.linux.repair_journal import ChangeLog, changes_directory, repair
+from reprise.cluster.worlds.linux.short_path import same_path, short_path
+from reprise.cluster.worlds.network.faults import HostNetwork, NodeInterface
+from reprise.cluster.worlds.system.programs import find_program, version_of
 
 __all__ = ["IsolatedHost", "IsolatedHosts"]
 

@@ -10,17 +10,17 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
-from cluster.worlds.assertion_writes import MOUNTED_FILE
-from cluster.worlds.disks.container_changes import Changes
-from cluster.worlds.disks.crash_images.image_files import read_image
-from cluster.worlds.disks.mounted.messages import LostWork
-from cluster.worlds.hosts.namespaces.host import IsolatedHost
-from cluster.worlds.hosts.namespaces.orders import BOOT_ID
-from cluster.worlds.hosts.namespaces.process import Program
-from cluster.worlds.images.node_files import NodeFiles, Site, filled
+from reprise.cluster.worlds.assertion_writes import MOUNTED_FILE
+from reprise.cluster.worlds.disks.container_changes import Changes
+from reprise.cluster.worlds.disks.crash_images.image_files import read_image
+from reprise.cluster.worlds.disks.mounted.messages import LostWork
+from reprise.cluster.worlds.hosts.namespaces.host import IsolatedHost
+from reprise.cluster.worlds.hosts.namespaces.orders import BOOT_ID
+from reprise.cluster.worlds.hosts.namespaces.process import Program
+from reprise.cluster.worlds.images.node_files import NodeFiles, Site, filled
 
 if TYPE_CHECKING:
-    from cluster.worlds.hosts.namespaces.first import Order
+    from reprise.cluster.worlds.hosts.namespaces.first import Order
 
 
 class ImageHost(IsolatedHost):

@@ -16,13 +16,17 @@ import threading
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.namespaces.namespaces import BRIDGE_ADDRESS, DEVICE, NetworkNamespace
-from cluster.worlds.hosts.namespaces.packets import Packet, as_reset, read_packet
-from cluster.worlds.linux.programs import LocalRunner
-from cluster.worlds.message_points import ANYBODY, CLIENTS, CONTENT_BYTES, MessageWatch
-from cluster.worlds.network.packet_queue_daemon import RECEIVE_BYTES, open_queue
-from cluster.worlds.network.packet_queue_netlink import QueuedPacket, read_packets, verdict
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.hosts.namespaces.namespaces import (
+    BRIDGE_ADDRESS,
+    DEVICE,
+    NetworkNamespace,
+)
+from reprise.cluster.worlds.hosts.namespaces.packets import Packet, as_reset, read_packet
+from reprise.cluster.worlds.linux.programs import LocalRunner
+from reprise.cluster.worlds.message_points import ANYBODY, CLIENTS, CONTENT_BYTES, MessageWatch
+from reprise.cluster.worlds.network.packet_queue_daemon import RECEIVE_BYTES, open_queue
+from reprise.cluster.worlds.network.packet_queue_netlink import QueuedPacket, read_packets, verdict
 
 _QUEUE = 1
 _RULES = [

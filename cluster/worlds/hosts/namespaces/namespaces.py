@@ -15,9 +15,9 @@ from functools import cache
 from ipaddress import IPv4Address, IPv4Interface
 from pathlib import Path
 
-from cluster.systems.compose.deployment import Container, gateway_of, placed
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.programs import LocalRunner
+from reprise.cluster.systems.compose.deployment import Container, gateway_of, placed
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.linux.programs import LocalRunner
 
 DEVICE = "eth0"
 """The network device of every host."""

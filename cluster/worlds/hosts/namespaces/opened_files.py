@@ -6,9 +6,9 @@ import os
 from pathlib import Path
 from typing import Final
 
-from cluster.worlds.linux.linux_calls import memfd_create
-from cluster.worlds.linux.open_watch import INCOMPLETE
-from cluster.worlds.system.programs import report_usage
+from reprise.cluster.worlds.linux.linux_calls import memfd_create
+from reprise.cluster.worlds.linux.open_watch import INCOMPLETE
+from reprise.cluster.worlds.system.programs import report_usage
 
 SWITCH: Final = "REPRISE_NO_WATCH"
 

@@ -13,12 +13,12 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.namespaces.unprivileged import exists_here
-from cluster.worlds.system.programs import which
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.hosts.namespaces.unprivileged import exists_here
+from reprise.cluster.worlds.system.programs import which
 
 if TYPE_CHECKING:
-    from cluster.worlds.hosts.namespaces.first import Order
+    from reprise.cluster.worlds.hosts.namespaces.first import Order
 
 
 _SHARED_MEMORY = "/dev/shm"  # noqa: S108 - not a file

@@ -10,8 +10,8 @@ import time
 from collections.abc import Iterable
 from pathlib import Path
 
-from cluster.worlds.assertion_writes import MOUNTED_FILE, Write
-from cluster.worlds.hosts.namespaces.program_host import DiskCrash, ProgramHost
+from reprise.cluster.worlds.assertion_writes import MOUNTED_FILE, Write
+from reprise.cluster.worlds.hosts.namespaces.program_host import DiskCrash, ProgramHost
 
 
 class PlainHost(ProgramHost):

@@ -9,9 +9,9 @@ from collections.abc import Iterable, Iterator, Mapping
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
 
-from cluster.systems.compose.deployment import Container
-from cluster.worlds.hosts.namespaces.namespaces import NetworkNamespace
-from cluster.worlds.images.resolver import Resolver, zone_of
+from reprise.cluster.systems.compose.deployment import Container
+from reprise.cluster.worlds.hosts.namespaces.namespaces import NetworkNamespace
+from reprise.cluster.worlds.images.resolver import Resolver, zone_of
 
 
 def enter(hub: NetworkNamespace, undo: ExitStack) -> None:

@@ -17,11 +17,11 @@ from contextlib import nullcontext, suppress
 from pathlib import Path
 from typing import IO, TYPE_CHECKING, Protocol
 
-from cluster.worlds.hosts.namespaces.namespaces import NetworkNamespace
-from cluster.worlds.linux import linux_calls
+from reprise.cluster.worlds.hosts.namespaces.namespaces import NetworkNamespace
+from reprise.cluster.worlds.linux import linux_calls
 
 if TYPE_CHECKING:
-    from cluster.worlds.hosts.namespaces.first import Order
+    from reprise.cluster.worlds.hosts.namespaces.first import Order
 
 
 _FIRST = Path(__file__).with_name("first.py")

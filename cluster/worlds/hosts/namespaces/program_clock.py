@@ -7,9 +7,9 @@ import signal
 import time
 from collections.abc import Callable
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.namespaces.process import RunningProgram
-from cluster.worlds.hosts.namespaces.wall_clock import (
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.hosts.namespaces.process import RunningProgram
+from reprise.cluster.worlds.hosts.namespaces.wall_clock import (
     ClockError,
     is_set,
     require_patchable,

@@ -23,36 +23,36 @@ from zlib import crc32
 
 import msgspec
 
-from cluster.command_name import CALLED
-from cluster.long_waits import named_wait
-from cluster.mount_protocol import FORGETTING_S
-from cluster.worlds.assertion_writes import MOUNTED_FILE, Write, read_record, take_record
-from cluster.worlds.disks.control_copies import ControlCopies
-from cluster.worlds.disks.mounted.device import DeviceFault
-from cluster.worlds.disks.mounted.hook_callers import HOOK_VARIABLE
-from cluster.worlds.disks.mounted.messages import LostWork, Strike
-from cluster.worlds.disks.mounted.power_disk import NameRule, PowerDisk
-from cluster.worlds.errors import (
+from reprise.cluster.command_name import CALLED
+from reprise.cluster.long_waits import named_wait
+from reprise.cluster.mount_protocol import FORGETTING_S
+from reprise.cluster.worlds.assertion_writes import MOUNTED_FILE, Write, read_record, take_record
+from reprise.cluster.worlds.disks.control_copies import ControlCopies
+from reprise.cluster.worlds.disks.mounted.device import DeviceFault
+from reprise.cluster.worlds.disks.mounted.hook_callers import HOOK_VARIABLE
+from reprise.cluster.worlds.disks.mounted.messages import LostWork, Strike
+from reprise.cluster.worlds.disks.mounted.power_disk import NameRule, PowerDisk
+from reprise.cluster.worlds.errors import (
     UNKNOWN_EXIT,
     WorldFailed,
     WorldMissing,
     how_to_wait_longer,
     unknown_exit,
 )
-from cluster.worlds.file_tree import entries_below, is_folder
-from cluster.worlds.hosts.namespaces.process import RunningProgram
-from cluster.worlds.hosts.namespaces.program_clock import ProgramClock
-from cluster.worlds.hosts.namespaces.recorded_folder import RecordedFolder
-from cluster.worlds.hosts.namespaces.unprivileged import exists_here
-from cluster.worlds.images.node_files import NodeFiles
-from cluster.worlds.linux.limits import limit_open_files
-from cluster.worlds.linux.process_tree import ProcessFacts, read_processes, victims_among
-from cluster.worlds.log_excerpt import log_excerpt
-from cluster.worlds.network.faults import HostNetwork
-from cluster.worlds.network.silence import Silence, why_not_silent
-from cluster.worlds.platforms import CONTROL_INSTEAD
-from cluster.worlds.real_time.event_loop import ending_nodes, is_set_within
-from cluster.worlds.world import STRIKE_TIMEOUT_S, DiskCrash, DiskFault, Limits
+from reprise.cluster.worlds.file_tree import entries_below, is_folder
+from reprise.cluster.worlds.hosts.namespaces.process import RunningProgram
+from reprise.cluster.worlds.hosts.namespaces.program_clock import ProgramClock
+from reprise.cluster.worlds.hosts.namespaces.recorded_folder import RecordedFolder
+from reprise.cluster.worlds.hosts.namespaces.unprivileged import exists_here
+from reprise.cluster.worlds.images.node_files import NodeFiles
+from reprise.cluster.worlds.linux.limits import limit_open_files
+from reprise.cluster.worlds.linux.process_tree import ProcessFacts, read_processes, victims_among
+from reprise.cluster.worlds.log_excerpt import log_excerpt
+from reprise.cluster.worlds.network.faults import HostNetwork
+from reprise.cluster.worlds.network.silence import Silence, why_not_silent
+from reprise.cluster.worlds.platforms import CONTROL_INSTEAD
+from reprise.cluster.worlds.real_time.event_loop import ending_nodes, is_set_within
+from reprise.cluster.worlds.world import STRIKE_TIMEOUT_S, DiskCrash, DiskFault, Limits
 
 __all__ = ["DiskCrash", "Ended", "ProgramHost", "Struck"]
 

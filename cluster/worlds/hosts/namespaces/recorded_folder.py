@@ -12,9 +12,9 @@ from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from cluster.worlds.disks.mounted.power_disk import PowerDisk
-from cluster.worlds.linux import entering
-from cluster.worlds.log_times import LOG
+from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
+from reprise.cluster.worlds.linux import entering
+from reprise.cluster.worlds.log_times import LOG
 
 MOUNTS: Final = "folders"
 """In the folder of a run, while it lasts: where these disks are mounted."""

@@ -13,18 +13,20 @@ from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
-from cluster.python_path import hidden_python_path, module_path
-from cluster.worlds.disks.mounted.power_disk import require_fuse, require_mount
-from cluster.worlds.errors import HostUnfit, WorldFailed
-from cluster.worlds.linux.machine_speed import slowness
-from cluster.worlds.linux.programs import PACKAGES, missing_programs
-from cluster.worlds.platforms import linux_obstacle, require_linux, why_no_namespaces
-from cluster.worlds.waits import TOOL_S, run_within
+from reprise.cluster.python_path import hidden_python_path, module_path
+from reprise.cluster.worlds.disks.mounted.power_disk import require_fuse, require_mount
+from reprise.cluster.worlds.errors import HostUnfit, WorldFailed
+from reprise.cluster.worlds.linux.machine_speed import slowness
+from reprise.cluster.worlds.linux.programs import PACKAGES, missing_programs
+from reprise.cluster.worlds.platforms import linux_obstacle, require_linux, why_no_namespaces
+from reprise.cluster.worlds.waits import TOOL_S, run_within
 
 _ENTER = ("unshare", "--user", "--map-root-user", "--net", "--mount")
 _WITH_LOOPBACK = ("sh", "-c", '(PATH=$PATH:/usr/sbin:/sbin; ip link set lo up) && exec "$@"', "sh")
 """The scheduler and the workers of ``--scheduler local`` talk over it."""
-_MOUNT_A_DISK = "from cluster.worlds.disks.mounted.power_disk import require_mount; require_mount()"
+_MOUNT_A_DISK = (
+    "from reprise.cluster.worlds.disks.mounted.power_disk import require_mount; require_mount()"
+)
 
 
 def enter_user_namespace(arguments: Sequence[str] = ()) -> None:

@@ -17,7 +17,7 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.worlds.errors import WorldFailed, WorldMissing
+from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
 
 CODE = bytes.fromhex(
     "000000000000000000000000000000000000000000000000b8e40000000f0585c0754c85ff740583ff057543"

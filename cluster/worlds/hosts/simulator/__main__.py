@@ -6,8 +6,8 @@ from __future__ import annotations
 
 import os
 
-from cluster.worlds.hosts.simulator.hosts import SUPERVISOR, SimulatedHosts
-from cluster.worlds.hosts.simulator.server import serve
+from reprise.cluster.worlds.hosts.simulator.hosts import SUPERVISOR, SimulatedHosts
+from reprise.cluster.worlds.hosts.simulator.server import serve
 
 
 def _run() -> None:

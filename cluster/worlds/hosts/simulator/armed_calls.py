@@ -15,14 +15,14 @@ from contextlib import closing, contextmanager
 
 import msgspec
 
-from cluster.masking.mask import Secrets
-from cluster.worlds.disks.recording.native_stacks import NativeStacks
-from cluster.worlds.hosts.simulator.debugging import real_id
-from cluster.worlds.hosts.simulator.guests import Node, Thread
-from cluster.worlds.hosts.simulator.links import CLIENTS
-from cluster.worlds.hosts.simulator.network import Network
-from cluster.worlds.hosts.simulator.tcp_sockets import ESTABLISHED, LISTEN, TcpSocket
-from cluster.worlds.look import Connection, Look, NativeStack, NodeView
+from reprise.cluster.masking.mask import Secrets
+from reprise.cluster.worlds.disks.recording.native_stacks import NativeStacks
+from reprise.cluster.worlds.hosts.simulator.debugging import real_id
+from reprise.cluster.worlds.hosts.simulator.guests import Node, Thread
+from reprise.cluster.worlds.hosts.simulator.links import CLIENTS
+from reprise.cluster.worlds.hosts.simulator.network import Network
+from reprise.cluster.worlds.hosts.simulator.tcp_sockets import ESTABLISHED, LISTEN, TcpSocket
+from reprise.cluster.worlds.look import Connection, Look, NativeStack, NodeView
 
 ARMED_CALL = b"\1"
 """Stands before such a message, and is the answer to it."""

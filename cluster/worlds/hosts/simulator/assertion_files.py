@@ -7,13 +7,13 @@ from collections.abc import Callable, Sequence
 
 from msgspec.structs import replace
 
-from cluster.trace import Event
-from cluster.worlds.assertion_writes import Write
-from cluster.worlds.hosts.simulator.fixed_world import RUN
-from cluster.worlds.hosts.simulator.guests import Thread
-from cluster.worlds.hosts.simulator.links import CLIENTS
-from cluster.worlds.hosts.simulator.scheduler import NOW
-from cluster.worlds.system.assertions import events_of
+from reprise.cluster.trace import Event
+from reprise.cluster.worlds.assertion_writes import Write
+from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN
+from reprise.cluster.worlds.hosts.simulator.guests import Thread
+from reprise.cluster.worlds.hosts.simulator.links import CLIENTS
+from reprise.cluster.worlds.hosts.simulator.scheduler import NOW
+from reprise.cluster.worlds.system.assertions import events_of
 
 
 def file_of(node: str) -> str:

@@ -14,12 +14,17 @@ from fcntl import F_GETFL, fcntl
 from struct import Struct
 from typing import NamedTuple
 
-from cluster.worlds.hosts.simulator import messages
-from cluster.worlds.hosts.simulator.clock_page import ZEROS
-from cluster.worlds.hosts.simulator.guests import RESULT, Thread
-from cluster.worlds.hosts.simulator.scheduler import NEVER, NOW, Scheduler
-from cluster.worlds.hosts.simulator.system_calls import NUMBERS, Handler, NotModelled, handles
-from cluster.worlds.hosts.simulator.waits import PARKED, SIGNALLED, Waits, time_at
+from reprise.cluster.worlds.hosts.simulator import messages
+from reprise.cluster.worlds.hosts.simulator.clock_page import ZEROS
+from reprise.cluster.worlds.hosts.simulator.guests import RESULT, Thread
+from reprise.cluster.worlds.hosts.simulator.scheduler import NEVER, NOW, Scheduler
+from reprise.cluster.worlds.hosts.simulator.system_calls import (
+    NUMBERS,
+    Handler,
+    NotModelled,
+    handles,
+)
+from reprise.cluster.worlds.hosts.simulator.waits import PARKED, SIGNALLED, Waits, time_at
 
 _IDS = ZEROS[::4][:-8]
 """The id of a context is an address. libaio reads a ring of events there, or makes the call if it

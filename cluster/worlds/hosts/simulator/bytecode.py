@@ -15,7 +15,7 @@ import struct
 from hashlib import blake2b
 from typing import Final
 
-from cluster.worlds.hosts.simulator.fixed_world import HIDDEN, memory_folder
+from reprise.cluster.worlds.hosts.simulator.fixed_world import HIDDEN, memory_folder
 
 CACHE: Final = "/__pycache__"
 _TEMPORARY_NAME: Final = re.compile(r"/[^/]+\.pyc\.\d+")

@@ -13,14 +13,14 @@ from itertools import zip_longest
 from typing import TextIO
 from zlib import crc32
 
-from cluster.ledger import legible
-from cluster.masking.in_force import masked_head
-from cluster.worlds.hosts.simulator.clocks import SECOND_NS, START_NS
-from cluster.worlds.hosts.simulator.fixed_world import RUN
-from cluster.worlds.hosts.simulator.guests import CALL, PAIR, Thread
-from cluster.worlds.hosts.simulator.scheduler import NOW
-from cluster.worlds.hosts.simulator.system_calls import NAMES
-from cluster.worlds.linux.abi import int32
+from reprise.cluster.ledger import legible
+from reprise.cluster.masking.in_force import masked_head
+from reprise.cluster.worlds.hosts.simulator.clocks import SECOND_NS, START_NS
+from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN
+from reprise.cluster.worlds.hosts.simulator.guests import CALL, PAIR, Thread
+from reprise.cluster.worlds.hosts.simulator.scheduler import NOW
+from reprise.cluster.worlds.hosts.simulator.system_calls import NAMES
+from reprise.cluster.worlds.linux.abi import int32
 
 _SHOWN_BYTES = 48
 _FORMS = {

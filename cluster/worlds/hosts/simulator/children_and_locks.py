@@ -13,14 +13,14 @@ from collections.abc import Callable
 from signal import SIGCHLD, SIGSTOP
 from struct import pack, unpack_from
 
-from cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS
-from cluster.worlds.hosts.simulator.disk import LEASES
-from cluster.worlds.hosts.simulator.guests import POINTER, RESULT, STACK, Process, Thread
-from cluster.worlds.hosts.simulator.pending_signals import has_signal
-from cluster.worlds.hosts.simulator.scheduler import NEVER, NOW, Scheduler
-from cluster.worlds.hosts.simulator.system_calls import handles
-from cluster.worlds.hosts.simulator.waits import Waits
-from cluster.worlds.linux.abi import int32, read_file
+from reprise.cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS
+from reprise.cluster.worlds.hosts.simulator.disk import LEASES
+from reprise.cluster.worlds.hosts.simulator.guests import POINTER, RESULT, STACK, Process, Thread
+from reprise.cluster.worlds.hosts.simulator.pending_signals import has_signal
+from reprise.cluster.worlds.hosts.simulator.scheduler import NEVER, NOW, Scheduler
+from reprise.cluster.worlds.hosts.simulator.system_calls import handles
+from reprise.cluster.worlds.hosts.simulator.waits import Waits
+from reprise.cluster.worlds.linux.abi import int32, read_file
 
 _USAGE_SIZE, _LOCK_SIZE = 144, 32
 _BELOW_RED_ZONE = 256

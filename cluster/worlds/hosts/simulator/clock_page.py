@@ -17,9 +17,9 @@ from contextlib import contextmanager
 from functools import cache
 from struct import iter_unpack, pack
 
-from cluster.worlds.hosts.simulator.clocks import EPOCH_NS, START_NS
-from cluster.worlds.hosts.simulator.fixed_world import HIDDEN
-from cluster.worlds.hosts.simulator.guests import (
+from reprise.cluster.worlds.hosts.simulator.clocks import EPOCH_NS, START_NS
+from reprise.cluster.worlds.hosts.simulator.fixed_world import HIDDEN
+from reprise.cluster.worlds.hosts.simulator.guests import (
     ARGUMENTS,
     POINTER,
     RESULT,
@@ -29,10 +29,10 @@ from cluster.worlds.hosts.simulator.guests import (
     Registers,
     Thread,
 )
-from cluster.worlds.hosts.simulator.scheduler import MONOTONIC, NOW, WALL
-from cluster.worlds.hosts.simulator.system_calls import NUMBERS, NotModelled, handles
-from cluster.worlds.linux import abi
-from cluster.worlds.linux.abi import int32, libc, read_file
+from reprise.cluster.worlds.hosts.simulator.scheduler import MONOTONIC, NOW, WALL
+from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS, NotModelled, handles
+from reprise.cluster.worlds.linux import abi
+from reprise.cluster.worlds.linux.abi import int32, libc, read_file
 
 _FILE = f"{HIDDEN}/clock"
 _ADDRESS, _PAGE_BYTES = 0x70000000, 4096

@@ -8,8 +8,8 @@ from __future__ import annotations
 import os
 from contextlib import suppress
 
-from cluster.worlds.hosts.simulator.guests import Node
-from cluster.worlds.linux.abi import read_file
+from reprise.cluster.worlds.hosts.simulator.guests import Node
+from reprise.cluster.worlds.linux.abi import read_file
 
 
 class Closes:

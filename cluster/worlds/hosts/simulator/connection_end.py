@@ -6,8 +6,8 @@ import socket
 from collections import deque
 from typing import Any
 
-from cluster.worlds.hosts.simulator.guests import Node
-from cluster.worlds.hosts.simulator.tcp_sockets import TcpSocket
+from reprise.cluster.worlds.hosts.simulator.guests import Node
+from reprise.cluster.worlds.hosts.simulator.tcp_sockets import TcpSocket
 
 UNDER_WAY_MAX = 4 << 20
 """With so many bytes under way the sender's socket fills up, unless it has set its buffer."""

@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from time import CLOCK_PROCESS_CPUTIME_ID, CLOCK_THREAD_CPUTIME_ID
 
-from cluster.worlds.hosts.simulator.guests import Process, Thread
+from reprise.cluster.worlds.hosts.simulator.guests import Process, Thread
 
 ASKING_NS = 10_000
 _OF_THREAD = 4

@@ -14,10 +14,10 @@ from collections.abc import Iterator, Sequence
 from typing import NamedTuple
 from zlib import crc32
 
-from cluster.worlds.hosts.simulator.guests import CALL, FLAGS, POINTER, TRAPPED, Thread
-from cluster.worlds.hosts.simulator.system_calls import NUMBERS
-from cluster.worlds.linux import abi
-from cluster.worlds.linux.abi import read_file
+from reprise.cluster.worlds.hosts.simulator.guests import CALL, FLAGS, POINTER, TRAPPED, Thread
+from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS
+from reprise.cluster.worlds.linux import abi
+from reprise.cluster.worlds.linux.abi import read_file
 
 _PEEK_USER, _POKE_USER, _STEP, _GET_REGISTER_SET = 3, 6, 9, 0x4204
 """Requests of ptrace."""

@@ -11,8 +11,8 @@ import ctypes
 import os
 import re
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.simulator.guests import (
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.hosts.simulator.guests import (
     ARGUMENTS,
     CALL,
     POINTER,
@@ -21,10 +21,10 @@ from cluster.worlds.hosts.simulator.guests import (
     Process,
     Thread,
 )
-from cluster.worlds.hosts.simulator.system_calls import NUMBERS, REAL_PAUSE
-from cluster.worlds.hosts.simulator.tracer import Tracer
-from cluster.worlds.linux import abi
-from cluster.worlds.linux.abi import call, read_file
+from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS, REAL_PAUSE
+from reprise.cluster.worlds.hosts.simulator.tracer import Tracer
+from reprise.cluster.worlds.linux import abi
+from reprise.cluster.worlds.linux.abi import call, read_file
 
 _SYSCALL = b"\x0f\x05"
 

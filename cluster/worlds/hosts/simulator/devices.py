@@ -12,8 +12,8 @@ from contextlib import suppress
 from pathlib import Path
 from struct import pack, unpack_from
 
-from cluster.worlds.hosts.namespaces.namespaces import DEVICE
-from cluster.worlds.linux.abi import NEW_NETWORK, call
+from reprise.cluster.worlds.hosts.namespaces.namespaces import DEVICE
+from reprise.cluster.worlds.linux.abi import NEW_NETWORK, call
 
 _SET_ADDRESS, _SET_MASK, _SET_FLAGS = 0x8916, 0x891C, 0x8914
 _UP, _NO_ARP, _MULTICAST = 0x1, 0x80, 0x1000

@@ -15,22 +15,22 @@ from pathlib import Path
 from random import Random
 from typing import NamedTuple
 
-from cluster.ledger import LedgerRecord, legible
-from cluster.worlds.disks.mapped_files import MappedFile
-from cluster.worlds.disks.mounted.backing import Backing, Losable
-from cluster.worlds.disks.mounted.crash_gate import CrashGate
-from cluster.worlds.disks.mounted.device import Device, DeviceFault
-from cluster.worlds.disks.mounted.handle import Handle
-from cluster.worlds.disks.mounted.messages import StatusReply, Strike, lost_work
-from cluster.worlds.disks.mounted.recorder import Recorder
-from cluster.worlds.disks.mounted.spans import Span
-from cluster.worlds.disks.mounted.syncs import Sync
-from cluster.worlds.disks.mounted.volume import Volume
-from cluster.worlds.hosts.simulator.closes import Closes
-from cluster.worlds.hosts.simulator.fixed_world import HIDDEN, RUN, memory_folder
-from cluster.worlds.hosts.simulator.guests import Node, Thread
-from cluster.worlds.hosts.simulator.scheduler import throw
-from cluster.worlds.linux.abi import BIND, mount
+from reprise.cluster.ledger import LedgerRecord, legible
+from reprise.cluster.worlds.disks.mapped_files import MappedFile
+from reprise.cluster.worlds.disks.mounted.backing import Backing, Losable
+from reprise.cluster.worlds.disks.mounted.crash_gate import CrashGate
+from reprise.cluster.worlds.disks.mounted.device import Device, DeviceFault
+from reprise.cluster.worlds.disks.mounted.handle import Handle
+from reprise.cluster.worlds.disks.mounted.messages import StatusReply, Strike, lost_work
+from reprise.cluster.worlds.disks.mounted.recorder import Recorder
+from reprise.cluster.worlds.disks.mounted.spans import Span
+from reprise.cluster.worlds.disks.mounted.syncs import Sync
+from reprise.cluster.worlds.disks.mounted.volume import Volume
+from reprise.cluster.worlds.hosts.simulator.closes import Closes
+from reprise.cluster.worlds.hosts.simulator.fixed_world import HIDDEN, RUN, memory_folder
+from reprise.cluster.worlds.hosts.simulator.guests import Node, Thread
+from reprise.cluster.worlds.hosts.simulator.scheduler import throw
+from reprise.cluster.worlds.linux.abi import BIND, mount
 
 LEASES = "leases of files"
 """The simulator refuses them, on its disks too."""

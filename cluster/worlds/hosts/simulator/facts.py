@@ -10,8 +10,8 @@ import os
 from stat import S_ISCHR
 from struct import pack
 
-from cluster.worlds.hosts.simulator import messages
-from cluster.worlds.hosts.simulator.clocks import (
+from reprise.cluster.worlds.hosts.simulator import messages
+from reprise.cluster.worlds.hosts.simulator.clocks import (
     EPOCH_NS,
     MILLISECOND_NS,
     MONOTONIC_CLOCKS,
@@ -19,12 +19,12 @@ from cluster.worlds.hosts.simulator.clocks import (
     START_NS,
     WALL_CLOCKS,
 )
-from cluster.worlds.hosts.simulator.cpu_clocks import ASKING_NS, use, user_of
-from cluster.worlds.hosts.simulator.guests import PAIR, Thread
-from cluster.worlds.hosts.simulator.proc_files import MEMORY_BYTES, RELEASE, VERSION
-from cluster.worlds.hosts.simulator.scheduler import MONOTONIC, NOW, WALL
-from cluster.worlds.hosts.simulator.system_calls import NUMBERS, handles
-from cluster.worlds.linux.abi import int32
+from reprise.cluster.worlds.hosts.simulator.cpu_clocks import ASKING_NS, use, user_of
+from reprise.cluster.worlds.hosts.simulator.guests import PAIR, Thread
+from reprise.cluster.worlds.hosts.simulator.proc_files import MEMORY_BYTES, RELEASE, VERSION
+from reprise.cluster.worlds.hosts.simulator.scheduler import MONOTONIC, NOW, WALL
+from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS, handles
+from reprise.cluster.worlds.linux.abi import int32
 
 _RANDOM_DEVICES = (os.makedev(1, 8), os.makedev(1, 9))
 _RANDOM_MAX = (1 << 25) - 1

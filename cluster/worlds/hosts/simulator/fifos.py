@@ -10,10 +10,10 @@ import os
 from contextlib import suppress
 from stat import S_ISFIFO
 
-from cluster.worlds.hosts.simulator.guests import Thread
-from cluster.worlds.hosts.simulator.scheduler import NEVER, Scheduler
-from cluster.worlds.hosts.simulator.waits import Waits
-from cluster.worlds.linux.abi import libc
+from reprise.cluster.worlds.hosts.simulator.guests import Thread
+from reprise.cluster.worlds.hosts.simulator.scheduler import NEVER, Scheduler
+from reprise.cluster.worlds.hosts.simulator.waits import Waits
+from reprise.cluster.worlds.linux.abi import libc
 
 _WITHOUT_WAITING = 2
 """SPLICE_F_NONBLOCK."""

@@ -13,16 +13,16 @@ from contextlib import suppress
 from struct import Struct, pack, unpack
 from typing import NamedTuple, TypeVar
 
-from cluster.worlds.hosts.simulator.clocks import EPOCH_NS, SECOND_NS, START_NS
-from cluster.worlds.hosts.simulator.files import Files
-from cluster.worlds.hosts.simulator.fixed_world import PROC_DEVICE, FixedWorld
-from cluster.worlds.hosts.simulator.guests import PAIR, Node, Thread
-from cluster.worlds.hosts.simulator.proc_files import MEMORY_BYTES
-from cluster.worlds.hosts.simulator.scheduler import NOW, WALL
-from cluster.worlds.hosts.simulator.socket_table import socket_table
-from cluster.worlds.hosts.simulator.system_calls import NAMES, handles
-from cluster.worlds.hosts.simulator.tcp_sockets import TcpSockets
-from cluster.worlds.linux.abi import AT_CWD, int32
+from reprise.cluster.worlds.hosts.simulator.clocks import EPOCH_NS, SECOND_NS, START_NS
+from reprise.cluster.worlds.hosts.simulator.files import Files
+from reprise.cluster.worlds.hosts.simulator.fixed_world import PROC_DEVICE, FixedWorld
+from reprise.cluster.worlds.hosts.simulator.guests import PAIR, Node, Thread
+from reprise.cluster.worlds.hosts.simulator.proc_files import MEMORY_BYTES
+from reprise.cluster.worlds.hosts.simulator.scheduler import NOW, WALL
+from reprise.cluster.worlds.hosts.simulator.socket_table import socket_table
+from reprise.cluster.worlds.hosts.simulator.system_calls import NAMES, handles
+from reprise.cluster.worlds.hosts.simulator.tcp_sockets import TcpSockets
+from reprise.cluster.worlds.linux.abi import AT_CWD, int32
 
 NO_FOLLOW = 0x100
 _UTIME_NOW, _UTIME_OMIT = (1 << 30) - 1, (1 << 30) - 2

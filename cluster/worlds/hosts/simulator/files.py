@@ -12,15 +12,15 @@ from fcntl import F_GETFL, fcntl
 from functools import partial
 from mmap import MAP_ANONYMOUS, PROT_WRITE
 
-from cluster.power_loss import PAGE_BYTES
-from cluster.worlds.disks.mapped_files import MappedFile
-from cluster.worlds.disks.mounted.spans import Span
-from cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS
-from cluster.worlds.hosts.simulator.disk import Disk
-from cluster.worlds.hosts.simulator.guests import Thread
-from cluster.worlds.hosts.simulator.scheduler import NOW, WALL, Scheduler
-from cluster.worlds.hosts.simulator.system_calls import NUMBERS, NotModelled, handles
-from cluster.worlds.linux.abi import int32, read_file
+from reprise.cluster.power_loss import PAGE_BYTES
+from reprise.cluster.worlds.disks.mapped_files import MappedFile
+from reprise.cluster.worlds.disks.mounted.spans import Span
+from reprise.cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS
+from reprise.cluster.worlds.hosts.simulator.disk import Disk
+from reprise.cluster.worlds.hosts.simulator.guests import Thread
+from reprise.cluster.worlds.hosts.simulator.scheduler import NOW, WALL, Scheduler
+from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS, NotModelled, handles
+from reprise.cluster.worlds.linux.abi import int32, read_file
 
 _SYNC_MIN_NS, _SYNC_SPREAD_NS = 500_000, 2 * MILLISECOND_NS
 _SLOW_CHECK_NS = 20 * MILLISECOND_NS

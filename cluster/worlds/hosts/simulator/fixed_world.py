@@ -12,11 +12,11 @@ from contextlib import suppress
 from pathlib import Path
 from struct import pack
 
-from cluster.worlds.hosts.simulator import proc_files
-from cluster.worlds.hosts.simulator.guests import Node, Thread
-from cluster.worlds.hosts.simulator.system_calls import NUMBERS
-from cluster.worlds.linux.abi import AT_CWD, BIND, PRIVATE, RECURSIVE, call, mount
-from cluster.worlds.linux.entering import DEVICES, LINKS_IN_DEV
+from reprise.cluster.worlds.hosts.simulator import proc_files
+from reprise.cluster.worlds.hosts.simulator.guests import Node, Thread
+from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS
+from reprise.cluster.worlds.linux.abi import AT_CWD, BIND, PRIVATE, RECURSIVE, call, mount
+from reprise.cluster.worlds.linux.entering import DEVICES, LINKS_IN_DEV
 
 _ROOT = "/tmp/simulation"  # noqa: S108 - in a mount namespace
 RUN, HIDDEN = f"{_ROOT}/run", f"{_ROOT}/supervisor"

@@ -6,11 +6,17 @@ import errno
 import operator
 from struct import pack
 
-from cluster.worlds.hosts.simulator.guests import POINTER, Thread
-from cluster.worlds.hosts.simulator.scheduler import NEVER, Scheduler
-from cluster.worlds.hosts.simulator.system_calls import handles
-from cluster.worlds.hosts.simulator.waits import INVALID, SIGNALLED, TIMED_OUT, Waits, time_at
-from cluster.worlds.linux.abi import int32
+from reprise.cluster.worlds.hosts.simulator.guests import POINTER, Thread
+from reprise.cluster.worlds.hosts.simulator.scheduler import NEVER, Scheduler
+from reprise.cluster.worlds.hosts.simulator.system_calls import handles
+from reprise.cluster.worlds.hosts.simulator.waits import (
+    INVALID,
+    SIGNALLED,
+    TIMED_OUT,
+    Waits,
+    time_at,
+)
+from reprise.cluster.worlds.linux.abi import int32
 
 _WAIT, _WAKE, _REQUEUE, _COMPARE_REQUEUE, _WAKE_OP = 0, 1, 3, 4, 5
 _LOCK, _UNLOCK, _TRY_LOCK, _WAIT_BITS, _WAKE_BITS, _LOCK_2 = 6, 7, 8, 9, 10, 13

@@ -10,13 +10,20 @@ from random import Random
 from struct import Struct
 from typing import TYPE_CHECKING, Any, Protocol
 
-from cluster.worlds.hosts.simulator.clocks import NodeClock
-from cluster.worlds.hosts.simulator.system_calls import NAMES, NUMBERS, Handler, NotModelled
-from cluster.worlds.linux import linux_calls
-from cluster.worlds.linux.abi import AT_CWD, GET_REGISTERS, SET_REGISTERS, int32, libc, ptrace
+from reprise.cluster.worlds.hosts.simulator.clocks import NodeClock
+from reprise.cluster.worlds.hosts.simulator.system_calls import NAMES, NUMBERS, Handler, NotModelled
+from reprise.cluster.worlds.linux import linux_calls
+from reprise.cluster.worlds.linux.abi import (
+    AT_CWD,
+    GET_REGISTERS,
+    SET_REGISTERS,
+    int32,
+    libc,
+    ptrace,
+)
 
 if TYPE_CHECKING:
-    from cluster.worlds.images.node_files import NodeFiles
+    from reprise.cluster.worlds.images.node_files import NodeFiles
 
 RESULT, CALL, POINTER, FLAGS, STACK = 10, 15, 16, 18, 19
 """Places of the registers rax, orig_rax, rip, eflags and rsp."""

@@ -18,24 +18,24 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from cluster.long_waits import name_no_waits
-from cluster.node_names import OWN
-from cluster.systems.compose.deployment import Container
-from cluster.worlds.assertion_writes import Write
-from cluster.worlds.disks.mounted.messages import LostWork
-from cluster.worlds.errors import WorldMissing
-from cluster.worlds.hosts.namespaces.namespaces import addresses
-from cluster.worlds.hosts.namespaces.orders import find_account
-from cluster.worlds.hosts.namespaces.program_host import ProgramHost
-from cluster.worlds.hosts.simulator.assertion_files import file_of
-from cluster.worlds.hosts.simulator.fixed_world import RUN
-from cluster.worlds.hosts.simulator.image_roots import seen_inside
-from cluster.worlds.hosts.simulator.programs import Command
-from cluster.worlds.hosts.simulator.system_calls import NUMBERS
-from cluster.worlds.linux.abi import libc
-from cluster.worlds.linux.process_tree import ProcessFacts
-from cluster.worlds.system.programs import find_program, search_path
-from cluster.worlds.world import DiskCrash, Limits
+from reprise.cluster.long_waits import name_no_waits
+from reprise.cluster.node_names import OWN
+from reprise.cluster.systems.compose.deployment import Container
+from reprise.cluster.worlds.assertion_writes import Write
+from reprise.cluster.worlds.disks.mounted.messages import LostWork
+from reprise.cluster.worlds.errors import WorldMissing
+from reprise.cluster.worlds.hosts.namespaces.namespaces import addresses
+from reprise.cluster.worlds.hosts.namespaces.orders import find_account
+from reprise.cluster.worlds.hosts.namespaces.program_host import ProgramHost
+from reprise.cluster.worlds.hosts.simulator.assertion_files import file_of
+from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN
+from reprise.cluster.worlds.hosts.simulator.image_roots import seen_inside
+from reprise.cluster.worlds.hosts.simulator.programs import Command
+from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS
+from reprise.cluster.worlds.linux.abi import libc
+from reprise.cluster.worlds.linux.process_tree import ProcessFacts
+from reprise.cluster.worlds.system.programs import find_program, search_path
+from reprise.cluster.worlds.world import DiskCrash, Limits
 
 PASSED_ON = ("PATH", "LD_LIBRARY_PATH", "JAVA_HOME", "PYTHONPATH")
 """The variables that guests get from the harness: programs need them to be found and loaded."""

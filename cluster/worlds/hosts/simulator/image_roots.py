@@ -11,15 +11,15 @@ import shutil
 from collections.abc import Mapping
 from pathlib import Path
 
-from cluster.systems.compose.deployment import Container
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.simulator.assertion_files import file_of
-from cluster.worlds.hosts.simulator.fixed_world import HIDDEN, RUN, shared_memory
-from cluster.worlds.hosts.simulator.guests import Node
-from cluster.worlds.images.cache import Image
-from cluster.worlds.images.node_files import NodeFiles, Site
-from cluster.worlds.linux import entering
-from cluster.worlds.linux.abi import BIND, RECURSIVE, mount
+from reprise.cluster.systems.compose.deployment import Container
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.hosts.simulator.assertion_files import file_of
+from reprise.cluster.worlds.hosts.simulator.fixed_world import HIDDEN, RUN, shared_memory
+from reprise.cluster.worlds.hosts.simulator.guests import Node
+from reprise.cluster.worlds.images.cache import Image
+from reprise.cluster.worlds.images.node_files import NodeFiles, Site
+from reprise.cluster.worlds.linux import entering
+from reprise.cluster.worlds.linux.abi import BIND, RECURSIVE, mount
 
 _SIMULATION, _SIMULATION_INSIDE = os.path.dirname(RUN), "/dev/.simulation"
 """Guests need the clock and some other files. In /tmp an entrypoint might remove them."""

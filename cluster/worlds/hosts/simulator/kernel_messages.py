@@ -9,11 +9,11 @@ from collections.abc import Iterator, Mapping
 from socket import AF_INET6, AF_NETLINK, SOL_SOCKET
 from struct import Struct
 
-from cluster.worlds.hosts.simulator import messages
-from cluster.worlds.hosts.simulator.borrowed_sockets import borrowed
-from cluster.worlds.hosts.simulator.clocks import SECOND_NS
-from cluster.worlds.hosts.simulator.guests import ARGUMENTS, PAIR, Thread
-from cluster.worlds.hosts.simulator.system_calls import NAMES
+from reprise.cluster.worlds.hosts.simulator import messages
+from reprise.cluster.worlds.hosts.simulator.borrowed_sockets import borrowed
+from reprise.cluster.worlds.hosts.simulator.clocks import SECOND_NS
+from reprise.cluster.worlds.hosts.simulator.guests import ARGUMENTS, PAIR, Thread
+from reprise.cluster.worlds.hosts.simulator.system_calls import NAMES
 
 _Places = Mapping[int, "_Places | slice"]
 """Kind of attribute -> its bytes that do not repeat, or such places in the attributes inside it."""

@@ -7,9 +7,9 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 
-from cluster.worlds import message_points
-from cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS, SECOND_NS
-from cluster.worlds.world import LinkFault
+from reprise.cluster.worlds import message_points
+from reprise.cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS, SECOND_NS
+from reprise.cluster.worlds.world import LinkFault
 
 CLIENTS = message_points.CLIENTS
 """The name of the runner's node."""

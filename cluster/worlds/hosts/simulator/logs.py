@@ -14,10 +14,10 @@ from contextlib import suppress
 from pathlib import Path
 from typing import BinaryIO
 
-from cluster.worlds.hosts.simulator.fixed_world import RUN
-from cluster.worlds.linux.abi import libc
-from cluster.worlds.log_excerpt import WINDOW_BYTES
-from cluster.worlds.log_times import LOG
+from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN
+from reprise.cluster.worlds.linux.abi import libc
+from reprise.cluster.worlds.log_excerpt import WINDOW_BYTES
+from reprise.cluster.worlds.log_times import LOG
 
 BLOCK_BYTES = 1 << 20
 _FIRST_BYTES, _LAST_BYTES = BLOCK_BYTES, WINDOW_BYTES + BLOCK_BYTES

@@ -13,15 +13,15 @@ from functools import partial
 from socket import MSG_DONTWAIT
 from struct import pack
 
-from cluster.worlds.hosts.simulator import messages
-from cluster.worlds.hosts.simulator.borrowed_sockets import borrowed
-from cluster.worlds.hosts.simulator.clocks import SECOND_NS
-from cluster.worlds.hosts.simulator.guests import Thread
-from cluster.worlds.hosts.simulator.kernel_messages import mend_on_return
-from cluster.worlds.hosts.simulator.scheduler import NOW, WALL
-from cluster.worlds.hosts.simulator.sockets import Sockets
-from cluster.worlds.hosts.simulator.system_calls import NUMBERS, handles
-from cluster.worlds.hosts.simulator.waits import (
+from reprise.cluster.worlds.hosts.simulator import messages
+from reprise.cluster.worlds.hosts.simulator.borrowed_sockets import borrowed
+from reprise.cluster.worlds.hosts.simulator.clocks import SECOND_NS
+from reprise.cluster.worlds.hosts.simulator.guests import Thread
+from reprise.cluster.worlds.hosts.simulator.kernel_messages import mend_on_return
+from reprise.cluster.worlds.hosts.simulator.scheduler import NOW, WALL
+from reprise.cluster.worlds.hosts.simulator.sockets import Sockets
+from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS, handles
+from reprise.cluster.worlds.hosts.simulator.waits import (
     INVALID,
     READY,
     SIGNALLED,

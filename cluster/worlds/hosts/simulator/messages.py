@@ -6,7 +6,7 @@ from collections.abc import Iterator
 from socket import CMSG_SPACE, IPPROTO_UDP
 from struct import Struct
 
-from cluster.worlds.hosts.simulator.guests import PAIR, Thread
+from reprise.cluster.worlds.hosts.simulator.guests import PAIR, Thread
 
 NAME_LENGTH, CONTROL_LENGTH, SENT_LENGTH = 8, 40, 56
 """Places in it; the last is that of the mmsghdr around it."""

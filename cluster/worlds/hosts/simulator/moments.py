@@ -6,12 +6,12 @@ from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
-from cluster.worlds.hosts.simulator.guests import Node, Thread
-from cluster.worlds.hosts.simulator.links import Link, Links
-from cluster.worlds.hosts.simulator.network import Network
-from cluster.worlds.hosts.simulator.scheduler import Scheduler
-from cluster.worlds.message_points import Message, MessagePoint, MessageWatch
-from cluster.worlds.world import Moment
+from reprise.cluster.worlds.hosts.simulator.guests import Node, Thread
+from reprise.cluster.worlds.hosts.simulator.links import Link, Links
+from reprise.cluster.worlds.hosts.simulator.network import Network
+from reprise.cluster.worlds.hosts.simulator.scheduler import Scheduler
+from reprise.cluster.worlds.message_points import Message, MessagePoint, MessageWatch
+from reprise.cluster.worlds.world import Moment
 
 
 class ArmedMoment:

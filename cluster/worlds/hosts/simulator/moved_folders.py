@@ -16,11 +16,11 @@ from typing import Any, NamedTuple
 
 from msgspec.structs import replace
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.simulator.fixed_world import HIDDEN, RUN, FixedWorld
-from cluster.worlds.hosts.simulator.programs import Command
-from cluster.worlds.hosts.simulator.system_calls import NUMBERS
-from cluster.worlds.linux.abi import BIND, RECURSIVE, call, mount
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.hosts.simulator.fixed_world import HIDDEN, RUN, FixedWorld
+from reprise.cluster.worlds.hosts.simulator.programs import Command
+from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS
+from reprise.cluster.worlds.linux.abi import BIND, RECURSIVE, call, mount
 
 _READ_ONLY_AGAIN = BIND | 0x21
 _MOVE = 0x2000

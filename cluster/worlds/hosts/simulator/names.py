@@ -13,19 +13,23 @@ import stat
 from collections.abc import Callable
 from contextlib import suppress
 
-from cluster.worlds.disks.mounted.volume import PASSING_NAME
-from cluster.worlds.hosts.simulator.bytecode import CACHE, Bytecode
-from cluster.worlds.hosts.simulator.clock_page import ClockPage
-from cluster.worlds.hosts.simulator.disk import Disk
-from cluster.worlds.hosts.simulator.fifos import Fifos
-from cluster.worlds.hosts.simulator.file_status import FileStatus, seen_from_here, with_folder
-from cluster.worlds.hosts.simulator.files import Files
-from cluster.worlds.hosts.simulator.fixed_world import RUN, FixedWorld, passing_file
-from cluster.worlds.hosts.simulator.guests import CALL, Thread
-from cluster.worlds.hosts.simulator.scheduler import MONOTONIC, NOW
-from cluster.worlds.hosts.simulator.socket_table import FAMILIES
-from cluster.worlds.hosts.simulator.system_calls import NAMES, NUMBERS, NotModelled, handles
-from cluster.worlds.linux.abi import AT_CWD, int32, read_file
+from reprise.cluster.worlds.disks.mounted.volume import PASSING_NAME
+from reprise.cluster.worlds.hosts.simulator.bytecode import CACHE, Bytecode
+from reprise.cluster.worlds.hosts.simulator.clock_page import ClockPage
+from reprise.cluster.worlds.hosts.simulator.disk import Disk
+from reprise.cluster.worlds.hosts.simulator.fifos import Fifos
+from reprise.cluster.worlds.hosts.simulator.file_status import (
+    FileStatus,
+    seen_from_here,
+    with_folder,
+)
+from reprise.cluster.worlds.hosts.simulator.files import Files
+from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN, FixedWorld, passing_file
+from reprise.cluster.worlds.hosts.simulator.guests import CALL, Thread
+from reprise.cluster.worlds.hosts.simulator.scheduler import MONOTONIC, NOW
+from reprise.cluster.worlds.hosts.simulator.socket_table import FAMILIES
+from reprise.cluster.worlds.hosts.simulator.system_calls import NAMES, NUMBERS, NotModelled, handles
+from reprise.cluster.worlds.linux.abi import AT_CWD, int32, read_file
 
 _NO_REPLACE, _EXCHANGE, _WHITEOUT = 1, 2, 4
 _REMOVE_FOLDER, _FOLLOW, _EMPTY_PATH = 0x200, 0x400, 0x1000

@@ -18,16 +18,16 @@ from ipaddress import IPv4Interface
 from struct import pack
 from typing import Any
 
-from cluster.worlds.hosts.simulator import socket_options as options
-from cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS, SECOND_NS
-from cluster.worlds.hosts.simulator.connection_end import UNDER_WAY_MAX, End
-from cluster.worlds.hosts.simulator.guests import Node
-from cluster.worlds.hosts.simulator.links import CLIENTS, Link, Links, retry_ns
-from cluster.worlds.hosts.simulator.recording import Recording
-from cluster.worlds.hosts.simulator.scheduler import NOW, Scheduler
-from cluster.worlds.hosts.simulator.socket_addresses import Address, is_local
-from cluster.worlds.hosts.simulator.socket_options import setting
-from cluster.worlds.hosts.simulator.tcp_sockets import (
+from reprise.cluster.worlds.hosts.simulator import socket_options as options
+from reprise.cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS, SECOND_NS
+from reprise.cluster.worlds.hosts.simulator.connection_end import UNDER_WAY_MAX, End
+from reprise.cluster.worlds.hosts.simulator.guests import Node
+from reprise.cluster.worlds.hosts.simulator.links import CLIENTS, Link, Links, retry_ns
+from reprise.cluster.worlds.hosts.simulator.recording import Recording
+from reprise.cluster.worlds.hosts.simulator.scheduler import NOW, Scheduler
+from reprise.cluster.worlds.hosts.simulator.socket_addresses import Address, is_local
+from reprise.cluster.worlds.hosts.simulator.socket_options import setting
+from reprise.cluster.worlds.hosts.simulator.tcp_sockets import (
     CLOSE_WAIT,
     CLOSED,
     ESTABLISHED,
@@ -37,7 +37,7 @@ from cluster.worlds.hosts.simulator.tcp_sockets import (
     TcpSocket,
     TcpSockets,
 )
-from cluster.worlds.linux.abi import NEW_NETWORK, call, read_file
+from reprise.cluster.worlds.linux.abi import NEW_NETWORK, call, read_file
 
 _OPEN, _OPENED, _CLOSE, _RESET = range(4)
 """Packets without bytes: SYN, its acknowledgement, FIN and RST."""

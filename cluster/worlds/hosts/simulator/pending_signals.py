@@ -14,10 +14,10 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from struct import Struct, pack, pack_into
 
-from cluster.worlds.hosts.simulator.guests import CALL, RESULT, Process, Thread
-from cluster.worlds.hosts.simulator.scheduler import Scheduler
-from cluster.worlds.hosts.simulator.system_calls import NUMBERS
-from cluster.worlds.linux.abi import libc, ptrace, read_file
+from reprise.cluster.worlds.hosts.simulator.guests import CALL, RESULT, Process, Thread
+from reprise.cluster.worlds.hosts.simulator.scheduler import Scheduler
+from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS
+from reprise.cluster.worlds.linux.abi import libc, ptrace, read_file
 
 FROM_TIMER = -2
 """An `si_code`."""

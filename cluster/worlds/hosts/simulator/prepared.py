@@ -17,10 +17,10 @@ from typing import NamedTuple
 
 import msgspec
 
-from cluster.worlds.disks.mounted.sparse_file import undo_of
-from cluster.worlds.hosts.simulator.disk import Disk
-from cluster.worlds.hosts.simulator.fixed_world import RUN, TEMPORARY
-from cluster.worlds.hosts.simulator.scheduler import NOW
+from reprise.cluster.worlds.disks.mounted.sparse_file import undo_of
+from reprise.cluster.worlds.hosts.simulator.disk import Disk
+from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN, TEMPORARY
+from reprise.cluster.worlds.hosts.simulator.scheduler import NOW
 
 _HASHED_BYTES = 1 << 16
 """Longer files are compared by their beginning and their size."""

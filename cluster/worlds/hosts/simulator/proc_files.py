@@ -11,8 +11,8 @@ from pathlib import Path
 from random import Random
 from uuid import UUID
 
-from cluster.worlds.hosts.simulator.clocks import EPOCH_NS, SECOND_NS
-from cluster.worlds.hosts.simulator.guests import Node, Thread
+from reprise.cluster.worlds.hosts.simulator.clocks import EPOCH_NS, SECOND_NS
+from reprise.cluster.worlds.hosts.simulator.guests import Node, Thread
 
 RELEASE, VERSION = "5.12.0", "#1 SMP"
 """Of the kernel: the oldest on which the simulator runs, so a program expects nothing newer."""

@@ -7,8 +7,8 @@ import resource
 from collections.abc import Iterable
 from contextlib import suppress
 
-from cluster.worlds.hosts.simulator.guests import Node
-from cluster.worlds.linux.abi import read_file
+from reprise.cluster.worlds.hosts.simulator.guests import Node
+from reprise.cluster.worlds.linux.abi import read_file
 
 _TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 

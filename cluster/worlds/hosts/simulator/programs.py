@@ -13,11 +13,11 @@ from typing import NoReturn
 
 import msgspec
 
-from cluster.worlds.hosts.simulator.fixed_world import RUN, shared_memory
-from cluster.worlds.hosts.simulator.guests import Node
-from cluster.worlds.hosts.simulator.system_calls import NUMBERS, seccomp_filter
-from cluster.worlds.linux import abi
-from cluster.worlds.linux.abi import call, libc, mount, stand_for
+from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN, shared_memory
+from reprise.cluster.worlds.hosts.simulator.guests import Node
+from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS, seccomp_filter
+from reprise.cluster.worlds.linux import abi
+from reprise.cluster.worlds.linux.abi import call, libc, mount, stand_for
 
 _FILTERS = [seccomp_filter(everything=everything) for everything in (False, True)]
 _FILES_MAX = 16384

@@ -9,9 +9,9 @@ from __future__ import annotations
 import mmap
 from struct import Struct
 
-from cluster.worlds.hosts.simulator.clock_page import ClockPage
-from cluster.worlds.hosts.simulator.guests import Thread
-from cluster.worlds.hosts.simulator.system_calls import Handler, handles
+from reprise.cluster.worlds.hosts.simulator.clock_page import ClockPage
+from reprise.cluster.worlds.hosts.simulator.guests import Thread
+from reprise.cluster.worlds.hosts.simulator.system_calls import Handler, handles
 
 _LIBRARY, _FUNCTION = "libstdc++", b"_ZNSt13random_device9_M_getvalEv"
 _HEADER, _SECTION, _SYMBOL = Struct("40xQ12xH"), Struct("4xI8xQQQI20x"), Struct("I2xHQ8x")

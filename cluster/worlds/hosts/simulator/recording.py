@@ -11,13 +11,13 @@ from collections import deque
 from collections.abc import Iterable
 from pathlib import Path
 
-from cluster.ledger import legible
-from cluster.masking.in_force import masked_sample
-from cluster.worlds.activity import ACTIVITY, DATA_BYTES, ActivityWriter, DiskCall, Message
-from cluster.worlds.hosts.simulator.fixed_world import RUN
-from cluster.worlds.hosts.simulator.links import Link
-from cluster.worlds.hosts.simulator.scheduler import NOW
-from cluster.worlds.log_times import LOG, TIMES, LogMarks
+from reprise.cluster.ledger import legible
+from reprise.cluster.masking.in_force import masked_sample
+from reprise.cluster.worlds.activity import ACTIVITY, DATA_BYTES, ActivityWriter, DiskCall, Message
+from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN
+from reprise.cluster.worlds.hosts.simulator.links import Link
+from reprise.cluster.worlds.hosts.simulator.scheduler import NOW
+from reprise.cluster.worlds.log_times import LOG, TIMES, LogMarks
 
 
 class Recording:

@@ -8,11 +8,11 @@ import resource
 from socket import AF_INET, inet_aton
 from struct import pack
 
-from cluster.worlds.disks.file_controls import control
-from cluster.worlds.hosts.namespaces.namespaces import DEVICE
-from cluster.worlds.hosts.simulator.disk import Disk
-from cluster.worlds.hosts.simulator.guests import Thread
-from cluster.worlds.hosts.simulator.system_calls import (
+from reprise.cluster.worlds.disks.file_controls import control
+from reprise.cluster.worlds.hosts.namespaces.namespaces import DEVICE
+from reprise.cluster.worlds.hosts.simulator.disk import Disk
+from reprise.cluster.worlds.hosts.simulator.guests import Thread
+from reprise.cluster.worlds.hosts.simulator.system_calls import (
     ABSENT,
     IGNORED,
     NAMES,
@@ -20,7 +20,7 @@ from cluster.worlds.hosts.simulator.system_calls import (
     PERSONALITY,
     handles,
 )
-from cluster.worlds.linux.abi import AT_CWD, int32
+from reprise.cluster.worlds.linux.abi import AT_CWD, int32
 
 _TERMINALS = 0x54
 """A type of ioctl; it also has those for all descriptors, such as FIONREAD."""

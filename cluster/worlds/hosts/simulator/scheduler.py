@@ -6,8 +6,8 @@ from collections.abc import Callable
 from heapq import heapify, heappop, heappush
 from typing import Any
 
-from cluster.worlds.hosts.simulator.clocks import EPOCH_NS, MILLISECOND_NS
-from cluster.worlds.hosts.simulator.guests import Node, Thread
+from reprise.cluster.worlds.hosts.simulator.clocks import EPOCH_NS, MILLISECOND_NS
+from reprise.cluster.worlds.hosts.simulator.guests import Node, Thread
 
 NOW, READINGS_LEFT, MONOTONIC, WALL = 0, 1, 2, 3
 """Places in the clock: the time of the world, how often a thread may still read it before it must

@@ -26,22 +26,27 @@ from typing import NoReturn
 
 import msgspec
 
-from cluster.trace import Event
-from cluster.worlds.errors import WorldFailed, WorldMissing
-from cluster.worlds.hosts.namespaces.namespaces import BRIDGE_ADDRESS
-from cluster.worlds.hosts.simulator import programs
-from cluster.worlds.hosts.simulator.clocks import START_NS
-from cluster.worlds.hosts.simulator.debugging import hand_over
-from cluster.worlds.hosts.simulator.devices import make_network
-from cluster.worlds.hosts.simulator.fixed_world import RUN, FixedWorld
-from cluster.worlds.hosts.simulator.logs import Logs
-from cluster.worlds.hosts.simulator.prepared import Kept
-from cluster.worlds.hosts.simulator.scheduler import NOW
-from cluster.worlds.hosts.simulator.supervisor import RunnerEnded, Simulation, Stopped, Supervisor
-from cluster.worlds.hosts.simulator.system_calls import NotModelled
-from cluster.worlds.linux import abi
-from cluster.worlds.linux.abi import call, libc, stand_for
-from cluster.worlds.platforms import no_simulator, why_no_namespaces
+from reprise.cluster.trace import Event
+from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
+from reprise.cluster.worlds.hosts.namespaces.namespaces import BRIDGE_ADDRESS
+from reprise.cluster.worlds.hosts.simulator import programs
+from reprise.cluster.worlds.hosts.simulator.clocks import START_NS
+from reprise.cluster.worlds.hosts.simulator.debugging import hand_over
+from reprise.cluster.worlds.hosts.simulator.devices import make_network
+from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN, FixedWorld
+from reprise.cluster.worlds.hosts.simulator.logs import Logs
+from reprise.cluster.worlds.hosts.simulator.prepared import Kept
+from reprise.cluster.worlds.hosts.simulator.scheduler import NOW
+from reprise.cluster.worlds.hosts.simulator.supervisor import (
+    RunnerEnded,
+    Simulation,
+    Stopped,
+    Supervisor,
+)
+from reprise.cluster.worlds.hosts.simulator.system_calls import NotModelled
+from reprise.cluster.worlds.linux import abi
+from reprise.cluster.worlds.linux.abi import call, libc, stand_for
+from reprise.cluster.worlds.platforms import no_simulator, why_no_namespaces
 
 POSITION = struct.Struct("=xqq")
 """Sent during a simulation: `Ending.simulated_ns` and `Ending.load_ns` so far. Unlike a pickle it

@@ -8,13 +8,13 @@ import re
 import signal
 from contextlib import suppress
 
-from cluster.worlds.hosts.simulator.children_and_locks import parent_of
-from cluster.worlds.hosts.simulator.guests import CALL, Node, Process, Thread
-from cluster.worlds.hosts.simulator.pending_signals import interrupt, taken_by_first
-from cluster.worlds.hosts.simulator.scheduler import NOW, Scheduler
-from cluster.worlds.hosts.simulator.system_calls import NUMBERS, handles
-from cluster.worlds.hosts.simulator.tracer import Tracer
-from cluster.worlds.linux.abi import int32, read_file
+from reprise.cluster.worlds.hosts.simulator.children_and_locks import parent_of
+from reprise.cluster.worlds.hosts.simulator.guests import CALL, Node, Process, Thread
+from reprise.cluster.worlds.hosts.simulator.pending_signals import interrupt, taken_by_first
+from reprise.cluster.worlds.hosts.simulator.scheduler import NOW, Scheduler
+from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS, handles
+from reprise.cluster.worlds.hosts.simulator.tracer import Tracer
+from reprise.cluster.worlds.linux.abi import int32, read_file
 
 _SUPERVISOR = 1
 

@@ -13,23 +13,23 @@ import sys
 import threading
 from collections.abc import Callable, Mapping
 from contextlib import suppress
-from pathlib import Path
 from typing import Any
 
 from msgspec.structs import replace
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.simulator.armed_calls import ARMED_CALL, ArmedCall
-from cluster.worlds.hosts.simulator.server import POSITION, Ending
-from cluster.worlds.hosts.simulator.supervisor import Simulation
-from cluster.worlds.hosts.simulator.system_calls import PERSONALITY
-from cluster.worlds.look import Look
-from cluster.worlds.platforms import IN_A_CONTAINER, no_simulator, require_simulator
+from reprise.cluster.python_path import IMPORT_FOLDER
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.hosts.simulator.armed_calls import ARMED_CALL, ArmedCall
+from reprise.cluster.worlds.hosts.simulator.server import POSITION, Ending
+from reprise.cluster.worlds.hosts.simulator.supervisor import Simulation
+from reprise.cluster.worlds.hosts.simulator.system_calls import PERSONALITY
+from reprise.cluster.worlds.look import Look
+from reprise.cluster.worlds.platforms import IN_A_CONTAINER, no_simulator, require_simulator
 
 _INTERRUPT_S, _END_TIMEOUT_S = 0.1, 3.0
 _ENVIRONMENT = {
     "PYTHONHASHSEED": "0",
-    "PYTHONPATH": str(Path(__file__).parents[4]),
+    "PYTHONPATH": str(IMPORT_FOLDER),
     "OPENBLAS_NUM_THREADS": "1",
     "GLIBC_TUNABLES": "glibc.pthread.rseq=0",  # the threads of the runner cannot have it
     "LANG": "C.UTF-8",

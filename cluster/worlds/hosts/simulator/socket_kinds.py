@@ -22,9 +22,9 @@ from socket import (
 )
 from stat import S_ISSOCK
 
-from cluster.worlds.hosts.simulator.file_status import seen_from_here
-from cluster.worlds.hosts.simulator.guests import Thread
-from cluster.worlds.linux.abi import AT_CWD, int32
+from reprise.cluster.worlds.hosts.simulator.file_status import seen_from_here
+from reprise.cluster.worlds.hosts.simulator.guests import Thread
+from reprise.cluster.worlds.linux.abi import AT_CWD, int32
 
 _KIND = 15
 """The other bits are flags."""

@@ -9,10 +9,10 @@ import socket
 from socket import IPPROTO_IP, IPPROTO_IPV6, IPPROTO_TCP, SOL_SOCKET
 from struct import pack
 
-from cluster.worlds.hosts.simulator.borrowed_sockets import borrowed, is_udp, take_error
-from cluster.worlds.hosts.simulator.guests import Thread
-from cluster.worlds.hosts.simulator.system_calls import handles
-from cluster.worlds.hosts.simulator.tcp_sockets import (
+from reprise.cluster.worlds.hosts.simulator.borrowed_sockets import borrowed, is_udp, take_error
+from reprise.cluster.worlds.hosts.simulator.guests import Thread
+from reprise.cluster.worlds.hosts.simulator.system_calls import handles
+from reprise.cluster.worlds.hosts.simulator.tcp_sockets import (
     ONLY_6,
     REUSE_ADDRESS,
     REUSE_PORT,
@@ -20,9 +20,9 @@ from cluster.worlds.hosts.simulator.tcp_sockets import (
     TcpSocket,
     TcpSockets,
 )
-from cluster.worlds.linux import linux_calls
-from cluster.worlds.linux.abi import int32
-from cluster.worlds.network.silence import KEEPALIVE_PROBES, KEEPALIVE_S
+from reprise.cluster.worlds.linux import linux_calls
+from reprise.cluster.worlds.linux.abi import int32
+from reprise.cluster.worlds.network.silence import KEEPALIVE_PROBES, KEEPALIVE_S
 
 KEEPALIVE, LINGER = (SOL_SOCKET, socket.SO_KEEPALIVE), (SOL_SOCKET, socket.SO_LINGER)
 SEND_BUFFER, RECEIVE_BUFFER = (SOL_SOCKET, socket.SO_SNDBUF), (SOL_SOCKET, socket.SO_RCVBUF)

@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from socket import AF_INET, AF_INET6
 
-from cluster.worlds.hosts.simulator.socket_addresses import ANY, ANY_6, Address, encoded
-from cluster.worlds.hosts.simulator.tcp_sockets import CLOSED, TcpSocket
+from reprise.cluster.worlds.hosts.simulator.socket_addresses import ANY, ANY_6, Address, encoded
+from reprise.cluster.worlds.hosts.simulator.tcp_sockets import CLOSED, TcpSocket
 
 FAMILIES = {"tcp": AF_INET, "tcp6": AF_INET6}
 """By the name of the file."""

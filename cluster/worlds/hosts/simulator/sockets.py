@@ -16,25 +16,29 @@ from signal import SIGPIPE
 from struct import pack, unpack
 from termios import FIONREAD
 
-from cluster.worlds.hosts.simulator import messages
-from cluster.worlds.hosts.simulator import socket_addresses as addresses
-from cluster.worlds.hosts.simulator.borrowed_sockets import borrowed, is_udp, take_error
-from cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS
-from cluster.worlds.hosts.simulator.guests import Node, Thread
-from cluster.worlds.hosts.simulator.network import Network
-from cluster.worlds.hosts.simulator.pending_signals import end_for_signal
-from cluster.worlds.hosts.simulator.scheduler import NEVER
-from cluster.worlds.hosts.simulator.socket_addresses import (
+from reprise.cluster.worlds.hosts.simulator import messages
+from reprise.cluster.worlds.hosts.simulator import socket_addresses as addresses
+from reprise.cluster.worlds.hosts.simulator.borrowed_sockets import borrowed, is_udp, take_error
+from reprise.cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS
+from reprise.cluster.worlds.hosts.simulator.guests import Node, Thread
+from reprise.cluster.worlds.hosts.simulator.network import Network
+from reprise.cluster.worlds.hosts.simulator.pending_signals import end_for_signal
+from reprise.cluster.worlds.hosts.simulator.scheduler import NEVER
+from reprise.cluster.worlds.hosts.simulator.socket_addresses import (
     ANY,
     ANY_6,
     LOOPBACK,
     LOOPBACK_6,
     Address,
 )
-from cluster.worlds.hosts.simulator.socket_kinds import leads_outside, refuses_socket
-from cluster.worlds.hosts.simulator.socket_options import is_length, limit_sender, pass_timeouts_on
-from cluster.worlds.hosts.simulator.system_calls import NUMBERS, handles
-from cluster.worlds.hosts.simulator.tcp_sockets import (
+from reprise.cluster.worlds.hosts.simulator.socket_kinds import leads_outside, refuses_socket
+from reprise.cluster.worlds.hosts.simulator.socket_options import (
+    is_length,
+    limit_sender,
+    pass_timeouts_on,
+)
+from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS, handles
+from reprise.cluster.worlds.hosts.simulator.tcp_sockets import (
     CLOSED,
     LISTEN,
     ONLY_6,
@@ -43,8 +47,8 @@ from cluster.worlds.hosts.simulator.tcp_sockets import (
     SYN_SENT,
     TcpSocket,
 )
-from cluster.worlds.hosts.simulator.waits import PARKED, READY, SIGNALLED, TIMED_OUT, Waits
-from cluster.worlds.linux.abi import int32, libc
+from reprise.cluster.worlds.hosts.simulator.waits import PARKED, READY, SIGNALLED, TIMED_OUT, Waits
+from reprise.cluster.worlds.linux.abi import int32, libc
 
 _DATAGRAM_MAX = 65507
 _FAMILY_BYTES = 2

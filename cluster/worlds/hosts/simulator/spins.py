@@ -15,9 +15,9 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from struct import pack
 
-from cluster.worlds.hosts.simulator.clock_page import ClockPage
-from cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS, SECOND_NS
-from cluster.worlds.hosts.simulator.cycles import (
+from reprise.cluster.worlds.hosts.simulator.clock_page import ClockPage
+from reprise.cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS, SECOND_NS
+from reprise.cluster.worlds.hosts.simulator.cycles import (
     Count,
     State,
     counters,
@@ -26,7 +26,7 @@ from cluster.worlds.hosts.simulator.cycles import (
     skip_rounds,
     step,
 )
-from cluster.worlds.hosts.simulator.guests import (
+from reprise.cluster.worlds.hosts.simulator.guests import (
     AT_CALL,
     CALL,
     INTERRUPTED,
@@ -34,10 +34,10 @@ from cluster.worlds.hosts.simulator.guests import (
     RESULT,
     Thread,
 )
-from cluster.worlds.hosts.simulator.scheduler import NOW, Scheduler
-from cluster.worlds.hosts.simulator.system_calls import NUMBERS, NotModelled, handles
-from cluster.worlds.linux import abi
-from cluster.worlds.linux.abi import call, read_file
+from reprise.cluster.worlds.hosts.simulator.scheduler import NOW, Scheduler
+from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS, NotModelled, handles
+from reprise.cluster.worlds.linux import abi
+from reprise.cluster.worlds.linux.abi import call, read_file
 
 _LOOKS_NS = (MILLISECOND_NS, 30 * MILLISECOND_NS)
 """The real time between two looks at the running thread: after one has spun, and the longest."""

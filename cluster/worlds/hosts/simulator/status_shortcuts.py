@@ -11,10 +11,10 @@ from __future__ import annotations
 from collections.abc import Collection
 from struct import pack
 
-from cluster.worlds.hosts.simulator.clock_page import CODE, ClockPage, jump
-from cluster.worlds.hosts.simulator.file_status import FileStatus
-from cluster.worlds.hosts.simulator.guests import POINTER, Thread
-from cluster.worlds.hosts.simulator.system_calls import NUMBERS, SHORTCUTS, handles
+from reprise.cluster.worlds.hosts.simulator.clock_page import CODE, ClockPage, jump
+from reprise.cluster.worlds.hosts.simulator.file_status import FileStatus
+from reprise.cluster.worlds.hosts.simulator.guests import POINTER, Thread
+from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS, SHORTCUTS, handles
 
 _CALL = pack("<BI", 0xB8, NUMBERS["newfstatat"]) + b"\x0f\x05"
 """``mov eax, number; syscall``, as in the C library; a jump is just as long."""

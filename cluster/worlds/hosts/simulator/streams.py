@@ -14,22 +14,22 @@ from functools import partial
 from stat import S_IFCHR, S_IFDIR, S_IFMT, S_IFREG, S_IFSOCK
 from termios import FIONREAD
 
-from cluster.worlds.hosts.simulator import messages
-from cluster.worlds.hosts.simulator.assertion_files import AssertionFiles
-from cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS
-from cluster.worlds.hosts.simulator.facts import is_random, read_random
-from cluster.worlds.hosts.simulator.files import Files
-from cluster.worlds.hosts.simulator.fixed_world import FixedWorld
-from cluster.worlds.hosts.simulator.guests import Thread
-from cluster.worlds.hosts.simulator.kernel_messages import mend_on_return
-from cluster.worlds.hosts.simulator.logs import Logs
-from cluster.worlds.hosts.simulator.long_receives import LongReceives
-from cluster.worlds.hosts.simulator.recording import Recording
-from cluster.worlds.hosts.simulator.scheduler import NOW, WALL, Scheduler
-from cluster.worlds.hosts.simulator.sockets import Sockets
-from cluster.worlds.hosts.simulator.system_calls import NUMBERS, handles
-from cluster.worlds.hosts.simulator.waits import READY, SIGNALLED, TIMED_OUT
-from cluster.worlds.linux import linux_calls
+from reprise.cluster.worlds.hosts.simulator import messages
+from reprise.cluster.worlds.hosts.simulator.assertion_files import AssertionFiles
+from reprise.cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS
+from reprise.cluster.worlds.hosts.simulator.facts import is_random, read_random
+from reprise.cluster.worlds.hosts.simulator.files import Files
+from reprise.cluster.worlds.hosts.simulator.fixed_world import FixedWorld
+from reprise.cluster.worlds.hosts.simulator.guests import Thread
+from reprise.cluster.worlds.hosts.simulator.kernel_messages import mend_on_return
+from reprise.cluster.worlds.hosts.simulator.logs import Logs
+from reprise.cluster.worlds.hosts.simulator.long_receives import LongReceives
+from reprise.cluster.worlds.hosts.simulator.recording import Recording
+from reprise.cluster.worlds.hosts.simulator.scheduler import NOW, WALL, Scheduler
+from reprise.cluster.worlds.hosts.simulator.sockets import Sockets
+from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS, handles
+from reprise.cluster.worlds.hosts.simulator.waits import READY, SIGNALLED, TIMED_OUT
+from reprise.cluster.worlds.linux import linux_calls
 
 _RECVFROM, _SENDTO, _SENDMSG = (NUMBERS[name] for name in ("recvfrom", "sendto", "sendmsg"))
 _SENDMMSG, _PWRITEV2 = NUMBERS["sendmmsg"], NUMBERS["pwritev2"]

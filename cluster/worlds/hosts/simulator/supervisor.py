@@ -17,62 +17,62 @@ from typing import Any, TextIO
 
 import msgspec
 
-from cluster.systems.compose.deployment import Container, gateway_of
-from cluster.systems.compose.shared_networks import SharedNetworks
-from cluster.worlds.disks.mounted.backing import Losable
-from cluster.worlds.disks.mounted.first_files import Observer
-from cluster.worlds.hosts.namespaces.namespaces import addresses, bridge_for
-from cluster.worlds.hosts.namespaces.program_host import Struck
-from cluster.worlds.hosts.simulator import programs
-from cluster.worlds.hosts.simulator.armed_calls import show_nodes, show_to_harness
-from cluster.worlds.hosts.simulator.assertion_files import AssertionFiles
-from cluster.worlds.hosts.simulator.asynchronous_io import AsynchronousIO
-from cluster.worlds.hosts.simulator.call_log import CallLog
-from cluster.worlds.hosts.simulator.children_and_locks import ChildrenAndLocks
-from cluster.worlds.hosts.simulator.clock_page import ClockPage, trapping_like_guests
-from cluster.worlds.hosts.simulator.clocks import SECOND_NS
-from cluster.worlds.hosts.simulator.devices import change_address, make_network
-from cluster.worlds.hosts.simulator.disk import Crashed, Disk
-from cluster.worlds.hosts.simulator.facts import Facts
-from cluster.worlds.hosts.simulator.fifos import Fifos
-from cluster.worlds.hosts.simulator.file_status import FileStatus
-from cluster.worlds.hosts.simulator.files import Files
-from cluster.worlds.hosts.simulator.fixed_world import RUN, FixedWorld, shared_memory
-from cluster.worlds.hosts.simulator.futexes import Futexes
-from cluster.worlds.hosts.simulator.guests import Node, Program, Thread
-from cluster.worlds.hosts.simulator.image_roots import give_roots
-from cluster.worlds.hosts.simulator.links import CLIENTS, Links
-from cluster.worlds.hosts.simulator.logs import Logs
-from cluster.worlds.hosts.simulator.long_receives import LongReceives
-from cluster.worlds.hosts.simulator.moments import ArmedMoment
-from cluster.worlds.hosts.simulator.moved_folders import Move, MovedFolders
-from cluster.worlds.hosts.simulator.names import Names
-from cluster.worlds.hosts.simulator.network import Network
-from cluster.worlds.hosts.simulator.pending_signals import interrupt
-from cluster.worlds.hosts.simulator.prepared import Archive, Prepared
-from cluster.worlds.hosts.simulator.processor_time import ProcessorTime
-from cluster.worlds.hosts.simulator.random_device import RandomDevice
-from cluster.worlds.hosts.simulator.recording import Recording
-from cluster.worlds.hosts.simulator.refusals import Refusals
-from cluster.worlds.hosts.simulator.scheduler import NOW, Scheduler, throw
-from cluster.worlds.hosts.simulator.signals import Signals
-from cluster.worlds.hosts.simulator.socket_options import SocketOptions
-from cluster.worlds.hosts.simulator.sockets import Sockets
-from cluster.worlds.hosts.simulator.spins import Spins
-from cluster.worlds.hosts.simulator.status_shortcuts import StatusShortcuts
-from cluster.worlds.hosts.simulator.streams import Streams
-from cluster.worlds.hosts.simulator.system_calls import NotModelled, handles
-from cluster.worlds.hosts.simulator.timers import Timers
-from cluster.worlds.hosts.simulator.tracer import Tracer
-from cluster.worlds.hosts.simulator.transfers import Transfers
-from cluster.worlds.hosts.simulator.waits import Waits
-from cluster.worlds.images.cache import Image
-from cluster.worlds.images.resolver import Resolver, zone_of
-from cluster.worlds.linux.abi import CUT_SIGNAL, read_file
-from cluster.worlds.linux.left_running import HOOK_LEFT_RUNNING, LEFT_RUNNING
-from cluster.worlds.linux.process_tree import ProcessFacts, read_processes, victims_among
-from cluster.worlds.log_tail import log_tail
-from cluster.worlds.masked_folder import RunSecrets
+from reprise.cluster.systems.compose.deployment import Container, gateway_of
+from reprise.cluster.systems.compose.shared_networks import SharedNetworks
+from reprise.cluster.worlds.disks.mounted.backing import Losable
+from reprise.cluster.worlds.disks.mounted.first_files import Observer
+from reprise.cluster.worlds.hosts.namespaces.namespaces import addresses, bridge_for
+from reprise.cluster.worlds.hosts.namespaces.program_host import Struck
+from reprise.cluster.worlds.hosts.simulator import programs
+from reprise.cluster.worlds.hosts.simulator.armed_calls import show_nodes, show_to_harness
+from reprise.cluster.worlds.hosts.simulator.assertion_files import AssertionFiles
+from reprise.cluster.worlds.hosts.simulator.asynchronous_io import AsynchronousIO
+from reprise.cluster.worlds.hosts.simulator.call_log import CallLog
+from reprise.cluster.worlds.hosts.simulator.children_and_locks import ChildrenAndLocks
+from reprise.cluster.worlds.hosts.simulator.clock_page import ClockPage, trapping_like_guests
+from reprise.cluster.worlds.hosts.simulator.clocks import SECOND_NS
+from reprise.cluster.worlds.hosts.simulator.devices import change_address, make_network
+from reprise.cluster.worlds.hosts.simulator.disk import Crashed, Disk
+from reprise.cluster.worlds.hosts.simulator.facts import Facts
+from reprise.cluster.worlds.hosts.simulator.fifos import Fifos
+from reprise.cluster.worlds.hosts.simulator.file_status import FileStatus
+from reprise.cluster.worlds.hosts.simulator.files import Files
+from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN, FixedWorld, shared_memory
+from reprise.cluster.worlds.hosts.simulator.futexes import Futexes
+from reprise.cluster.worlds.hosts.simulator.guests import Node, Program, Thread
+from reprise.cluster.worlds.hosts.simulator.image_roots import give_roots
+from reprise.cluster.worlds.hosts.simulator.links import CLIENTS, Links
+from reprise.cluster.worlds.hosts.simulator.logs import Logs
+from reprise.cluster.worlds.hosts.simulator.long_receives import LongReceives
+from reprise.cluster.worlds.hosts.simulator.moments import ArmedMoment
+from reprise.cluster.worlds.hosts.simulator.moved_folders import Move, MovedFolders
+from reprise.cluster.worlds.hosts.simulator.names import Names
+from reprise.cluster.worlds.hosts.simulator.network import Network
+from reprise.cluster.worlds.hosts.simulator.pending_signals import interrupt
+from reprise.cluster.worlds.hosts.simulator.prepared import Archive, Prepared
+from reprise.cluster.worlds.hosts.simulator.processor_time import ProcessorTime
+from reprise.cluster.worlds.hosts.simulator.random_device import RandomDevice
+from reprise.cluster.worlds.hosts.simulator.recording import Recording
+from reprise.cluster.worlds.hosts.simulator.refusals import Refusals
+from reprise.cluster.worlds.hosts.simulator.scheduler import NOW, Scheduler, throw
+from reprise.cluster.worlds.hosts.simulator.signals import Signals
+from reprise.cluster.worlds.hosts.simulator.socket_options import SocketOptions
+from reprise.cluster.worlds.hosts.simulator.sockets import Sockets
+from reprise.cluster.worlds.hosts.simulator.spins import Spins
+from reprise.cluster.worlds.hosts.simulator.status_shortcuts import StatusShortcuts
+from reprise.cluster.worlds.hosts.simulator.streams import Streams
+from reprise.cluster.worlds.hosts.simulator.system_calls import NotModelled, handles
+from reprise.cluster.worlds.hosts.simulator.timers import Timers
+from reprise.cluster.worlds.hosts.simulator.tracer import Tracer
+from reprise.cluster.worlds.hosts.simulator.transfers import Transfers
+from reprise.cluster.worlds.hosts.simulator.waits import Waits
+from reprise.cluster.worlds.images.cache import Image
+from reprise.cluster.worlds.images.resolver import Resolver, zone_of
+from reprise.cluster.worlds.linux.abi import CUT_SIGNAL, read_file
+from reprise.cluster.worlds.linux.left_running import HOOK_LEFT_RUNNING, LEFT_RUNNING
+from reprise.cluster.worlds.linux.process_tree import ProcessFacts, read_processes, victims_among
+from reprise.cluster.worlds.log_tail import log_tail
+from reprise.cluster.worlds.masked_folder import RunSecrets
 
 _FIRST_DEADLINE_S = 600
 _BLOCKED_CHECKS = 4

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from struct import pack
 from typing import TypeVar
 
-from cluster.worlds.linux import call_numbers
+from reprise.cluster.worlds.linux import call_numbers
 
 # Two calls are invented, for the runner and for `spins`.
 NAMES = call_numbers.NAMES | {1000: "order", 1001: "preempted"}

@@ -13,10 +13,10 @@ from collections import Counter
 from collections.abc import Callable
 from socket import IPPROTO_IPV6, SOL_SOCKET
 
-from cluster.worlds.hosts.simulator.clocks import SECOND_NS
-from cluster.worlds.hosts.simulator.guests import Node, Process, Thread
-from cluster.worlds.hosts.simulator.scheduler import NOW
-from cluster.worlds.hosts.simulator.socket_addresses import ANY, ANY_6, Address
+from reprise.cluster.worlds.hosts.simulator.clocks import SECOND_NS
+from reprise.cluster.worlds.hosts.simulator.guests import Node, Process, Thread
+from reprise.cluster.worlds.hosts.simulator.scheduler import NOW
+from reprise.cluster.worlds.hosts.simulator.socket_addresses import ANY, ANY_6, Address
 
 ESTABLISHED, SYN_SENT, CLOSED, CLOSE_WAIT, LISTEN = 1, 2, 7, 8, 10
 """States, with the numbers of Linux. A socket that has only sent its FIN counts as established."""

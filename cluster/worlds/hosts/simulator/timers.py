@@ -19,14 +19,20 @@ from itertools import count
 from struct import Struct, pack
 from time import CLOCK_MONOTONIC, CLOCK_PROCESS_CPUTIME_ID
 
-from cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS, SECOND_NS, WALL_CLOCKS
-from cluster.worlds.hosts.simulator.cpu_clocks import ASKING_NS, use, user_of
-from cluster.worlds.hosts.simulator.guests import PAIR, Node, Process, Thread
-from cluster.worlds.hosts.simulator.pending_signals import FROM_TIMER, INFO, interrupt, queued, send
-from cluster.worlds.hosts.simulator.scheduler import NOW, Scheduler
-from cluster.worlds.hosts.simulator.system_calls import NUMBERS, handles
-from cluster.worlds.hosts.simulator.waits import INVALID, time_at
-from cluster.worlds.linux.abi import int32, libc
+from reprise.cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS, SECOND_NS, WALL_CLOCKS
+from reprise.cluster.worlds.hosts.simulator.cpu_clocks import ASKING_NS, use, user_of
+from reprise.cluster.worlds.hosts.simulator.guests import PAIR, Node, Process, Thread
+from reprise.cluster.worlds.hosts.simulator.pending_signals import (
+    FROM_TIMER,
+    INFO,
+    interrupt,
+    queued,
+    send,
+)
+from reprise.cluster.worlds.hosts.simulator.scheduler import NOW, Scheduler
+from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS, handles
+from reprise.cluster.worlds.hosts.simulator.waits import INVALID, time_at
+from reprise.cluster.worlds.linux.abi import int32, libc
 
 _ALARMS = (signal.SIGALRM, signal.SIGVTALRM, signal.SIGPROF)
 """Those of setitimer. In `Process.timers` each has the negative number of its signal."""

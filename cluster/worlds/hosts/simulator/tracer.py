@@ -22,10 +22,10 @@ from collections.abc import Iterable
 from contextlib import suppress
 from struct import Struct
 
-from cluster.worlds.hosts.simulator.call_log import CallLog
-from cluster.worlds.hosts.simulator.clock_page import ClockPage
-from cluster.worlds.hosts.simulator.futexes import thread_exited
-from cluster.worlds.hosts.simulator.guests import (
+from reprise.cluster.worlds.hosts.simulator.call_log import CallLog
+from reprise.cluster.worlds.hosts.simulator.clock_page import ClockPage
+from reprise.cluster.worlds.hosts.simulator.futexes import thread_exited
+from reprise.cluster.worlds.hosts.simulator.guests import (
     AT_CALL,
     AT_RETURN,
     RESULT,
@@ -33,18 +33,18 @@ from cluster.worlds.hosts.simulator.guests import (
     Program,
     Thread,
 )
-from cluster.worlds.hosts.simulator.pending_signals import delivered, has_action, interrupt
-from cluster.worlds.hosts.simulator.scheduler import NEVER, NOW, Scheduler
-from cluster.worlds.hosts.simulator.system_calls import (
+from reprise.cluster.worlds.hosts.simulator.pending_signals import delivered, has_action, interrupt
+from reprise.cluster.worlds.hosts.simulator.scheduler import NEVER, NOW, Scheduler
+from reprise.cluster.worlds.hosts.simulator.system_calls import (
     HARMLESS,
     NUMBERS,
     Handler,
     NotModelled,
     handles,
 )
-from cluster.worlds.linux import abi
-from cluster.worlds.linux.abi import ptrace
-from cluster.worlds.platforms import no_simulator, why_no_ptrace
+from reprise.cluster.worlds.linux import abi
+from reprise.cluster.worlds.linux.abi import ptrace
+from reprise.cluster.worlds.platforms import no_simulator, why_no_ptrace
 
 _OPTIONS = 0x10009F
 """TRACESYSGOOD, TRACEFORK, TRACEVFORK, TRACECLONE, TRACEEXEC, TRACESECCOMP and EXITKILL."""

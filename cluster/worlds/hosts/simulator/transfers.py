@@ -13,13 +13,13 @@ from functools import partial
 from stat import S_IFIFO, S_IFMT, S_IFREG, S_IFSOCK
 from struct import pack
 
-from cluster.worlds.hosts.simulator.borrowed_sockets import borrowed, is_udp
-from cluster.worlds.hosts.simulator.files import Files
-from cluster.worlds.hosts.simulator.guests import Thread
-from cluster.worlds.hosts.simulator.sockets import Sockets
-from cluster.worlds.hosts.simulator.system_calls import handles
-from cluster.worlds.hosts.simulator.waits import READY, SIGNALLED, TIMED_OUT
-from cluster.worlds.linux.abi import call, int32
+from reprise.cluster.worlds.hosts.simulator.borrowed_sockets import borrowed, is_udp
+from reprise.cluster.worlds.hosts.simulator.files import Files
+from reprise.cluster.worlds.hosts.simulator.guests import Thread
+from reprise.cluster.worlds.hosts.simulator.sockets import Sockets
+from reprise.cluster.worlds.hosts.simulator.system_calls import handles
+from reprise.cluster.worlds.hosts.simulator.waits import READY, SIGNALLED, TIMED_OUT
+from reprise.cluster.worlds.linux.abi import call, int32
 
 _PART_MAX, _FILE_PART_MAX = 1 << 18, 1 << 26
 _STREAMS = (S_IFIFO, S_IFSOCK)

@@ -12,13 +12,13 @@ import select
 from collections.abc import Iterable
 from struct import Struct
 
-from cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS, SECOND_NS, WALL_CLOCKS
-from cluster.worlds.hosts.simulator.cpu_clocks import use, user_of
-from cluster.worlds.hosts.simulator.guests import PAIR, POINTER, RESULT, Thread
-from cluster.worlds.hosts.simulator.pending_signals import has_signal, signals_read
-from cluster.worlds.hosts.simulator.scheduler import MONOTONIC, NEVER, NOW, WALL, Scheduler
-from cluster.worlds.hosts.simulator.system_calls import NUMBERS, handles
-from cluster.worlds.linux.abi import int32
+from reprise.cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS, SECOND_NS, WALL_CLOCKS
+from reprise.cluster.worlds.hosts.simulator.cpu_clocks import use, user_of
+from reprise.cluster.worlds.hosts.simulator.guests import PAIR, POINTER, RESULT, Thread
+from reprise.cluster.worlds.hosts.simulator.pending_signals import has_signal, signals_read
+from reprise.cluster.worlds.hosts.simulator.scheduler import MONOTONIC, NEVER, NOW, WALL, Scheduler
+from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS, handles
+from reprise.cluster.worlds.linux.abi import int32
 
 INVALID = -1
 """What `time_at` returns for a time that the kernel refuses."""

@@ -16,27 +16,27 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, BinaryIO
 
-from cluster.masking.in_force import put_in_force
-from cluster.masking.mask import Secrets
-from cluster.systems.compose.deployment import secrets_of
-from cluster.trace import Event, Fault, Started
-from cluster.worlds.assertion_writes import Write
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.simulator.assertion_files import file_of
-from cluster.worlds.hosts.simulator.clocks import SECOND_NS
-from cluster.worlds.hosts.simulator.departures import blame
-from cluster.worlds.hosts.simulator.fixed_world import RUN
-from cluster.worlds.hosts.simulator.hosts import SUPERVISOR
-from cluster.worlds.hosts.simulator.links import CLIENTS
-from cluster.worlds.linux.watchdog import TICK_S, WATCHDOG
-from cluster.worlds.message_points import Message
-from cluster.worlds.real_time.event_loop import RunLoop, is_set_within
-from cluster.worlds.run_settings import RunSettings
-from cluster.worlds.system.hooks import hook_timeout_s
-from cluster.worlds.system.node import NodeSlot
-from cluster.worlds.system.recovery import ExitRules
-from cluster.worlds.system.world import SystemWorld
-from cluster.worlds.world import Moment
+from reprise.cluster.masking.in_force import put_in_force
+from reprise.cluster.masking.mask import Secrets
+from reprise.cluster.systems.compose.deployment import secrets_of
+from reprise.cluster.trace import Event, Fault, Started
+from reprise.cluster.worlds.assertion_writes import Write
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.hosts.simulator.assertion_files import file_of
+from reprise.cluster.worlds.hosts.simulator.clocks import SECOND_NS
+from reprise.cluster.worlds.hosts.simulator.departures import blame
+from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN
+from reprise.cluster.worlds.hosts.simulator.hosts import SUPERVISOR
+from reprise.cluster.worlds.hosts.simulator.links import CLIENTS
+from reprise.cluster.worlds.linux.watchdog import TICK_S, WATCHDOG
+from reprise.cluster.worlds.message_points import Message
+from reprise.cluster.worlds.real_time.event_loop import RunLoop, is_set_within
+from reprise.cluster.worlds.run_settings import RunSettings
+from reprise.cluster.worlds.system.hooks import hook_timeout_s
+from reprise.cluster.worlds.system.node import NodeSlot
+from reprise.cluster.worlds.system.recovery import ExitRules
+from reprise.cluster.worlds.system.world import SystemWorld
+from reprise.cluster.worlds.world import Moment
 
 _GRACE_NS = 60 * SECOND_NS
 _ALARM_NS = 5 * SECOND_NS

@@ -10,17 +10,17 @@ import os
 import subprocess
 from collections.abc import Callable
 
-from cluster.worlds.disks.mounted.power_disk import require_fuse
-from cluster.worlds.errors import WorldFailed, WorldMissing
-from cluster.worlds.linux.cleanup import lists_directory
-from cluster.worlds.linux.clock_library import built_library
-from cluster.worlds.linux.control_group import ControlGroup
-from cluster.worlds.linux.programs import LocalRunner, elevation
-from cluster.worlds.linux.repair_journal import Change, ChangeLog, changes_directory, undo
-from cluster.worlds.network.links import Matrix, render, render_removal
-from cluster.worlds.network.links_rates import has_netem
-from cluster.worlds.network.packet_queue import render_rules
-from cluster.worlds.world import LinkFault
+from reprise.cluster.worlds.disks.mounted.power_disk import require_fuse
+from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
+from reprise.cluster.worlds.linux.cleanup import lists_directory
+from reprise.cluster.worlds.linux.clock_library import built_library
+from reprise.cluster.worlds.linux.control_group import ControlGroup
+from reprise.cluster.worlds.linux.programs import LocalRunner, elevation
+from reprise.cluster.worlds.linux.repair_journal import Change, ChangeLog, changes_directory, undo
+from reprise.cluster.worlds.network.links import Matrix, render, render_removal
+from reprise.cluster.worlds.network.links_rates import has_netem
+from reprise.cluster.worlds.network.packet_queue import render_rules
+from reprise.cluster.worlds.world import LinkFault
 
 _BECOME_ROOT = "log in as root, or as a user with `sudo -n`"
 

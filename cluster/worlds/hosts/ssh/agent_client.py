@@ -18,8 +18,8 @@ from concurrent.futures import Future
 from pathlib import Path
 from typing import Any
 
-from cluster.worlds.errors import WorldFailed, WorldMissing
-from cluster.worlds.hosts.ssh.agent_messages import (
+from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
+from reprise.cluster.worlds.hosts.ssh.agent_messages import (
     Answer,
     Call,
     FileChunk,
@@ -30,11 +30,11 @@ from cluster.worlds.hosts.ssh.agent_messages import (
     ToHarness,
     message_frame,
 )
-from cluster.worlds.hosts.ssh.bundles import Bundles, HostPython, launch_script
-from cluster.worlds.hosts.ssh.clock_alignment import HostClock
-from cluster.worlds.hosts.ssh.connection import HostConnection
-from cluster.worlds.hosts.ssh.node_commands import DISK
-from cluster.worlds.linux.archives import unpack
+from reprise.cluster.worlds.hosts.ssh.bundles import Bundles, HostPython, launch_script
+from reprise.cluster.worlds.hosts.ssh.clock_alignment import HostClock
+from reprise.cluster.worlds.hosts.ssh.connection import HostConnection
+from reprise.cluster.worlds.hosts.ssh.node_commands import DISK
+from reprise.cluster.worlds.linux.archives import unpack
 
 _READ_BYTES = 1 << 16
 _HEARTBEAT_S = 1.0

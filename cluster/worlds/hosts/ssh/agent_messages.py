@@ -12,7 +12,7 @@ from typing import Any, Literal
 
 import msgspec
 
-from cluster.decoding import prepared
+from reprise.cluster.decoding import prepared
 
 _LENGTH_BYTES = 4
 _FRAME_BYTES_MAX = 64 << 20

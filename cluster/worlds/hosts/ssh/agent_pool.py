@@ -10,14 +10,19 @@ from typing import TypeVar
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.worlds.errors import WorldFailed, WorldMissing
-from cluster.worlds.hosts.docker.wheels import ImagePython
-from cluster.worlds.hosts.ssh.addresses import HostAddress, SshAccess
-from cluster.worlds.hosts.ssh.agent_client import AgentClient, Hear
-from cluster.worlds.hosts.ssh.agent_messages import FileChunk, HostAbilities, NodeExit, ProgramEnd
-from cluster.worlds.hosts.ssh.bundles import Bundles, find_python, upload
-from cluster.worlds.hosts.ssh.connection import HostConnection, host_addresses
+from reprise.cluster.decoding import prepared
+from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
+from reprise.cluster.worlds.hosts.docker.wheels import ImagePython
+from reprise.cluster.worlds.hosts.ssh.addresses import HostAddress, SshAccess
+from reprise.cluster.worlds.hosts.ssh.agent_client import AgentClient, Hear
+from reprise.cluster.worlds.hosts.ssh.agent_messages import (
+    FileChunk,
+    HostAbilities,
+    NodeExit,
+    ProgramEnd,
+)
+from reprise.cluster.worlds.hosts.ssh.bundles import Bundles, find_python, upload
+from reprise.cluster.worlds.hosts.ssh.connection import HostConnection, host_addresses
 
 _REACH_TIMEOUT_S = 3.0
 

@@ -21,13 +21,13 @@ from pathlib import Path
 
 import msgspec
 
-import cluster
-from cluster.user_cache import cache_folder
-from cluster.worlds.errors import WorldFailed, WorldMissing
-from cluster.worlds.hosts.docker.wheels import ImagePython, fetch_wheels, pins
-from cluster.worlds.hosts.ssh.connection import HostConnection
-from cluster.worlds.linux.cleanup import lists_directory
-from cluster.worlds.linux.clock_library import built_library
+from reprise.cluster.python_path import IMPORT_FOLDER, ROOT
+from reprise.cluster.user_cache import cache_folder
+from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
+from reprise.cluster.worlds.hosts.docker.wheels import ImagePython, fetch_wheels, pins
+from reprise.cluster.worlds.hosts.ssh.connection import HostConnection
+from reprise.cluster.worlds.linux.cleanup import lists_directory
+from reprise.cluster.worlds.linux.clock_library import built_library
 
 _PYTHONS = ("python3", "python3.14", "python3.13", "python3.12", "python3.11")
 _PYTHON_VERSION = (
@@ -100,7 +100,7 @@ def launch_script(python: HostPython, bundles: Bundles, *, as_root: bool = False
     With `as_root` it uses sudo, if the user is not root and needs no password.
     """
     path = ":".join(_FOLDER.format(name) for name, _ in bundles.archives)
-    agent = f"{shlex.quote(python.path)} -m cluster.worlds.ssh_agent"
+    agent = f"{shlex.quote(python.path)} -m reprise.cluster.worlds.ssh_agent"
     script = f'export PYTHONPATH="{path}"; '
     if as_root:
         script += (
@@ -126,15 +126,14 @@ def upload(connection: HostConnection, python: HostPython, bundles: Bundles) -> 
 
 
 def _program(python: ImagePython) -> tuple[str, bytes]:
-    root = Path(cluster.__file__).parent
-    files = {
-        f"cluster/{path.relative_to(root).as_posix()}": path
-        for path in sorted(root.rglob("*"))
+    files = {"reprise/__init__.py": IMPORT_FOLDER / "reprise/__init__.py"} | {
+        f"reprise/{path.relative_to(ROOT).as_posix()}": path
+        for path in sorted((ROOT / "cluster").rglob("*"))
         if path.suffix in {".py", ".c"} and path.is_file()
     }
     library = _clock_library(python)
     if library is not None:
-        files[f"cluster/worlds/linux/{library.name}"] = library
+        files[f"reprise/cluster/worlds/linux/{library.name}"] = library
     content = io.BytesIO()
     digest = hashlib.sha256()
     with tarfile.open(fileobj=content, mode="w:gz") as archive:

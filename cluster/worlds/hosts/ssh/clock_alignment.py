@@ -17,8 +17,8 @@ from collections import deque
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.trace import Committed, Event, RoleChanged, Started
+from reprise.cluster.decoding import prepared
+from reprise.cluster.trace import Committed, Event, RoleChanged, Started
 
 _READINGS = 32
 _DRIFT_PPM = 100

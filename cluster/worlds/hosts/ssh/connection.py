@@ -20,10 +20,15 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from cluster.systems.missing_library import install_command
-from cluster.worlds.errors import WorldFailed, WorldMissing
-from cluster.worlds.hosts.ssh.addresses import HostAddress, SshAccess, parse_host, parse_options
-from cluster.worlds.hosts.ssh.known_hosts import KnownKeys, Verdict, known_keys
+from reprise.cluster.systems.missing_library import install_command
+from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
+from reprise.cluster.worlds.hosts.ssh.addresses import (
+    HostAddress,
+    SshAccess,
+    parse_host,
+    parse_options,
+)
+from reprise.cluster.worlds.hosts.ssh.known_hosts import KnownKeys, Verdict, known_keys
 
 if TYPE_CHECKING:
     import paramiko

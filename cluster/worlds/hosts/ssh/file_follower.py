@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from pathlib import Path
 
-from cluster.worlds.hosts.ssh.agent_messages import FileChunk
+from reprise.cluster.worlds.hosts.ssh.agent_messages import FileChunk
 
 _PIECE_BYTES = 1 << 20
 

@@ -7,8 +7,8 @@ import os
 import time
 from pathlib import Path
 
-from cluster.worlds.hosts.ssh.abilities import missing_abilities
-from cluster.worlds.hosts.ssh.agent_messages import (
+from reprise.cluster.worlds.hosts.ssh.abilities import missing_abilities
+from reprise.cluster.worlds.hosts.ssh.agent_messages import (
     HostAbilities,
 )
 

@@ -7,9 +7,9 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-from cluster.worlds.linux.programs import LocalRunner, missing_programs
-from cluster.worlds.linux.repair_journal import Change, ChangeLog
-from cluster.worlds.system.programs import search_path
+from reprise.cluster.worlds.linux.programs import LocalRunner, missing_programs
+from reprise.cluster.worlds.linux.repair_journal import Change, ChangeLog
+from reprise.cluster.worlds.system.programs import search_path
 
 
 @contextmanager

@@ -10,22 +10,22 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack, suppress
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.ssh.link_rules import (
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.hosts.ssh.link_rules import (
     device_of,
     mac_address_in,
     render_senders,
     render_shut,
     senders_in,
 )
-from cluster.worlds.linux.programs import LocalRunner, missing_programs
-from cluster.worlds.linux.repair_journal import Change, ChangeLog
-from cluster.worlds.network.link_plan import Equipment, LinkPlan
-from cluster.worlds.network.links import Matrix
-from cluster.worlds.network.links_rates import has_netem, queue_drops, shape
-from cluster.worlds.network.links_table import LinksTable
-from cluster.worlds.network.packet_queue import PacketQueue
-from cluster.worlds.world import LinkFault
+from reprise.cluster.worlds.linux.programs import LocalRunner, missing_programs
+from reprise.cluster.worlds.linux.repair_journal import Change, ChangeLog
+from reprise.cluster.worlds.network.link_plan import Equipment, LinkPlan
+from reprise.cluster.worlds.network.links import Matrix
+from reprise.cluster.worlds.network.links_rates import has_netem, queue_drops, shape
+from reprise.cluster.worlds.network.links_table import LinksTable
+from reprise.cluster.worlds.network.packet_queue import PacketQueue
+from reprise.cluster.worlds.world import LinkFault
 
 Link = tuple[str, str]
 

@@ -19,16 +19,16 @@ from zlib import crc32
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.ssh.agent_messages import FileChunk, ToHarness
-from cluster.worlds.hosts.ssh.file_follower import FileFollower
-from cluster.worlds.hosts.ssh.local_links import LocalLinks, own_equipment
-from cluster.worlds.linux import sparse_files
-from cluster.worlds.linux.cleanup import start_ticks
-from cluster.worlds.linux.repair_journal import ChangeLog, changes_directory, repair
-from cluster.worlds.network.link_plan import Equipment
-from cluster.worlds.world import LinkFault
+from reprise.cluster.decoding import prepared
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.hosts.ssh.agent_messages import FileChunk, ToHarness
+from reprise.cluster.worlds.hosts.ssh.file_follower import FileFollower
+from reprise.cluster.worlds.hosts.ssh.local_links import LocalLinks, own_equipment
+from reprise.cluster.worlds.linux import sparse_files
+from reprise.cluster.worlds.linux.cleanup import start_ticks
+from reprise.cluster.worlds.linux.repair_journal import ChangeLog, changes_directory, repair
+from reprise.cluster.worlds.network.link_plan import Equipment
+from reprise.cluster.worlds.world import LinkFault
 
 HOME = Path("~/.reprise").expanduser()
 """Folder on the remote host, with ``bundles`` (programs) and ``runs`` (folders of nodes)."""

@@ -15,20 +15,26 @@ from typing import Any
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.effects import DiskCounts
-from cluster.worlds.assertion_writes import RECORD
-from cluster.worlds.errors import WorldFailed, WorldMissing
-from cluster.worlds.hosts.namespaces.host import IsolatedHost
-from cluster.worlds.hosts.ssh.agent_messages import ProgramEnd, SystemOrder
-from cluster.worlds.hosts.ssh.file_follower import FileFollower
-from cluster.worlds.hosts.ssh.installed import undoing_installation
-from cluster.worlds.hosts.ssh.node_commands import HOME, NodeCommands, Send, opened, repair_host
-from cluster.worlds.linux.guard import Guard
-from cluster.worlds.linux.repair_journal import Change, ChangeLog
-from cluster.worlds.real_time.event_loop import ending_nodes
-from cluster.worlds.system.programs import missing_program, search_path, version_of, which
-from cluster.worlds.world import STRIKE_TIMEOUT_S, DiskCrash, DiskFault, Limits
+from reprise.cluster.decoding import prepared
+from reprise.cluster.effects import DiskCounts
+from reprise.cluster.worlds.assertion_writes import RECORD
+from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
+from reprise.cluster.worlds.hosts.namespaces.host import IsolatedHost
+from reprise.cluster.worlds.hosts.ssh.agent_messages import ProgramEnd, SystemOrder
+from reprise.cluster.worlds.hosts.ssh.file_follower import FileFollower
+from reprise.cluster.worlds.hosts.ssh.installed import undoing_installation
+from reprise.cluster.worlds.hosts.ssh.node_commands import (
+    HOME,
+    NodeCommands,
+    Send,
+    opened,
+    repair_host,
+)
+from reprise.cluster.worlds.linux.guard import Guard
+from reprise.cluster.worlds.linux.repair_journal import Change, ChangeLog
+from reprise.cluster.worlds.real_time.event_loop import ending_nodes
+from reprise.cluster.worlds.system.programs import missing_program, search_path, version_of, which
+from reprise.cluster.worlds.world import STRIKE_TIMEOUT_S, DiskCrash, DiskFault, Limits
 
 _INSTALL_TIMEOUT_S = 600.0
 _APT_OPTIONS = """

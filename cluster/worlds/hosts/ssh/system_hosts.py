@@ -17,23 +17,28 @@ from typing import Any
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.effects import DiskCounts
-from cluster.node_names import OWN
-from cluster.worlds.assertion_writes import MOUNTED_FILE, RECORD, Write, take_record
-from cluster.worlds.disks.mounted.messages import LostWork
-from cluster.worlds.disks.mounted.power_disk import NameRule
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.ssh.addresses import SshAccess
-from cluster.worlds.hosts.ssh.agent_client import AgentClient
-from cluster.worlds.hosts.ssh.agent_messages import FileChunk, NodeExit, ProgramEnd, SystemOrder
-from cluster.worlds.hosts.ssh.agent_pool import Listener, check_reach, on_each, open_agents
-from cluster.worlds.hosts.ssh.clock_alignment import HostClock
-from cluster.worlds.hosts.ssh.node_commands import DISK
-from cluster.worlds.network.packet_queue import report_gap
-from cluster.worlds.real_time.event_loop import is_set_within
-from cluster.worlds.system.programs import portable
-from cluster.worlds.world import DiskCrash, DiskFault, Limits, LinkFault
+from reprise.cluster.decoding import prepared
+from reprise.cluster.effects import DiskCounts
+from reprise.cluster.node_names import OWN
+from reprise.cluster.worlds.assertion_writes import MOUNTED_FILE, RECORD, Write, take_record
+from reprise.cluster.worlds.disks.mounted.messages import LostWork
+from reprise.cluster.worlds.disks.mounted.power_disk import NameRule
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
+from reprise.cluster.worlds.hosts.ssh.agent_client import AgentClient
+from reprise.cluster.worlds.hosts.ssh.agent_messages import (
+    FileChunk,
+    NodeExit,
+    ProgramEnd,
+    SystemOrder,
+)
+from reprise.cluster.worlds.hosts.ssh.agent_pool import Listener, check_reach, on_each, open_agents
+from reprise.cluster.worlds.hosts.ssh.clock_alignment import HostClock
+from reprise.cluster.worlds.hosts.ssh.node_commands import DISK
+from reprise.cluster.worlds.network.packet_queue import report_gap
+from reprise.cluster.worlds.real_time.event_loop import is_set_within
+from reprise.cluster.worlds.system.programs import portable
+from reprise.cluster.worlds.world import DiskCrash, DiskFault, Limits, LinkFault
 
 _INSTALL_TIMEOUT_S = 700.0
 

@@ -9,8 +9,8 @@ from __future__ import annotations
 
 from collections.abc import Callable
 
-from cluster.reference.client import NodeConnection
-from cluster.requests import Reply, Request, refused
+from reprise.cluster.reference.client import NodeConnection
+from reprise.cluster.requests import Reply, Request, refused
 
 
 class ContainerConnection:

@@ -15,11 +15,11 @@ import time
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from cluster.worlds.errors import UNKNOWN_EXIT, WorldFailed
-from cluster.worlds.hosts.docker.waits import DAEMON_S
-from cluster.worlds.linux import linux_calls
-from cluster.worlds.reference.docker.exit_status import exit_code_of
-from cluster.worlds.reference.processes.host import AwaitedProcess, ExitCallback
+from reprise.cluster.worlds.errors import UNKNOWN_EXIT, WorldFailed
+from reprise.cluster.worlds.hosts.docker.waits import DAEMON_S
+from reprise.cluster.worlds.linux import linux_calls
+from reprise.cluster.worlds.reference.docker.exit_status import exit_code_of
+from reprise.cluster.worlds.reference.processes.host import AwaitedProcess, ExitCallback
 
 if TYPE_CHECKING:
     from docker.models.containers import Container

@@ -19,12 +19,12 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from cluster.systems.compose.image_content import content_hash
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.docker.base import base_image, has_image, known_base
-from cluster.worlds.hosts.docker.command_output import output_of
-from cluster.worlds.hosts.docker.waits import await_image
-from cluster.worlds.hosts.docker.wheels import IMAGE, ImagePython, make_wheels, pins
+from reprise.cluster.systems.compose.image_content import content_hash
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.hosts.docker.base import base_image, has_image, known_base
+from reprise.cluster.worlds.hosts.docker.command_output import output_of
+from reprise.cluster.worlds.hosts.docker.waits import await_image
+from reprise.cluster.worlds.hosts.docker.wheels import IMAGE, ImagePython, make_wheels, pins
 
 if TYPE_CHECKING:
     from docker import DockerClient

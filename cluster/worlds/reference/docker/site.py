@@ -19,26 +19,26 @@ from zlib import crc32
 
 import msgspec
 
-from cluster.reference.node.process_config import Address, ProcessConfig
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.docker.cleanup import labels, remove_leftovers, remove_run
-from cluster.worlds.hosts.docker.daemon import (
+from reprise.cluster.reference.node.process_config import Address, ProcessConfig
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.hosts.docker.cleanup import labels, remove_leftovers, remove_run
+from reprise.cluster.worlds.hosts.docker.daemon import (
     connect,
     require_daemon_here,
     require_host,
     require_visible,
 )
-from cluster.worlds.hosts.docker.engine_paths import EnginePaths
-from cluster.worlds.hosts.docker.holders import interface_of, start_holder
-from cluster.worlds.hosts.docker.network import make_network
-from cluster.worlds.linux.repair_journal import ChangeLog, changes_directory, repair
-from cluster.worlds.network.faults import HostNetwork, NodeInterface
-from cluster.worlds.real_time.event_loop import NODES_END_S
-from cluster.worlds.reference.docker.container import ContainerProcess
-from cluster.worlds.reference.docker.image import USER_ID
-from cluster.worlds.reference.processes.disks import NodeDisk
-from cluster.worlds.reference.processes.host import ExitCallback, Host
-from cluster.worlds.reference.processes.same_host import DisksAndClocks
+from reprise.cluster.worlds.hosts.docker.engine_paths import EnginePaths
+from reprise.cluster.worlds.hosts.docker.holders import interface_of, start_holder
+from reprise.cluster.worlds.hosts.docker.network import make_network
+from reprise.cluster.worlds.linux.repair_journal import ChangeLog, changes_directory, repair
+from reprise.cluster.worlds.network.faults import HostNetwork, NodeInterface
+from reprise.cluster.worlds.real_time.event_loop import NODES_END_S
+from reprise.cluster.worlds.reference.docker.container import ContainerProcess
+from reprise.cluster.worlds.reference.docker.image import USER_ID
+from reprise.cluster.worlds.reference.processes.disks import NodeDisk
+from reprise.cluster.worlds.reference.processes.host import ExitCallback, Host
+from reprise.cluster.worlds.reference.processes.same_host import DisksAndClocks
 
 if TYPE_CHECKING:
     from docker import DockerClient
@@ -48,7 +48,7 @@ if TYPE_CHECKING:
 PORT = 7000
 _HOME = "/node"
 _COMMAND = (
-    f"exec python -m cluster.reference.node.main --config {_HOME}/config.json "
+    f"exec python -m reprise.cluster.reference.node.main --config {_HOME}/config.json "
     f">>{_HOME}/node.log 2>&1"
 )
 

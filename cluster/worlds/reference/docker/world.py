@@ -16,23 +16,23 @@ from typing import Any
 
 import msgspec
 
-from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.process_config import LinkCuts
-from cluster.trace import LIMIT_LIFTED
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.limits import GroupLimits, group_of
-from cluster.worlds.network.faults import HostNetwork
-from cluster.worlds.reference.docker.client_connection import ContainerConnection
-from cluster.worlds.reference.docker.image import USER_ID
-from cluster.worlds.reference.docker.site import DockerSite
-from cluster.worlds.reference.processes.host import ProcessHandle
-from cluster.worlds.reference.processes.same_host import (
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.reference.node.process_config import LinkCuts
+from reprise.cluster.trace import LIMIT_LIFTED
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.linux.limits import GroupLimits, group_of
+from reprise.cluster.worlds.network.faults import HostNetwork
+from reprise.cluster.worlds.reference.docker.client_connection import ContainerConnection
+from reprise.cluster.worlds.reference.docker.image import USER_ID
+from reprise.cluster.worlds.reference.docker.site import DockerSite
+from reprise.cluster.worlds.reference.processes.host import ProcessHandle
+from reprise.cluster.worlds.reference.processes.same_host import (
     DisksAndClocks,
     SameHostOptions,
     SameHostWorld,
 )
-from cluster.worlds.reference.processes.world import ProcessOptions
-from cluster.worlds.world import Limits, LinkFault
+from reprise.cluster.worlds.reference.processes.world import ProcessOptions
+from reprise.cluster.worlds.world import Limits, LinkFault
 
 
 class DockerOptions(SameHostOptions, frozen=True, kw_only=True):

@@ -11,7 +11,7 @@ from __future__ import annotations
 import socket
 from collections.abc import Sequence
 
-from cluster.reference.node.process_config import Address
+from reprise.cluster.reference.node.process_config import Address
 
 HOST = "127.0.0.1"
 

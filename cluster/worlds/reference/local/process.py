@@ -12,17 +12,16 @@ from collections.abc import Mapping
 from contextlib import suppress
 from pathlib import Path
 
-from cluster import reference
-from cluster.python_path import module_path
-from cluster.worlds.linux import linux_calls
-from cluster.worlds.reference.processes.host import AwaitedProcess, ExitCallback
+from reprise.cluster import reference
+from reprise.cluster.python_path import module_path
+from reprise.cluster.worlds.linux import linux_calls
+from reprise.cluster.worlds.reference.processes.host import AwaitedProcess, ExitCallback
 
 _KILLED_S = 5.0
 
 
 class NodeProcess(AwaitedProcess):
-    """A running ``python -m cluster.reference.node.main``, in its own process group so that Ctrl-C
-    does not reach it.
+    """A node's process, in its own process group so that Ctrl-C does not reach it.
 
     Implements `cluster.worlds.reference.processes.host.ProcessHandle`.
     """
@@ -37,7 +36,13 @@ class NodeProcess(AwaitedProcess):
         super().__init__(ended)
         with log.open("ab") as output:
             self._popen = subprocess.Popen(
-                [sys.executable, "-m", "cluster.reference.node.main", "--config", str(config)],
+                [
+                    sys.executable,
+                    "-m",
+                    "reprise.cluster.reference.node.main",
+                    "--config",
+                    str(config),
+                ],
                 stdin=subprocess.DEVNULL,
                 stdout=output,
                 stderr=output,

@@ -12,13 +12,13 @@ from typing import Any
 
 import msgspec
 
-from cluster.reference.node.process_config import Address, ProcessConfig
-from cluster.worlds.linux.cleanup import ProcessList, end_leftovers, runtime_directory
-from cluster.worlds.reference.local.ports import HOST, HeldPorts
-from cluster.worlds.reference.local.process import NodeProcess
-from cluster.worlds.reference.processes.disks import NodeDisk
-from cluster.worlds.reference.processes.host import ExitCallback, Host
-from cluster.worlds.reference.processes.same_host import DisksAndClocks
+from reprise.cluster.reference.node.process_config import Address, ProcessConfig
+from reprise.cluster.worlds.linux.cleanup import ProcessList, end_leftovers, runtime_directory
+from reprise.cluster.worlds.reference.local.ports import HOST, HeldPorts
+from reprise.cluster.worlds.reference.local.process import NodeProcess
+from reprise.cluster.worlds.reference.processes.disks import NodeDisk
+from reprise.cluster.worlds.reference.processes.host import ExitCallback, Host
+from reprise.cluster.worlds.reference.processes.same_host import DisksAndClocks
 
 
 class LocalSite:

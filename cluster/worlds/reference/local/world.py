@@ -11,9 +11,9 @@ from __future__ import annotations
 from collections.abc import Sequence
 from pathlib import Path
 
-from cluster.reference.node.config import NodeConfig
-from cluster.worlds.reference.local.site import LocalSite
-from cluster.worlds.reference.processes.same_host import (
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.worlds.reference.local.site import LocalSite
+from reprise.cluster.worlds.reference.processes.same_host import (
     DisksAndClocks,
     SameHostOptions,
     SameHostWorld,

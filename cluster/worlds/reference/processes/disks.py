@@ -17,14 +17,14 @@ from typing import Any
 
 import msgspec
 
-from cluster.reference.node.dump import dump_disk
-from cluster.reference.node.process_config import ProcessConfig
-from cluster.reference.storage.real_disk import RealDisk
-from cluster.worlds.disks.mounted.device import DeviceFault
-from cluster.worlds.disks.mounted.power_disk import PowerDisk
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.reference.processes.ledgers import LedgerFile
-from cluster.worlds.world import DiskFault
+from reprise.cluster.reference.node.dump import dump_disk
+from reprise.cluster.reference.node.process_config import ProcessConfig
+from reprise.cluster.reference.storage.real_disk import RealDisk
+from reprise.cluster.worlds.disks.mounted.device import DeviceFault
+from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.reference.processes.ledgers import LedgerFile
+from reprise.cluster.worlds.world import DiskFault
 
 
 class MountedDisks:

@@ -14,8 +14,8 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Any, Protocol
 
-from cluster.reference.node.process_config import Address, ProcessConfig
-from cluster.worlds.real_time.event_loop import is_set_within
+from reprise.cluster.reference.node.process_config import Address, ProcessConfig
+from reprise.cluster.worlds.real_time.event_loop import is_set_within
 
 ExitCallback = Callable[[int, int], None]
 """Called once in the event loop when a process has ended, with exit code (-9: killed by signal 9)

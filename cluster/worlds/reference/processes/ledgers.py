@@ -14,10 +14,10 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.ledger import LedgerPart
-from cluster.worlds.disks.mounted.power_disk import PowerDisk
-from cluster.worlds.file_tree import entries_below
+from reprise.cluster.decoding import prepared
+from reprise.cluster.ledger import LedgerPart
+from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
+from reprise.cluster.worlds.file_tree import entries_below
 
 
 class LedgerFile:

@@ -7,11 +7,11 @@ import signal
 from pathlib import Path
 from typing import Any
 
-from cluster.reference.client import NodeConnection
-from cluster.reference.node.replica import NodeHalted
-from cluster.requests import CrashOrder
-from cluster.worlds.log_tail import log_tail
-from cluster.worlds.reference.processes.host import ProcessHandle
+from reprise.cluster.reference.client import NodeConnection
+from reprise.cluster.reference.node.replica import NodeHalted
+from reprise.cluster.requests import CrashOrder
+from reprise.cluster.worlds.log_tail import log_tail
+from reprise.cluster.worlds.reference.processes.host import ProcessHandle
 
 
 class NodeRecord:

@@ -16,19 +16,19 @@ from typing import Any
 
 import msgspec
 
-from cluster.ledger import LedgerPart, LedgerRecord
-from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.key_file import KEY_VARIABLE
-from cluster.trace import LIMIT_LIFTED
-from cluster.worlds.damage import require_stopped
-from cluster.worlds.disks.data_directories import DataDirectories
-from cluster.worlds.disks.failing_disks import FailingDisks
-from cluster.worlds.linux.limits import limit_open_files
-from cluster.worlds.reference.processes.disks import MountedDisks, NodeDisk
-from cluster.worlds.reference.processes.host import ProcessHandle, Site
-from cluster.worlds.reference.processes.wall_clocks import WallClocks
-from cluster.worlds.reference.processes.world import ProcessOptions, ProcessWorld
-from cluster.worlds.world import DiskFault, FileDamage, Limits
+from reprise.cluster.ledger import LedgerPart, LedgerRecord
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.reference.node.key_file import KEY_VARIABLE
+from reprise.cluster.trace import LIMIT_LIFTED
+from reprise.cluster.worlds.damage import require_stopped
+from reprise.cluster.worlds.disks.data_directories import DataDirectories
+from reprise.cluster.worlds.disks.failing_disks import FailingDisks
+from reprise.cluster.worlds.linux.limits import limit_open_files
+from reprise.cluster.worlds.reference.processes.disks import MountedDisks, NodeDisk
+from reprise.cluster.worlds.reference.processes.host import ProcessHandle, Site
+from reprise.cluster.worlds.reference.processes.wall_clocks import WallClocks
+from reprise.cluster.worlds.reference.processes.world import ProcessOptions, ProcessWorld
+from reprise.cluster.worlds.world import DiskFault, FileDamage, Limits
 
 
 class SameHostOptions(ProcessOptions, frozen=True, kw_only=True):

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.trace import Applied, Event
+from reprise.cluster.decoding import prepared
+from reprise.cluster.trace import Applied, Event
 
 _decoder: msgspec.json.Decoder[Event] = msgspec.json.Decoder(prepared(Event))
 

@@ -10,9 +10,9 @@ import shutil
 from collections.abc import Mapping
 from pathlib import Path
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.cleanup import lists_directory
-from cluster.worlds.linux.clock_library import ClockFile, built_library, environment
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.linux.cleanup import lists_directory
+from reprise.cluster.worlds.linux.clock_library import ClockFile, built_library, environment
 
 
 class WallClocks:

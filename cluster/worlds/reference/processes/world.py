@@ -24,22 +24,27 @@ from typing import Any
 
 import msgspec
 
-from cluster.ledger import LedgerPart
-from cluster.reference.client import NodeConnection
-from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.crash_points import check_order
-from cluster.reference.node.process_config import LinkCuts, ProcessConfig
-from cluster.requests import CrashOrder, Reply, Request
-from cluster.trace import DRIFT_ENDED, Armed, Event, Fault, HitPoint, Stopped
-from cluster.worlds.errors import UNKNOWN_EXIT, WorldFailed, how_to_wait_longer, unknown_exit
-from cluster.worlds.linux.machine_speed import slowness
-from cluster.worlds.log_excerpt import log_excerpt
-from cluster.worlds.real_time.event_loop import ending_nodes
-from cluster.worlds.real_time.fault_times import FaultTimeline
-from cluster.worlds.reference.processes.host import Host, ProcessHandle, Site
-from cluster.worlds.reference.processes.node import NodeRecord, exit_cause
-from cluster.worlds.reference.processes.trace_reader import TraceReader
-from cluster.worlds.world import Connection, LinkFault
+from reprise.cluster.ledger import LedgerPart
+from reprise.cluster.reference.client import NodeConnection
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.reference.node.crash_points import check_order
+from reprise.cluster.reference.node.process_config import LinkCuts, ProcessConfig
+from reprise.cluster.requests import CrashOrder, Reply, Request
+from reprise.cluster.trace import DRIFT_ENDED, Armed, Event, Fault, HitPoint, Stopped
+from reprise.cluster.worlds.errors import (
+    UNKNOWN_EXIT,
+    WorldFailed,
+    how_to_wait_longer,
+    unknown_exit,
+)
+from reprise.cluster.worlds.linux.machine_speed import slowness
+from reprise.cluster.worlds.log_excerpt import log_excerpt
+from reprise.cluster.worlds.real_time.event_loop import ending_nodes
+from reprise.cluster.worlds.real_time.fault_times import FaultTimeline
+from reprise.cluster.worlds.reference.processes.host import Host, ProcessHandle, Site
+from reprise.cluster.worlds.reference.processes.node import NodeRecord, exit_cause
+from reprise.cluster.worlds.reference.processes.trace_reader import TraceReader
+from reprise.cluster.worlds.world import Connection, LinkFault
 
 _SECOND_NS = 1_000_000_000
 _ADMIN_TIMEOUT_NS = 1 * _SECOND_NS
@@ -66,7 +71,7 @@ class ProcessOptions(msgspec.Struct, frozen=True, kw_only=True):
     """The clocks of the run and of its nodes go so many times slower than the machine's. That
     stretches every timeout, rate and limit alike. Only for nodes on this machine.
     """
-    parts: tuple[str, ...] = ("cluster.reference.machine.components", "Components")
+    parts: tuple[str, ...] = ("reprise.cluster.reference.machine.components", "Components")
     """Module, callable and arguments that create the replica's `Components`
     (see `ProcessConfig`).
     """

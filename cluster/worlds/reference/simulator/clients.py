@@ -8,13 +8,13 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from cluster.reference.node.node import Node
-from cluster.requests import Reply, Request, refused, unknown
-from cluster.worlds.reference.simulator.kernel import Future, Kernel
-from cluster.worlds.reference.simulator.network import Network
-from cluster.worlds.reference.simulator.node_slot import NodeSlot
-from cluster.worlds.reference.simulator.recorder import Recorder
-from cluster.worlds.reference.simulator.scheduler import Scheduler
+from reprise.cluster.reference.node.node import Node
+from reprise.cluster.requests import Reply, Request, refused, unknown
+from reprise.cluster.worlds.reference.simulator.kernel import Future, Kernel
+from reprise.cluster.worlds.reference.simulator.network import Network
+from reprise.cluster.worlds.reference.simulator.node_slot import NodeSlot
+from reprise.cluster.worlds.reference.simulator.recorder import Recorder
+from reprise.cluster.worlds.reference.simulator.scheduler import Scheduler
 
 CLIENT = "client"
 

@@ -19,9 +19,9 @@ from itertools import chain, combinations
 
 import msgspec
 
-from cluster.reference.storage.disk import Disk
-from cluster.reference.storage.sim_disk import SimDisk
-from cluster.reference.storage.sim_tree import Inode
+from reprise.cluster.reference.storage.disk import Disk
+from reprise.cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.reference.storage.sim_tree import Inode
 
 DEVIATIONS_MAX = 2
 """If not all images are generated, those with up to this many choices kept or lost come first."""

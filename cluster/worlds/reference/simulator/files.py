@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 
-from cluster.reference.storage.sim_disk import SimDisk
-from cluster.worlds.reference.simulator.node_slot import NodeSlot
+from reprise.cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.worlds.reference.simulator.node_slot import NodeSlot
 
 
 class SimTree:

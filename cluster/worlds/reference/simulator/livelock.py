@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable
 
-from cluster.worlds.reference.simulator.kernel import Kernel
+from reprise.cluster.worlds.reference.simulator.kernel import Kernel
 
 CHECK_EVERY = 10_000
 """Events of the kernel between two checks."""

@@ -13,7 +13,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from cluster.worlds.tape import FRACTION_STEPS, Stream, Tape
+from reprise.cluster.worlds.tape import FRACTION_STEPS, Stream, Tape
 
 _MS = 1_000_000
 

@@ -8,11 +8,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from cluster.reference.node.clock import NodeClock, WallClock
-from cluster.reference.node.node import Node
-from cluster.reference.storage.sim_disk import SimDisk
-from cluster.requests import CrashOrder, Reply
-from cluster.worlds.reference.simulator.kernel import Future
+from reprise.cluster.reference.node.clock import NodeClock, WallClock
+from reprise.cluster.reference.node.node import Node
+from reprise.cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.requests import CrashOrder, Reply
+from reprise.cluster.worlds.reference.simulator.kernel import Future
 
 NEVER_NS = 1 << 63
 

@@ -9,13 +9,13 @@ from __future__ import annotations
 
 from typing import Any, Protocol
 
-from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.replica import Outbox
-from cluster.reference.raft.messages import Message
-from cluster.reference.storage.sim_disk import SimDisk
-from cluster.requests import Reply
-from cluster.worlds.reference.simulator.node_slot import NodeSlot
-from cluster.worlds.reference.simulator.world import SimWorld
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.reference.node.replica import Outbox
+from reprise.cluster.reference.raft.messages import Message
+from reprise.cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.requests import Reply
+from reprise.cluster.worlds.reference.simulator.node_slot import NodeSlot
+from reprise.cluster.worlds.reference.simulator.world import SimWorld
 
 
 class WorldObserver(Protocol):

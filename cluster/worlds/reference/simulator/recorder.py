@@ -11,9 +11,9 @@ from hashlib import blake2b
 
 import msgspec
 
-from cluster.trace import Applied, Event, Fault, with_first_words
-from cluster.worlds.reference.simulator.kernel import Kernel
-from cluster.worlds.reference.simulator.node_slot import NodeSlot
+from reprise.cluster.trace import Applied, Event, Fault, with_first_words
+from reprise.cluster.worlds.reference.simulator.kernel import Kernel
+from reprise.cluster.worlds.reference.simulator.node_slot import NodeSlot
 
 _stamp = msgspec.structs.force_setattr
 

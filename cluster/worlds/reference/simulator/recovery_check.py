@@ -10,15 +10,15 @@ from typing import Any
 
 import msgspec
 
-from cluster.reference.machine.components import Components
-from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.fatal_errors import REFUSALS
-from cluster.reference.node.key_guards import KeySource
-from cluster.reference.node.node import Node
-from cluster.reference.node.replica import NodeHalted
-from cluster.reference.raft.messages import Message
-from cluster.reference.storage.sim_disk import SimDisk
-from cluster.requests import CrashOrder, Reply
+from reprise.cluster.reference.machine.components import Components
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.reference.node.fatal_errors import REFUSALS
+from reprise.cluster.reference.node.key_guards import KeySource
+from reprise.cluster.reference.node.node import Node
+from reprise.cluster.reference.node.replica import NodeHalted
+from reprise.cluster.reference.raft.messages import Message
+from reprise.cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.requests import CrashOrder, Reply
 
 
 class RecoveryResult(msgspec.Struct, frozen=True, kw_only=True):

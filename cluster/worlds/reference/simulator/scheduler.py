@@ -12,16 +12,16 @@ from collections.abc import Callable
 from traceback import walk_tb
 from typing import Any
 
-from cluster.reference.node.fatal_errors import EXIT_MISTAKE, REFUSALS
-from cluster.reference.node.node import Node
-from cluster.reference.node.replica import NodeHalted
-from cluster.reference.probe import Crash
-from cluster.reference.raft.messages import Message
-from cluster.trace import Stopped
-from cluster.worlds.reference.simulator.kernel import Kernel
-from cluster.worlds.reference.simulator.network import Network
-from cluster.worlds.reference.simulator.node_slot import NodeSlot
-from cluster.worlds.reference.simulator.recorder import Recorder
+from reprise.cluster.reference.node.fatal_errors import EXIT_MISTAKE, REFUSALS
+from reprise.cluster.reference.node.node import Node
+from reprise.cluster.reference.node.replica import NodeHalted
+from reprise.cluster.reference.probe import Crash
+from reprise.cluster.reference.raft.messages import Message
+from reprise.cluster.trace import Stopped
+from reprise.cluster.worlds.reference.simulator.kernel import Kernel
+from reprise.cluster.worlds.reference.simulator.network import Network
+from reprise.cluster.worlds.reference.simulator.node_slot import NodeSlot
+from reprise.cluster.worlds.reference.simulator.recorder import Recorder
 
 
 class DebuggerQuit(KeyboardInterrupt):
@@ -173,8 +173,8 @@ def _function_of_the_node(error: Exception) -> str:
     function = ""
     for frame, _ in walk_tb(error.__traceback__):
         module = frame.f_globals.get("__name__", "")
-        if module.startswith("cluster.reference."):
+        if module.startswith("reprise.cluster.reference."):
             function = frame.f_code.co_name
-        elif module.startswith(("cluster.worlds.", "harness.")):
+        elif module.startswith(("reprise.cluster.worlds.", "reprise.harness.")):
             function = ""
     return function

@@ -13,31 +13,31 @@ from typing import Any
 
 import msgspec
 
-from cluster.entry_writes import EntryWrites
-from cluster.reference.machine.components import Components
-from cluster.reference.node.clock import NodeClock, WallClock
-from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.crash_points import check_order
-from cluster.reference.node.dump import dump_disk
-from cluster.reference.node.node import Node
-from cluster.reference.node.replica import Outbox
-from cluster.reference.probe import Crash
-from cluster.reference.raft.messages import Message
-from cluster.reference.storage.sim_disk import SimDisk
-from cluster.reference.storage.sim_faults import Rule
-from cluster.requests import CrashOrder, Reply
-from cluster.trace import DRIFT_ENDED, Armed, Event, Fault
-from cluster.worlds.damage import Damager, require_stopped
-from cluster.worlds.reference.simulator.clients import CLIENT, Clients, SimConnection
-from cluster.worlds.reference.simulator.files import SimTree
-from cluster.worlds.reference.simulator.kernel import Future, Kernel, SimMailbox
-from cluster.worlds.reference.simulator.livelock import LivelockGuard
-from cluster.worlds.reference.simulator.network import LinkModel, Network
-from cluster.worlds.reference.simulator.node_slot import NodeSlot
-from cluster.worlds.reference.simulator.recorder import Recorder
-from cluster.worlds.reference.simulator.scheduler import Scheduler
-from cluster.worlds.tape import Tape
-from cluster.worlds.world import DiskError, DiskFault, FileDamage, LinkFault
+from reprise.cluster.entry_writes import EntryWrites
+from reprise.cluster.reference.machine.components import Components
+from reprise.cluster.reference.node.clock import NodeClock, WallClock
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.reference.node.crash_points import check_order
+from reprise.cluster.reference.node.dump import dump_disk
+from reprise.cluster.reference.node.node import Node
+from reprise.cluster.reference.node.replica import Outbox
+from reprise.cluster.reference.probe import Crash
+from reprise.cluster.reference.raft.messages import Message
+from reprise.cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.reference.storage.sim_faults import Rule
+from reprise.cluster.requests import CrashOrder, Reply
+from reprise.cluster.trace import DRIFT_ENDED, Armed, Event, Fault
+from reprise.cluster.worlds.damage import Damager, require_stopped
+from reprise.cluster.worlds.reference.simulator.clients import CLIENT, Clients, SimConnection
+from reprise.cluster.worlds.reference.simulator.files import SimTree
+from reprise.cluster.worlds.reference.simulator.kernel import Future, Kernel, SimMailbox
+from reprise.cluster.worlds.reference.simulator.livelock import LivelockGuard
+from reprise.cluster.worlds.reference.simulator.network import LinkModel, Network
+from reprise.cluster.worlds.reference.simulator.node_slot import NodeSlot
+from reprise.cluster.worlds.reference.simulator.recorder import Recorder
+from reprise.cluster.worlds.reference.simulator.scheduler import Scheduler
+from reprise.cluster.worlds.tape import Tape
+from reprise.cluster.worlds.world import DiskError, DiskFault, FileDamage, LinkFault
 
 _MS = 1_000_000
 EPOCH_NS = 1_577_836_800_000_000_000

@@ -17,29 +17,35 @@ from typing import Any
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.reference.node.process_config import ProcessConfig
-from cluster.worlds.disks.data_directories import DataDirectories
-from cluster.worlds.disks.directory_tree import DirectoryTree
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.ssh.agent_messages import (
+from reprise.cluster.decoding import prepared
+from reprise.cluster.reference.node.process_config import ProcessConfig
+from reprise.cluster.worlds.disks.data_directories import DataDirectories
+from reprise.cluster.worlds.disks.directory_tree import DirectoryTree
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.hosts.ssh.agent_messages import (
     FileChunk,
     NodeExit,
     OpenedNode,
     OpenOrder,
 )
-from cluster.worlds.hosts.ssh.file_follower import FileFollower
-from cluster.worlds.hosts.ssh.host_commands import HostCommands
-from cluster.worlds.hosts.ssh.node_commands import DISK, NodeCommands, Send, opened, repair_host
-from cluster.worlds.linux.archives import unpack
-from cluster.worlds.linux.control_group import ControlGroup
-from cluster.worlds.linux.guard import Guard
-from cluster.worlds.linux.limits import limit_open_files
-from cluster.worlds.reference.local.process import NodeProcess
-from cluster.worlds.reference.local.site import LocalSite
-from cluster.worlds.reference.processes.host import Host
-from cluster.worlds.reference.processes.same_host import DisksAndClocks, SameHostOptions
-from cluster.worlds.world import DiskFault, FileDamage, Limits
+from reprise.cluster.worlds.hosts.ssh.file_follower import FileFollower
+from reprise.cluster.worlds.hosts.ssh.host_commands import HostCommands
+from reprise.cluster.worlds.hosts.ssh.node_commands import (
+    DISK,
+    NodeCommands,
+    Send,
+    opened,
+    repair_host,
+)
+from reprise.cluster.worlds.linux.archives import unpack
+from reprise.cluster.worlds.linux.control_group import ControlGroup
+from reprise.cluster.worlds.linux.guard import Guard
+from reprise.cluster.worlds.linux.limits import limit_open_files
+from reprise.cluster.worlds.reference.local.process import NodeProcess
+from reprise.cluster.worlds.reference.local.site import LocalSite
+from reprise.cluster.worlds.reference.processes.host import Host
+from reprise.cluster.worlds.reference.processes.same_host import DisksAndClocks, SameHostOptions
+from reprise.cluster.worlds.world import DiskFault, FileDamage, Limits
 
 
 class AgentCommands(NodeCommands, HostCommands):

@@ -17,12 +17,12 @@ from typing import Any
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.reference.node.process_config import Address, ProcessConfig
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.ssh.addresses import SshAccess
-from cluster.worlds.hosts.ssh.agent_client import AgentClient
-from cluster.worlds.hosts.ssh.agent_messages import (
+from reprise.cluster.decoding import prepared
+from reprise.cluster.reference.node.process_config import Address, ProcessConfig
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
+from reprise.cluster.worlds.hosts.ssh.agent_client import AgentClient
+from reprise.cluster.worlds.hosts.ssh.agent_messages import (
     FileChunk,
     HostAbilities,
     NodeExit,
@@ -30,7 +30,7 @@ from cluster.worlds.hosts.ssh.agent_messages import (
     OpenOrder,
     ProgramEnd,
 )
-from cluster.worlds.hosts.ssh.agent_pool import (
+from reprise.cluster.worlds.hosts.ssh.agent_pool import (
     Listener,
     check_reach,
     examined,
@@ -38,11 +38,11 @@ from cluster.worlds.hosts.ssh.agent_pool import (
     on_each,
     open_agents,
 )
-from cluster.worlds.hosts.ssh.clock_alignment import HostClock, Translator
-from cluster.worlds.hosts.ssh.host_commands import boot
-from cluster.worlds.hosts.ssh.node_commands import DISK
-from cluster.worlds.reference.processes.host import AwaitedProcess, Host
-from cluster.worlds.reference.processes.host import ExitCallback as OnExit
+from reprise.cluster.worlds.hosts.ssh.clock_alignment import HostClock, Translator
+from reprise.cluster.worlds.hosts.ssh.host_commands import boot
+from reprise.cluster.worlds.hosts.ssh.node_commands import DISK
+from reprise.cluster.worlds.reference.processes.host import AwaitedProcess, Host
+from reprise.cluster.worlds.reference.processes.host import ExitCallback as OnExit
 
 _LOG = "node.log"
 _TRACE = "trace.jsonl"

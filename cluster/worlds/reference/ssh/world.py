@@ -16,16 +16,16 @@ from typing import Any
 
 import msgspec
 
-from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.process_config import LinkCuts
-from cluster.trace import LIMIT_LIFTED
-from cluster.worlds.damage import require_stopped
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.hosts.ssh.addresses import SshAccess
-from cluster.worlds.network.packet_queue import report_gap
-from cluster.worlds.reference.processes.world import ProcessOptions, ProcessWorld
-from cluster.worlds.reference.ssh.site import SshHost, SshSite
-from cluster.worlds.world import DiskFault, FileDamage, Limits, LinkFault
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.reference.node.process_config import LinkCuts
+from reprise.cluster.trace import LIMIT_LIFTED
+from reprise.cluster.worlds.damage import require_stopped
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
+from reprise.cluster.worlds.network.packet_queue import report_gap
+from reprise.cluster.worlds.reference.processes.world import ProcessOptions, ProcessWorld
+from reprise.cluster.worlds.reference.ssh.site import SshHost, SshSite
+from reprise.cluster.worlds.world import DiskFault, FileDamage, Limits, LinkFault
 
 
 class SshOptions(ProcessOptions, frozen=True, kw_only=True):

@@ -11,10 +11,10 @@ from collections import defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
-from harness.checkers.masked_signatures import reads_as
-from harness.checkers.signature import BEFORE_MESSAGE, EXPLORE, Cause, with_place
-from harness.records.accept_file import AcceptFile, entry_in
-from harness.records.crash_causes import CAUSE_KINDS, KINDS_OF_A_CRASH, CrashCause
+from reprise.harness.checkers.masked_signatures import reads_as
+from reprise.harness.checkers.signature import BEFORE_MESSAGE, EXPLORE, Cause, with_place
+from reprise.harness.records.accept_file import AcceptFile, entry_in
+from reprise.harness.records.crash_causes import CAUSE_KINDS, KINDS_OF_A_CRASH, CrashCause
 
 _HEAD = "# Known causes, which do not fail `reprise explore --accept`."
 

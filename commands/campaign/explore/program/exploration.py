@@ -13,9 +13,9 @@ from typing import Any
 
 import msgspec
 
-from cluster.ledger import legible
-from cluster.masking.in_force import masked
-from cluster.worlds.disks.crash_images.crash_states import (
+from reprise.cluster.ledger import legible
+from reprise.cluster.masking.in_force import masked
+from reprise.cluster.worlds.disks.crash_images.crash_states import (
     Candidate,
     all_or_nothing,
     basic_states,
@@ -25,29 +25,29 @@ from cluster.worlds.disks.crash_images.crash_states import (
     in_turns,
     torn_writes,
 )
-from cluster.worlds.disks.crash_images.image_files import opened_disk
-from cluster.worlds.disks.crash_images.losses import CrashState
-from cluster.worlds.disks.crash_images.replayed_disk import UNSYNCED_MAX, ReplayedDisk
-from cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN, Fault
-from cluster.worlds.disks.recording.calls import COPY_ACROSS, UNLIKE_EXT4
-from cluster.worlds.disks.recording.source_lines import SourceLines, missing_tools
-from cluster.worlds.masked_folder import RunSecrets
-from commands.campaign.explore.callers import Callers
-from commands.campaign.explore.cause_stories import Stories
-from commands.campaign.explore.causes import find_causes
-from commands.campaign.explore.checked_states import CheckedStates
-from commands.campaign.explore.program.accepted import (
+from reprise.cluster.worlds.disks.crash_images.image_files import opened_disk
+from reprise.cluster.worlds.disks.crash_images.losses import CrashState
+from reprise.cluster.worlds.disks.crash_images.replayed_disk import UNSYNCED_MAX, ReplayedDisk
+from reprise.cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN, Fault
+from reprise.cluster.worlds.disks.recording.calls import COPY_ACROSS, UNLIKE_EXT4
+from reprise.cluster.worlds.disks.recording.source_lines import SourceLines, missing_tools
+from reprise.cluster.worlds.masked_folder import RunSecrets
+from reprise.commands.campaign.explore.callers import Callers
+from reprise.commands.campaign.explore.cause_stories import Stories
+from reprise.commands.campaign.explore.causes import find_causes
+from reprise.commands.campaign.explore.checked_states import CheckedStates
+from reprise.commands.campaign.explore.program.accepted import (
     Accepted,
     complete_entries,
     one_for_each_entry,
 )
-from commands.campaign.explore.program.first_run import TRACED, FirstRun
-from commands.campaign.explore.program.step_secrets import without_values
-from commands.campaign.explore.program.steps import Steps, words_for
-from commands.campaign.explore.program.trials import Trial, Trials
-from commands.campaign.explore.program.workers import Workers
-from commands.campaign.explore.program.workplace import new_place
-from harness.records.crash_causes import (
+from reprise.commands.campaign.explore.program.first_run import TRACED, FirstRun
+from reprise.commands.campaign.explore.program.step_secrets import without_values
+from reprise.commands.campaign.explore.program.steps import Steps, words_for
+from reprise.commands.campaign.explore.program.trials import Trial, Trials
+from reprise.commands.campaign.explore.program.workers import Workers
+from reprise.commands.campaign.explore.program.workplace import new_place
+from reprise.harness.records.crash_causes import (
     FOR_LACK_OF_TIME,
     NO_RECOVERY,
     UNDAMAGED,
@@ -166,7 +166,7 @@ class Explorer:
     def _mask_passwords_of_files(self, first: FirstRun, secrets: RunSecrets) -> None:
         """Only the first run tells which files of the user take part."""
         # Imported this late, because every module makes each fork of a check slower.
-        from commands.campaign.explore.program import stored_causes  # noqa: PLC0415 - see above
+        from reprise.commands.campaign.explore.program import stored_causes  # noqa: PLC0415 - see above
 
         steps, scratch = self._request.steps, self._folder / "scratch"
         secrets.add(stored_causes.secrets_in_files(steps, first.sources, scratch))
@@ -481,7 +481,7 @@ class Explorer:
             self._stored(cause).write(Path(cause.image))
         if folders := [Path(cause.image) for cause in result.causes]:
             # Imported this late, because every module makes each fork of a check slower.
-            from commands.campaign.explore.program import stored_causes  # noqa: PLC0415 - see above
+            from reprise.commands.campaign.explore.program import stored_causes  # noqa: PLC0415 - see above
 
             shared = self._folder / "scratch" / "shared"
             end = CrashState(len(first.recording.operations))

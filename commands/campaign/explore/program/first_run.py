@@ -10,15 +10,15 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.worlds.disks.crash_images.image_files import differences, opened_disk
-from cluster.worlds.disks.crash_images.losses import CrashState, Image, image_of
-from cluster.worlds.disks.recorded_operations import Recording, TooLong
-from cluster.worlds.disks.recording.accesses import Accesses
-from cluster.worlds.disks.recording.calls import COPY_ACROSS, CURES, MOVE_ACROSS
-from commands.campaign.explore.program.late_imports import import_all, noting_imports
-from commands.campaign.explore.program.steps import Steps, filled
-from commands.campaign.explore.program.workplace import Ending, Workplace
-from harness.errors import UserMistake
+from reprise.cluster.worlds.disks.crash_images.image_files import differences, opened_disk
+from reprise.cluster.worlds.disks.crash_images.losses import CrashState, Image, image_of
+from reprise.cluster.worlds.disks.recorded_operations import Recording, TooLong
+from reprise.cluster.worlds.disks.recording.accesses import Accesses
+from reprise.cluster.worlds.disks.recording.calls import COPY_ACROSS, CURES, MOVE_ACROSS
+from reprise.commands.campaign.explore.program.late_imports import import_all, noting_imports
+from reprise.commands.campaign.explore.program.steps import Steps, filled
+from reprise.commands.campaign.explore.program.workplace import Ending, Workplace
+from reprise.harness.errors import UserMistake
 
 SLOWER, HANG_MIN_S = 20, 10.0
 """A step hangs if it takes so many times longer than without a crash, and at least so long."""

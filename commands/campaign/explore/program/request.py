@@ -10,12 +10,12 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.command_name import CALLED, stored_command
-from cluster.worlds.platforms import CONTROL_INSTEAD, linux_obstacle
-from commands.campaign.explore.program.accepted import Accepted
-from commands.campaign.explore.program.exploration import Request
-from commands.campaign.explore.program.steps import Step, Steps, words_for
-from harness.errors import UserMistake
+from reprise.cluster.command_name import CALLED, stored_command
+from reprise.cluster.worlds.platforms import CONTROL_INSTEAD, linux_obstacle
+from reprise.commands.campaign.explore.program.accepted import Accepted
+from reprise.commands.campaign.explore.program.exploration import Request
+from reprise.commands.campaign.explore.program.steps import Step, Steps, words_for
+from reprise.harness.errors import UserMistake
 
 BUDGET_S: Final = 120.0
 _DISK_RULES: Final = ("ext4", "posix")

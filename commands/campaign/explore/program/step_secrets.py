@@ -5,14 +5,14 @@ from __future__ import annotations
 import os
 import re
 
-from cluster.masking.in_force import masked
-from cluster.masking.mask import STARS, Secrets
-from cluster.masking.recognition import passwords_of
-from cluster.masking.variables import is_public
-from cluster.masking.written import passwords_written_in
-from cluster.systems.secrets_around import secrets_around
-from commands.campaign.explore.program.steps import Steps
-from harness.errors import UserMistake
+from reprise.cluster.masking.in_force import masked
+from reprise.cluster.masking.mask import STARS, Secrets
+from reprise.cluster.masking.recognition import passwords_of
+from reprise.cluster.masking.variables import is_public
+from reprise.cluster.masking.written import passwords_written_in
+from reprise.cluster.systems.secrets_around import secrets_around
+from reprise.commands.campaign.explore.program.steps import Steps
+from reprise.harness.errors import UserMistake
 
 _TYPED = "REPRISE_SECRET_CHECK"
 _REFERENCE = re.compile(r"\{variable:([^{}]+)\}")

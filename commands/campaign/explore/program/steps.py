@@ -16,8 +16,8 @@ from typing import Any, NoReturn
 
 import msgspec
 
-from cluster.worlds.linux import linux_calls
-from cluster.worlds.linux.orphans import adopt_orphans, kill_children, wait_for
+from reprise.cluster.worlds.linux import linux_calls
+from reprise.cluster.worlds.linux.orphans import adopt_orphans, kill_children, wait_for
 
 Step = str | Callable[..., Any]
 _SHELL = "/bin/sh"
@@ -111,7 +111,7 @@ class Forks:
             try:
                 os.close(self._orders)
                 os.close(self._replies)
-                _enter(function, (log, log))
+                _enter((log, log))
                 _fork_on_order(function, place, (orders, replies), is_check=is_check)
             finally:
                 os._exit(0)
@@ -155,7 +155,7 @@ def become(
     A function gets `more` arguments after the folder.
     """
     try:
-        _enter(step, streams)
+        _enter(streams)
         os.environ.update(environment)
         first()
         if not isinstance(step, str):
@@ -175,7 +175,7 @@ def _is_readable(descriptor: int, limit_s: float) -> bool:
     return bool(waiting.poll(limit_s * 1000))
 
 
-def _enter(step: Step, streams: tuple[int, int]) -> None:
+def _enter(streams: tuple[int, int]) -> None:
     os.setsid()
     for number in _RESET:
         signal.signal(number, signal.SIG_DFL)
@@ -183,7 +183,6 @@ def _enter(step: Step, streams: tuple[int, int]) -> None:
         os.dup2(source, target)
     # The caller may have put other objects in their place, as pytest does.
     sys.stdout, sys.stderr = (open(n, "w", 1, "utf-8", closefd=False) for n in (1, 2))  # noqa: SIM115
-    getattr(step, "enter", lambda: None)()
 
 
 def _fork_on_order(

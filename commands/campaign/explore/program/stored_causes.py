@@ -14,27 +14,32 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.masking.mask import Secrets
-from cluster.masking.written import STAND_IN
-from cluster.systems.secrets_around import passwords_beside
-from cluster.telling_line import telling_line
-from cluster.worlds.masked_folder import masking
-from commands.campaign.explore.program.first_run import HANG_MIN_S
-from commands.campaign.explore.program.step_secrets import secrets_of_steps, with_values
-from commands.campaign.explore.program.steps import Step, Steps, words_for
-from commands.campaign.explore.program.trials import Trials
-from commands.campaign.explore.program.workers import Workers
-from commands.campaign.explore.program.workplace import Ending, new_place
-from commands.campaign.project.copies import ProgramCopy, original_or_kept
-from commands.campaign.project.files import is_readable
-from commands.campaign.project.keeping import Used, passwords_in_project, project_of, store_project
-from harness.checkers.signature import with_place
-from harness.errors import UserMistake
-from harness.records.crash_causes import NO_RECOVERY, UNDAMAGED, CrashCause, StoredCause
-from harness.records.old_crash_causes import is_same_failure
-from harness.records.project import Project, read_project
-from harness.scenario import Scenario
-from harness.store import link_tree
+from reprise.cluster.masking.mask import Secrets
+from reprise.cluster.masking.written import STAND_IN
+from reprise.cluster.systems.secrets_around import passwords_beside
+from reprise.cluster.telling_line import telling_line
+from reprise.cluster.worlds.masked_folder import masking
+from reprise.commands.campaign.explore.program.first_run import HANG_MIN_S
+from reprise.commands.campaign.explore.program.step_secrets import secrets_of_steps, with_values
+from reprise.commands.campaign.explore.program.steps import Step, Steps, words_for
+from reprise.commands.campaign.explore.program.trials import Trials
+from reprise.commands.campaign.explore.program.workers import Workers
+from reprise.commands.campaign.explore.program.workplace import Ending, new_place
+from reprise.commands.campaign.project.copies import ProgramCopy, original_or_kept
+from reprise.commands.campaign.project.files import is_readable
+from reprise.commands.campaign.project.keeping import (
+    Used,
+    passwords_in_project,
+    project_of,
+    store_project,
+)
+from reprise.harness.checkers.signature import with_place
+from reprise.harness.errors import UserMistake
+from reprise.harness.records.crash_causes import NO_RECOVERY, UNDAMAGED, CrashCause, StoredCause
+from reprise.harness.records.old_crash_causes import is_same_failure
+from reprise.harness.records.project import Project, read_project
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import link_tree
 
 _HANG_MAX_S = 120.0
 """How long a replay waits for a check, unless the cause was a hang."""

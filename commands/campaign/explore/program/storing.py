@@ -6,14 +6,14 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.worlds.masked_folder import masking
-from commands.campaign.explore.program.exploration import Explorer, Request
-from commands.campaign.explore.program.step_secrets import secrets_of_steps
-from commands.campaign.run.progress import ShowProgress
-from commands.campaign.run.store_check import check_store
-from commands.campaign.run.timestamps import start_time_now
-from harness.records.crash_causes import UNDAMAGED, Exploration
-from harness.store import Store, folder_name, write_atomically
+from reprise.cluster.worlds.masked_folder import masking
+from reprise.commands.campaign.explore.program.exploration import Explorer, Request
+from reprise.commands.campaign.explore.program.step_secrets import secrets_of_steps
+from reprise.commands.campaign.run.progress import ShowProgress
+from reprise.commands.campaign.run.store_check import check_store
+from reprise.commands.campaign.run.timestamps import start_time_now
+from reprise.harness.records.crash_causes import UNDAMAGED, Exploration
+from reprise.harness.store import Store, folder_name, write_atomically
 
 _WRITTEN_BY_STEPS = (
     *("cause-*/data", "cause-*/beside", "cause-*/output"),
@@ -33,7 +33,7 @@ def explore_and_store(request: Request, store: Path, progress: ShowProgress) -> 
     ):
         exploration = explorer.explore(bar.at, secrets)
         # Imported this late, because every module makes each fork of a check slower.
-        from reports.crash_page import render_crash_page  # noqa: PLC0415
+        from reprise.reports.crash_page import render_crash_page  # noqa: PLC0415
 
         exploration.report = str(folder / "report.html")
         results = msgspec.json.format(msgspec.json.encode(exploration))

@@ -13,29 +13,29 @@ from random import Random
 
 import msgspec
 
-from cluster.masking.in_force import put_in_force
-from cluster.masking.mask import Secrets
-from cluster.worlds.disks.crash_images.after_kill import after_kill
-from cluster.worlds.disks.crash_images.crash_states import (
+from reprise.cluster.masking.in_force import put_in_force
+from reprise.cluster.masking.mask import Secrets
+from reprise.cluster.worlds.disks.crash_images.after_kill import after_kill
+from reprise.cluster.worlds.disks.crash_images.crash_states import (
     Candidate,
     second_states,
     states_after_error,
 )
-from cluster.worlds.disks.crash_images.image_files import (
+from reprise.cluster.worlds.disks.crash_images.image_files import (
     opened_disk,
     remove,
     write_image,
 )
-from cluster.worlds.disks.crash_images.losses import CrashState, Image, image_of
-from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
-from cluster.worlds.disks.recorded_operations import NO_FAULT, Fault, Recording, TooLong
-from cluster.worlds.disks.recording.accesses import Accesses
-from cluster.worlds.disks.recording.source_lines import SourceLines
-from commands.campaign.explore.callers import Callers
-from commands.campaign.explore.cause_stories import Stories
-from commands.campaign.explore.causes import Reduced, find_causes
-from commands.campaign.explore.checked_states import CheckedStates
-from commands.campaign.explore.program.first_run import (
+from reprise.cluster.worlds.disks.crash_images.losses import CrashState, Image, image_of
+from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
+from reprise.cluster.worlds.disks.recorded_operations import NO_FAULT, Fault, Recording, TooLong
+from reprise.cluster.worlds.disks.recording.accesses import Accesses
+from reprise.cluster.worlds.disks.recording.source_lines import SourceLines
+from reprise.commands.campaign.explore.callers import Callers
+from reprise.commands.campaign.explore.cause_stories import Stories
+from reprise.commands.campaign.explore.causes import Reduced, find_causes
+from reprise.commands.campaign.explore.checked_states import CheckedStates
+from reprise.commands.campaign.explore.program.first_run import (
     LOADED,
     PREPARED,
     FirstRun,
@@ -43,12 +43,12 @@ from commands.campaign.explore.program.first_run import (
     hang_s,
     needed_names,
 )
-from commands.campaign.explore.program.late_imports import import_all
-from commands.campaign.explore.program.steps import Steps
-from commands.campaign.explore.program.workplace import Ending, Workplace, copy_into
-from commands.campaign.explore.symptom import Symptom
-from harness.errors import UserMistake
-from harness.records.crash_causes import CrashCause
+from reprise.commands.campaign.explore.program.late_imports import import_all
+from reprise.commands.campaign.explore.program.steps import Steps
+from reprise.commands.campaign.explore.program.workplace import Ending, Workplace, copy_into
+from reprise.commands.campaign.explore.symptom import Symptom
+from reprise.harness.errors import UserMistake
+from reprise.harness.records.crash_causes import CrashCause
 
 
 class Trial(msgspec.Struct):

@@ -13,9 +13,9 @@ from multiprocessing import Pipe
 from multiprocessing.connection import Connection, wait
 from typing import Any, NoReturn, Self, TypeVar
 
-from commands.campaign.explore.program.trials import Trials
-from commands.campaign.explore.program.workplace import make_private
-from harness.errors import HarnessError, RunFailed
+from reprise.commands.campaign.explore.program.trials import Trials
+from reprise.commands.campaign.explore.program.workplace import make_private
+from reprise.harness.errors import HarnessError, RunFailed
 
 Task = TypeVar("Task")
 _AT_PARENTS_DEATH, _DETACH = 1, 2

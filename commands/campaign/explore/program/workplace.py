@@ -21,26 +21,31 @@ from pathlib import Path
 
 import msgspec
 
-from cluster.ledger import legible
-from cluster.masking.in_force import masked
-from cluster.telling_line import failure_told, rough_line, signed_message, without_particulars
-from cluster.worlds.disks.crash_images.image_files import empty, remove, write_image
-from cluster.worlds.disks.crash_images.losses import Image
-from cluster.worlds.disks.recorded_operations import NO_FAULT, Fault, Recording
-from cluster.worlds.disks.recording import stacks
-from cluster.worlds.disks.recording.accesses import Accesses
-from cluster.worlds.disks.recording.allocation import punch
-from cluster.worlds.disks.recording.calls import Calls
-from cluster.worlds.disks.recording.files import Files
-from cluster.worlds.disks.recording.python_start.sitecustomize import answer_signals
-from cluster.worlds.disks.recording.tracer import install_filter
-from cluster.worlds.linux import abi, linux_calls
-from cluster.worlds.linux.orphans import adopt_orphans, kill_children
-from cluster.worlds.platforms import why_no_ptrace
-from commands.campaign.explore.program.steps import Commands, Forks, Step, become
-from commands.campaign.explore.symptom import Symptom, shortened
-from harness.checkers.signature import signed_error
-from harness.errors import UserMistake
+from reprise.cluster.ledger import legible
+from reprise.cluster.masking.in_force import masked
+from reprise.cluster.telling_line import (
+    failure_told,
+    rough_line,
+    signed_message,
+    without_particulars,
+)
+from reprise.cluster.worlds.disks.crash_images.image_files import empty, remove, write_image
+from reprise.cluster.worlds.disks.crash_images.losses import Image
+from reprise.cluster.worlds.disks.recorded_operations import NO_FAULT, Fault, Recording
+from reprise.cluster.worlds.disks.recording import stacks
+from reprise.cluster.worlds.disks.recording.accesses import Accesses
+from reprise.cluster.worlds.disks.recording.allocation import punch
+from reprise.cluster.worlds.disks.recording.calls import Calls
+from reprise.cluster.worlds.disks.recording.files import Files
+from reprise.cluster.worlds.disks.recording.python_start.sitecustomize import answer_signals
+from reprise.cluster.worlds.disks.recording.tracer import install_filter
+from reprise.cluster.worlds.linux import abi, linux_calls
+from reprise.cluster.worlds.linux.orphans import adopt_orphans, kill_children
+from reprise.cluster.worlds.platforms import why_no_ptrace
+from reprise.commands.campaign.explore.program.steps import Commands, Forks, Step, become
+from reprise.commands.campaign.explore.symptom import Symptom, shortened
+from reprise.harness.checkers.signature import signed_error
+from reprise.harness.errors import UserMistake
 
 _PLAIN_PATH = re.compile(r"[\w./-]+", re.ASCII)
 _PREFIX = "reprise-explore-"

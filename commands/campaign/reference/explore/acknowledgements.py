@@ -9,8 +9,8 @@ from __future__ import annotations
 
 import zlib
 
-from cluster.reference.encryption.identity import node16
-from cluster.reference.raft.messages import (
+from reprise.cluster.reference.encryption.identity import node16
+from reprise.cluster.reference.raft.messages import (
     AppendReply,
     HeartbeatReply,
     Message,
@@ -18,7 +18,7 @@ from cluster.reference.raft.messages import (
     VoteReply,
     VoteRequest,
 )
-from cluster.trace import (
+from reprise.cluster.trace import (
     Appended,
     Applied,
     EpochBegun,
@@ -28,8 +28,8 @@ from cluster.trace import (
     Started,
     Stopped,
 )
-from harness.checkers.reference.durability.disk_images import AcknowledgedState
-from harness.checkers.reference.registry.reference_model import RowKey
+from reprise.harness.checkers.reference.durability.disk_images import AcknowledgedState
+from reprise.harness.checkers.reference.registry.reference_model import RowKey
 
 _PROMISING = (AppendReply, HeartbeatReply, SnapshotReply, VoteReply, VoteRequest)
 _ROW_WRITTEN = ("insert", "advance")

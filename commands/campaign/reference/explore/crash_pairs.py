@@ -20,15 +20,15 @@ from typing import Any
 
 import msgspec
 
-from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.crash_points import FAILURE_POINTS, SEGMENT_POINTS
-from cluster.reference.raft.messages import Message
-from cluster.reference.storage.sim_disk import SimDisk
-from cluster.worlds.reference.simulator.observed_world import ObservedWorld
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.simulation import simulate, simulate_plan
-from harness.scenario import At, FaultEntry, Scenario
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.reference.node.crash_points import FAILURE_POINTS, SEGMENT_POINTS
+from reprise.cluster.reference.raft.messages import Message
+from reprise.cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.worlds.reference.simulator.observed_world import ObservedWorld
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.simulation import simulate, simulate_plan
+from reprise.harness.scenario import At, FaultEntry, Scenario
 
 NODES = 3
 ACTIONS = ("kill", "power")

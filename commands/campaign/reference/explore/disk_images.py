@@ -17,27 +17,27 @@ from typing import Any
 
 import msgspec
 
-from cluster.reference.machine.components import Components
-from cluster.reference.node.config import NodeConfig
-from cluster.reference.node.crash_points import CATALOGUE, FAILURE_POINTS
-from cluster.reference.node.dump import dump_disk
-from cluster.reference.raft.messages import Message
-from cluster.reference.storage.sim_disk import SimDisk
-from cluster.worlds.reference.simulator.disk_images import PowerLossImage, legal_images
-from cluster.worlds.reference.simulator.observed_world import ObservedWorld
-from cluster.worlds.reference.simulator.recovery_check import check_recovery
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.explore.acknowledgements import Promises
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.simulation import simulate_plan
-from harness.checkers.reference.durability.disk_images import (
+from reprise.cluster.reference.machine.components import Components
+from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.reference.node.crash_points import CATALOGUE, FAILURE_POINTS
+from reprise.cluster.reference.node.dump import dump_disk
+from reprise.cluster.reference.raft.messages import Message
+from reprise.cluster.reference.storage.sim_disk import SimDisk
+from reprise.cluster.worlds.reference.simulator.disk_images import PowerLossImage, legal_images
+from reprise.cluster.worlds.reference.simulator.observed_world import ObservedWorld
+from reprise.cluster.worlds.reference.simulator.recovery_check import check_recovery
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.explore.acknowledgements import Promises
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.simulation import simulate_plan
+from reprise.harness.checkers.reference.durability.disk_images import (
     AcknowledgedState,
     CheckedImage,
     ImageChecker,
     StartResult,
 )
-from harness.checkers.reference.run_keys import KEK
-from harness.scenario import Scenario
+from reprise.harness.checkers.reference.run_keys import KEK
+from reprise.harness.scenario import Scenario
 
 POINTS = tuple(point for point in CATALOGUE if point not in FAILURE_POINTS)
 """Crash points; those that stand for a failing disk are left out."""

@@ -15,15 +15,15 @@ from itertools import islice
 
 import msgspec
 
-from commands.campaign.reference.shrink.known_answers import KnownResults
-from commands.campaign.reference.simulation import simulate
-from commands.campaign.run.cutting_off import OutOfTime, give_up_at
-from commands.campaign.run.executor import Inline, executor_for
-from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of
-from harness.checkers.checker import Valid
-from harness.errors import RunStuck, UserMistake
-from harness.records.failure_cause import Cause, fails_for
-from harness.scenario import Scenario
+from reprise.commands.campaign.reference.shrink.known_answers import KnownResults
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.commands.campaign.run.cutting_off import OutOfTime, give_up_at
+from reprise.commands.campaign.run.executor import Inline, executor_for
+from reprise.commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of
+from reprise.harness.checkers.checker import Valid
+from reprise.harness.errors import RunStuck, UserMistake
+from reprise.harness.records.failure_cause import Cause, fails_for
+from reprise.harness.scenario import Scenario
 
 POOL_PAYS_S = 0.02
 """A shorter run costs less than handing it to another process."""

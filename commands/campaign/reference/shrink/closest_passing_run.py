@@ -12,13 +12,13 @@ from itertools import islice
 
 import msgspec
 
-from cluster.trace import Event
-from commands.campaign.reference.simulation import simulate
-from commands.campaign.run.outcome import Finished
-from commands.campaign.shrink.passes import singles_left_out
-from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of
-from harness.errors import RunStuck, UserMistake
-from harness.records.shrunk import ClosestPassingRun
+from reprise.cluster.trace import Event
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.shrink.passes import singles_left_out
+from reprise.commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of
+from reprise.harness.errors import RunStuck, UserMistake
+from reprise.harness.records.shrunk import ClosestPassingRun
 
 SIBLINGS_MAX = 48
 COMMON_SHOWN, AFTER_SHOWN = 6, 12

@@ -10,10 +10,10 @@ from collections.abc import Sequence
 
 import msgspec
 
-from commands.campaign.reference.shrink.candidates import fails_alike, verdict_without_bug
-from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of
-from harness.records.failure_cause import Cause
-from workloads.exact import CLOSING
+from reprise.commands.campaign.reference.shrink.candidates import fails_alike, verdict_without_bug
+from reprise.commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of
+from reprise.harness.records.failure_cause import Cause
+from reprise.workloads.exact import CLOSING
 
 LENGTHS = (0, 8, 64)
 """Numbers of closing operations that are tried."""

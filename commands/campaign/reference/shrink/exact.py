@@ -18,33 +18,33 @@ from typing import Any
 
 import msgspec
 
-from commands.campaign.reference.code_places import with_code_places
-from commands.campaign.reference.recorded_run import recorded_plan, schedule_of
-from commands.campaign.reference.shrink.candidates import Candidates, fails_alike, needs_bug
-from commands.campaign.reference.shrink.closest_passing_run import find_closest_passing_run
-from commands.campaign.reference.shrink.closing import closed
-from commands.campaign.reference.shrink.known_answers import KnownResults, code_version
-from commands.campaign.reference.simulation import simulate
-from commands.campaign.run.outcome import Finished
-from commands.campaign.run.replay import failure_of
-from commands.campaign.shrink.descent import CannotShrink, how_it_ends
-from commands.campaign.shrink.first_guesses import Clue, clue_of, guesses
-from commands.campaign.shrink.minimiser import minimise
-from commands.campaign.shrink.passes import with_seeds
-from commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of
-from commands.campaign.shrink.result_folder import ShrunkFolder, summary_of
-from commands.campaign.shrink.seed_count import (
+from reprise.commands.campaign.reference.code_places import with_code_places
+from reprise.commands.campaign.reference.recorded_run import recorded_plan, schedule_of
+from reprise.commands.campaign.reference.shrink.candidates import Candidates, fails_alike, needs_bug
+from reprise.commands.campaign.reference.shrink.closest_passing_run import find_closest_passing_run
+from reprise.commands.campaign.reference.shrink.closing import closed
+from reprise.commands.campaign.reference.shrink.known_answers import KnownResults, code_version
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.run.replay import failure_of
+from reprise.commands.campaign.shrink.descent import CannotShrink, how_it_ends
+from reprise.commands.campaign.shrink.first_guesses import Clue, clue_of, guesses
+from reprise.commands.campaign.shrink.minimiser import minimise
+from reprise.commands.campaign.shrink.passes import with_seeds
+from reprise.commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of
+from reprise.commands.campaign.shrink.result_folder import ShrunkFolder, summary_of
+from reprise.commands.campaign.shrink.seed_count import (
     Measurement,
     measure_rate,
     other_seeds,
     seeds_summary,
 )
-from commands.campaign.shrink.wording import size_words
-from harness.records.failure_cause import Cause
-from harness.records.shrunk import Shrunk
-from harness.scenario import Known, Scenario, load_scenario
-from harness.store import RunFolder
-from reports.fault_counts import fault_count
+from reprise.commands.campaign.shrink.wording import size_words
+from reprise.harness.records.failure_cause import Cause
+from reprise.harness.records.shrunk import Shrunk
+from reprise.harness.scenario import Known, Scenario, load_scenario
+from reprise.harness.store import RunFolder
+from reprise.reports.fault_counts import fault_count
 
 REPLAYS = 100
 """How often the result is run again, if the budget allows."""

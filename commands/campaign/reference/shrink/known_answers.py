@@ -12,8 +12,8 @@ from pathlib import Path
 
 import msgspec
 
-from harness.code_version import environment
-from harness.scenario import Scenario
+from reprise.harness.code_version import environment
+from reprise.harness.scenario import Scenario
 
 _LINE = 35
 """Length of a line: 32 characters of digest, a space, 0 or 1, a newline."""

@@ -19,14 +19,14 @@ from typing import Any
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.reference.bugs.bug import Bug, BugScenario
-from cluster.reference.bugs.catalogue import get
-from commands.campaign.run.cutting_off import OutOfTime
-from commands.campaign.run.executor import Workers, executor_for
-from commands.campaign.search.attempt import Attempt, finish
-from commands.campaign.search.planner import MIXED, fresh_attempt
-from harness.scenario import Scenario
+from reprise.cluster.decoding import prepared
+from reprise.cluster.reference.bugs.bug import Bug, BugScenario
+from reprise.cluster.reference.bugs.catalogue import get
+from reprise.commands.campaign.run.cutting_off import OutOfTime
+from reprise.commands.campaign.run.executor import Workers, executor_for
+from reprise.commands.campaign.search.attempt import Attempt, finish
+from reprise.commands.campaign.search.planner import MIXED, fresh_attempt
+from reprise.harness.scenario import Scenario
 
 BLIND_SEEDS = 200
 """How many seeds of the default search may look for a bug."""

@@ -17,22 +17,22 @@ from importlib.machinery import PathFinder
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from cluster.node_names import by_service
-from cluster.systems.compose.deployment import BUILT, deployment_in
-from cluster.systems.compose.engine import NoDocker, inspected
-from cluster.systems.compose.image_content import content_hash, content_of
-from cluster.systems.services import all_nodes, make_services
-from cluster.systems.system import Node, System
-from cluster.worlds.system.programs import command_of, which
-from commands.campaign.project.files import OUR_PARTS, hash_of, is_installed, is_ours, is_readable
-from commands.campaign.project.keeping import Used, project_of
-from commands.campaign.project.packages import package_hash
-from commands.campaign.project.references import libraries_of, paths_in, script_of
-from commands.campaign.run.images import image_sources
-from commands.campaign.search.shipping.messages import Usage
-from commands.campaign.subjects.catalogue import subject_of
-from harness.records.project import Project
-from harness.scenario import Scenario
+from reprise.cluster.node_names import by_service
+from reprise.cluster.systems.compose.deployment import BUILT, deployment_in
+from reprise.cluster.systems.compose.engine import NoDocker, inspected
+from reprise.cluster.systems.compose.image_content import content_hash, content_of
+from reprise.cluster.systems.services import all_nodes, make_services
+from reprise.cluster.systems.system import Node, System
+from reprise.cluster.worlds.system.programs import command_of, which
+from reprise.commands.campaign.project.files import hash_of, is_installed, is_ours, is_readable
+from reprise.commands.campaign.project.keeping import Used, project_of
+from reprise.commands.campaign.project.packages import package_hash
+from reprise.commands.campaign.project.references import libraries_of, paths_in, script_of
+from reprise.commands.campaign.run.images import image_sources
+from reprise.commands.campaign.search.shipping.messages import Usage
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.harness.records.project import Project
+from reprise.harness.scenario import Scenario
 
 FILE, EXECUTABLE = "file ", "executable "
 """How the names of the project's own files begin."""
@@ -182,7 +182,7 @@ def _text(file: Path) -> str:
 
 def _package_hash(name: str) -> str:
     """Return the hash of an installed package of Python; ``""`` for all else."""
-    if name in sys.stdlib_module_names or name in OUR_PARTS:
+    if name in sys.stdlib_module_names or name == "reprise":
         return ""
     spec = PathFinder.find_spec(name)
     if spec is None or spec.origin is None or not is_installed(Path(spec.origin), Path.cwd()):

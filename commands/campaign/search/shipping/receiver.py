@@ -18,11 +18,12 @@ from contextlib import suppress
 from multiprocessing import Pipe
 from pathlib import Path
 
-from commands.campaign.project.files import REPRISE
-from commands.campaign.search.shipping.messages import Reply, Shipment
+from reprise.cluster.python_path import IMPORT_FOLDER
+from reprise.commands.campaign.search.shipping.messages import Reply, Shipment
 
 _START = (
-    f"import sys; sys.path.insert(0, {str(REPRISE)!r}); import {__package__}.sandbox as m; m.main()"
+    f"import sys; sys.path.append({str(IMPORT_FOLDER)!r}); "
+    f"import {__package__}.sandbox as m; m.main()"
 )
 _sandboxes: dict[str, _Sandbox] = {}
 """By the key of their shipment."""

@@ -22,8 +22,8 @@ from multiprocessing.connection import Connection
 from pathlib import Path
 from typing import Any, Final
 
-from commands.campaign.project.files import hash_of, is_installed
-from commands.campaign.search.shipping.messages import File, Reply, Shipment, Usage
+from reprise.commands.campaign.project.files import hash_of, is_installed
+from reprise.commands.campaign.search.shipping.messages import File, Reply, Shipment, Usage
 
 _IDLE_S: Final = 900.0
 """Without a call for so long the process ends: a search that was killed releases nothing."""
@@ -92,9 +92,9 @@ def _differing(files: Mapping[str, File]) -> dict[Path, File]:
 
 
 def _mount(files: Mapping[Path, File], folder: Path, scratch: Path) -> None:
-    from cluster.worlds.hosts.simulator.moved_folders import bind, cover_folder
-    from cluster.worlds.linux import abi
-    from cluster.worlds.linux.cleanup import runtime_directory
+    from reprise.cluster.worlds.hosts.simulator.moved_folders import bind, cover_folder
+    from reprise.cluster.worlds.linux import abi
+    from reprise.cluster.worlds.linux.cleanup import runtime_directory
 
     runtime_directory()  # it must be a real folder, not one in a cover
     if os.geteuid() != 0:
@@ -138,8 +138,8 @@ class _Program:
         sys.addaudithook(self._note)
 
     def load(self) -> None:
-        from commands.campaign.project.extensions import add_project, reload
-        from commands.campaign.search.shipping.inventory import stated_usage, system_of
+        from reprise.commands.campaign.project.extensions import add_project, reload
+        from reprise.commands.campaign.search.shipping.inventory import stated_usage, system_of
 
         shipment, scenario = self._shipment, self._scenario
         os.environ.update(shipment.variables)
@@ -155,7 +155,7 @@ class _Program:
         self._stated = stated_usage(scenario, self._system).joined(shipment.usage)
 
     def reply(self, call: Callable[[], object]) -> Reply:
-        from commands.campaign.search.shipping.inventory import take_inventory
+        from reprise.commands.campaign.search.shipping.inventory import take_inventory
 
         self._commands.clear()
         try:

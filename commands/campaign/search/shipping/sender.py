@@ -19,21 +19,21 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.systems.compose.deployment import deployment_in
-from commands.campaign.project.extensions import extension_files
-from commands.campaign.project.keeping import names_to_copy
-from commands.campaign.search.shipping.inventory import (
+from reprise.cluster.systems.compose.deployment import deployment_in
+from reprise.commands.campaign.project.extensions import extension_files
+from reprise.commands.campaign.project.keeping import names_to_copy
+from reprise.commands.campaign.search.shipping.inventory import (
     EXECUTABLE,
     FILE,
     stated_usage,
     system_of,
     take_inventory,
 )
-from commands.campaign.search.shipping.messages import File, Reply, Shipment, Usage
-from commands.campaign.systems.resolved_run import resolve
-from harness.errors import HarnessError
-from harness.records.project import Project
-from harness.scenario import Scenario
+from reprise.commands.campaign.search.shipping.messages import File, Reply, Shipment, Usage
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.harness.errors import HarnessError
+from reprise.harness.records.project import Project
+from reprise.harness.scenario import Scenario
 
 _SHIPMENTS_MAX: Final = 30
 """After so many shipments, workers that differ are refused: a file may change all the time."""
@@ -120,7 +120,7 @@ def _files_of(project: Project, *, with_content: bool) -> dict[str, File]:
 
 def _usage_of_a_start(scenario: Scenario) -> Usage:
     """Simulate a start here. On a worker, a program that is missing would leave no trace."""
-    from commands.campaign.systems.simulation import run_simulator  # noqa: PLC0415 - Linux only
+    from reprise.commands.campaign.systems.simulation import run_simulator  # noqa: PLC0415 - Linux only
 
     with suppress(HarnessError):  # the first seed reports it, with its logs
         run = resolve(replace(scenario, nemesis=[], faults=[]))

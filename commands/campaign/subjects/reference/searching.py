@@ -6,26 +6,26 @@ from collections.abc import Collection, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from typing import Any, Final
 
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.code_places import explained
-from commands.campaign.reference.first_difference import SeededRun, describe_difference
-from commands.campaign.reference.guarantees import (
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.code_places import explained
+from reprise.commands.campaign.reference.first_difference import SeededRun, describe_difference
+from reprise.commands.campaign.reference.guarantees import (
     GUARANTEES,
     needed_guarantees,
     needed_replays,
     needed_under_keys,
 )
-from commands.campaign.reference.profiles import draw_profile
-from commands.campaign.reference.simulation import simulate
-from commands.campaign.reference.swarm_config import draw_configuration
-from commands.campaign.reference.world_abilities import named_nemeses
-from commands.campaign.run.outcome import Finished, fact_total
-from commands.campaign.run.shared_plan import node_names
-from commands.campaign.seeds.seed_plan import Place
-from commands.campaign.subjects.searching import Searching
-from harness.scenario import PROFILE, Scenario
-from workloads.catalogue import WORKLOADS
-from workloads.exact import EXACT
+from reprise.commands.campaign.reference.profiles import draw_profile
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.commands.campaign.reference.swarm_config import draw_configuration
+from reprise.commands.campaign.reference.world_abilities import named_nemeses
+from reprise.commands.campaign.run.outcome import Finished, fact_total
+from reprise.commands.campaign.run.shared_plan import node_names
+from reprise.commands.campaign.seeds.seed_plan import Place
+from reprise.commands.campaign.subjects.searching import Searching
+from reprise.harness.scenario import PROFILE, Scenario
+from reprise.workloads.catalogue import WORKLOADS
+from reprise.workloads.exact import EXACT
 
 MANY_SEEDS: Final = 20
 """From this number of seeds on, a search must have seen the facts that its workload needs

@@ -8,23 +8,27 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 from typing import Any, Final
 
-from cluster.worlds.hosts.ssh.addresses import SshAccess
-from cluster.worlds.tape import Tape
-from commands.campaign.reference.code_places import executed_lines, explained
-from commands.campaign.reference.guarantees import prefers_mounted_disks, standing_alone, with_gaps
-from commands.campaign.reference.main_job import MAIN_WORKLOAD, as_main_job
-from commands.campaign.reference.plan import make_plan
-from commands.campaign.reference.real_nodes import execute
-from commands.campaign.reference.real_worlds import prepared_image, slowdown_in
-from commands.campaign.reference.repeating import ReferenceRepeating
-from commands.campaign.reference.requirements import check_requirements
-from commands.campaign.reference.simulation import simulate
-from commands.campaign.run.outcome import Finished
-from commands.campaign.run.places import PLACES, Needs, Say
-from commands.campaign.subjects.interface import Subject
-from commands.campaign.subjects.reference.searching import ReferenceSearching
-from harness.scenario import Scenario
-from harness.store import RunFolder, folder_name
+from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
+from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.reference.code_places import executed_lines, explained
+from reprise.commands.campaign.reference.guarantees import (
+    prefers_mounted_disks,
+    standing_alone,
+    with_gaps,
+)
+from reprise.commands.campaign.reference.main_job import MAIN_WORKLOAD, as_main_job
+from reprise.commands.campaign.reference.plan import make_plan
+from reprise.commands.campaign.reference.real_nodes import execute
+from reprise.commands.campaign.reference.real_worlds import prepared_image, slowdown_in
+from reprise.commands.campaign.reference.repeating import ReferenceRepeating
+from reprise.commands.campaign.reference.requirements import check_requirements
+from reprise.commands.campaign.reference.simulation import simulate
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.run.places import PLACES, Needs, Say
+from reprise.commands.campaign.subjects.interface import Subject
+from reprise.commands.campaign.subjects.reference.searching import ReferenceSearching
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import RunFolder, folder_name
 
 USUAL: Final[dict[str, dict[str, Any]]] = {
     "sim": {"nodes": 5, "concurrency": 5, "rate": 20.0, "time_limit_s": 6.0},

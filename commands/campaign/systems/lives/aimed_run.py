@@ -19,35 +19,35 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from cluster.systems.system import System
-from cluster.worlds.disks.crash_images.image_files import remove
-from cluster.worlds.hosts.ssh.addresses import SshAccess
-from commands.campaign.judge.goals import Goal, Goals
-from commands.campaign.judge.run_record import CONTROL, RunRecord, Seen
-from commands.campaign.judge.second_tries import after_second_try, needs_second_try
-from commands.campaign.judge.verdict import Judgement, judge
-from commands.campaign.project.extensions import add_project, project_folders
-from commands.campaign.run.cutting_off import cutting_off, is_cut
-from commands.campaign.run.executor import STOP_S, Inline, Processes
-from commands.campaign.run.interrupts import interruptible
-from commands.campaign.run.outcome import Finished
-from commands.campaign.run.stages import CHECKERS, report_stage
-from commands.campaign.systems.execution import execute_system
-from commands.campaign.systems.lives.life import Stage
-from commands.campaign.systems.lives.losses import WAYS, goal_of, is_aimed_at
-from commands.campaign.systems.lives.recorded_run import RecordedRun
-from commands.campaign.systems.lives.resumed_run import is_worth_keeping, tried_state
-from commands.campaign.systems.lives.states import StateOrder
-from commands.campaign.systems.lives.survey import Survey
-from commands.campaign.systems.observation import OF_REAL_RUNS
-from harness.checkers.checker import Checker, Run, Verdict
-from harness.checkers.evidence import untested
-from harness.checkers.run.cut_off import Unfinished
-from harness.checkers.traits import Tick, Traits
-from harness.records.cause_groups import groups_of_run
-from harness.records.cluster_states import STAGES_PASSED, StateCounts
-from harness.scenario import Scenario, StateAim
-from harness.store import RunFolder
+from reprise.cluster.systems.system import System
+from reprise.cluster.worlds.disks.crash_images.image_files import remove
+from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
+from reprise.commands.campaign.judge.goals import Goal, Goals
+from reprise.commands.campaign.judge.run_record import CONTROL, RunRecord, Seen
+from reprise.commands.campaign.judge.second_tries import after_second_try, needs_second_try
+from reprise.commands.campaign.judge.verdict import Judgement, judge
+from reprise.commands.campaign.project.extensions import add_project, project_folders
+from reprise.commands.campaign.run.cutting_off import cutting_off, is_cut
+from reprise.commands.campaign.run.executor import STOP_S, Inline, Processes
+from reprise.commands.campaign.run.interrupts import interruptible
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.run.stages import CHECKERS, report_stage
+from reprise.commands.campaign.systems.execution import execute_system
+from reprise.commands.campaign.systems.lives.life import Stage
+from reprise.commands.campaign.systems.lives.losses import WAYS, goal_of, is_aimed_at
+from reprise.commands.campaign.systems.lives.recorded_run import RecordedRun
+from reprise.commands.campaign.systems.lives.resumed_run import is_worth_keeping, tried_state
+from reprise.commands.campaign.systems.lives.states import StateOrder
+from reprise.commands.campaign.systems.lives.survey import Survey
+from reprise.commands.campaign.systems.observation import OF_REAL_RUNS
+from reprise.harness.checkers.checker import Checker, Run, Verdict
+from reprise.harness.checkers.evidence import untested
+from reprise.harness.checkers.run.cut_off import Unfinished
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.records.cause_groups import groups_of_run
+from reprise.harness.records.cluster_states import STAGES_PASSED, StateCounts
+from reprise.harness.scenario import Scenario, StateAim
+from reprise.harness.store import RunFolder
 
 _KEPT: Final = "kept-states"
 """Has their runs, until one of them takes the place of the recorded run."""

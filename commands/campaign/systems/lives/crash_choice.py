@@ -5,11 +5,11 @@ from __future__ import annotations
 from collections.abc import Sequence
 from random import Random
 
-from commands.campaign.systems.lives.life import Life
-from commands.campaign.systems.lives.losses import ZEROS, Way, ways_for
-from commands.campaign.systems.lives.moments import Moment, moments_by_kind
-from commands.campaign.systems.lives.states import Crash, crash_at
-from harness.records.cluster_states import SECOND_LIFE, UPGRADE_AFTER_CRASH
+from reprise.commands.campaign.systems.lives.life import Life
+from reprise.commands.campaign.systems.lives.losses import ZEROS, Way, ways_for
+from reprise.commands.campaign.systems.lives.moments import Moment, moments_by_kind
+from reprise.commands.campaign.systems.lives.states import Crash, crash_at
+from reprise.harness.records.cluster_states import SECOND_LIFE, UPGRADE_AFTER_CRASH
 
 
 class CrashChoice:

@@ -10,30 +10,30 @@ from typing import Final
 
 import msgspec
 
-from cluster.ledger import legible
-from cluster.trace import Event, Fault, Repaired, Started, Stopped, VersionStarted
-from cluster.worlds.disks.crash_images.complete_times import (
+from reprise.cluster.ledger import legible
+from reprise.cluster.trace import Event, Fault, Repaired, Started, Stopped, VersionStarted
+from reprise.cluster.worlds.disks.crash_images.complete_times import (
     complete_times,
     latest_within,
     mapped_changes,
 )
-from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
-from cluster.worlds.disks.file_kinds import kind_of_path
-from cluster.worlds.disks.mounted.spans import Span
-from cluster.worlds.disks.mounted.stream import Streamed
-from cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN, Recording
-from cluster.worlds.disks.written_files import IN_FOLDER
-from cluster.worlds.log_times import LogTimes
-from cluster.worlds.system.recorded_world import Setup
-from cluster.worlds.system.resumed_world import Membership
-from commands.campaign.judge.run_record import Seen
-from commands.campaign.project.keeping import Used
-from commands.campaign.systems.options import name_rule
-from harness.checkers.run.episode_facts import DOWNGRADED, INSTALLED, UPGRADED
-from harness.history.operation import NEMESIS, Operation
-from harness.scenario import Scenario
-from nemesis.episodes.course import STUCK
-from nemesis.episodes.life import CATCHING_UP, NEW_MEMBER, STAGE, UNDER_LOAD
+from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
+from reprise.cluster.worlds.disks.file_kinds import kind_of_path
+from reprise.cluster.worlds.disks.mounted.spans import Span
+from reprise.cluster.worlds.disks.mounted.stream import Streamed
+from reprise.cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN, Recording
+from reprise.cluster.worlds.disks.written_files import IN_FOLDER
+from reprise.cluster.worlds.log_times import LogTimes
+from reprise.cluster.worlds.system.recorded_world import Setup
+from reprise.cluster.worlds.system.resumed_world import Membership
+from reprise.commands.campaign.judge.run_record import Seen
+from reprise.commands.campaign.project.keeping import Used
+from reprise.commands.campaign.systems.options import name_rule
+from reprise.harness.checkers.run.episode_facts import DOWNGRADED, INSTALLED, UPGRADED
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.scenario import Scenario
+from reprise.nemesis.episodes.course import STUCK
+from reprise.nemesis.episodes.life import CATCHING_UP, NEW_MEMBER, STAGE, UNDER_LOAD
 
 _EFFECTS: Final = ("maintenance ", "members removed", "writes without a node", UPGRADED, DOWNGRADED)
 """The counts of an episode that show that it has done its job."""

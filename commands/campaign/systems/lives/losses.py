@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from harness.records.cluster_states import SECOND_LIFE, UPGRADE_AFTER_CRASH, Loss
-from harness.scenario import StateAim
+from reprise.harness.records.cluster_states import SECOND_LIFE, UPGRADE_AFTER_CRASH, Loss
+from reprise.harness.scenario import StateAim
 
 _AT: Final = " at "
 

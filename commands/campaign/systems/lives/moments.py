@@ -16,13 +16,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from itertools import pairwise
 from typing import Final, Literal, NamedTuple
 
-from cluster.ledger import legible
-from cluster.trace import Started
-from cluster.worlds.disks.file_kinds import kind_of_path
-from cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN, Operation
-from commands.campaign.systems.lives.life import Life, Stage
-from nemesis.episodes.life import CATCHING_UP, SITUATIONS, UNDER_LOAD
-from nemesis.episodes.random_names import kinds_of_random_names
+from reprise.cluster.ledger import legible
+from reprise.cluster.trace import Started
+from reprise.cluster.worlds.disks.file_kinds import kind_of_path
+from reprise.cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN, Operation
+from reprise.commands.campaign.systems.lives.life import Life, Stage
+from reprise.nemesis.episodes.life import CATCHING_UP, SITUATIONS, UNDER_LOAD
+from reprise.nemesis.episodes.random_names import kinds_of_random_names
 
 _SLOT_NS: Final = 20_000_000
 _ROUTINE_SLOTS: Final = 8

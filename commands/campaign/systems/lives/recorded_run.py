@@ -9,22 +9,26 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from cluster.decoding import prepared
-from cluster.systems.compose.deployment import containers_of
-from cluster.worlds.log_times import LOG, TIMES, LogTimes
-from cluster.worlds.system.recorded_world import RecordedWorld
-from commands.campaign.judge.run_record import record_of
-from commands.campaign.run.outcome import Finished
-from commands.campaign.systems.execution import execute_system, judge_system, observe_in_real_time
-from commands.campaign.systems.lives.life import Life, Log, stages_in
-from commands.campaign.systems.observation import Observed
-from commands.campaign.systems.real_world import real_world
-from commands.campaign.systems.resolved_run import ResolvedRun
-from harness.checkers.checker import Checker
-from harness.checkers.run.disk_differences import refusals_in_words
-from harness.run_result import RunResult
-from harness.scenario import Scenario
-from harness.store import RunFolder
+from reprise.cluster.decoding import prepared
+from reprise.cluster.systems.compose.deployment import containers_of
+from reprise.cluster.worlds.log_times import LOG, TIMES, LogTimes
+from reprise.cluster.worlds.system.recorded_world import RecordedWorld
+from reprise.commands.campaign.judge.run_record import record_of
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.systems.execution import (
+    execute_system,
+    judge_system,
+    observe_in_real_time,
+)
+from reprise.commands.campaign.systems.lives.life import Life, Log, stages_in
+from reprise.commands.campaign.systems.observation import Observed
+from reprise.commands.campaign.systems.real_world import real_world
+from reprise.commands.campaign.systems.resolved_run import ResolvedRun
+from reprise.harness.checkers.checker import Checker
+from reprise.harness.checkers.run.disk_differences import refusals_in_words
+from reprise.harness.run_result import RunResult
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import RunFolder
 
 _LOG_BYTES_MAX: Final = 16 << 20
 

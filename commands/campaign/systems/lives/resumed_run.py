@@ -16,34 +16,34 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from cluster.masking.mask import Secrets
-from cluster.systems.system import System
-from cluster.worlds.linux.repair_journal import Change, ChangeLog, changes_directory
-from cluster.worlds.masked_folder import mask_folder
-from cluster.worlds.system.resumed_world import ResumedWorld
-from commands.campaign.judge.run_record import CONTROL, ERROR, RunRecord, Seen, record_of
-from commands.campaign.run.cutting_off import OutOfTime
-from commands.campaign.run.evidence import ERROR_FILE
-from commands.campaign.run.outcome import Finished
-from commands.campaign.run.unfinished import without_verdict
-from commands.campaign.systems.execution import (
+from reprise.cluster.masking.mask import Secrets
+from reprise.cluster.systems.system import System
+from reprise.cluster.worlds.linux.repair_journal import Change, ChangeLog, changes_directory
+from reprise.cluster.worlds.masked_folder import mask_folder
+from reprise.cluster.worlds.system.resumed_world import ResumedWorld
+from reprise.commands.campaign.judge.run_record import CONTROL, ERROR, RunRecord, Seen, record_of
+from reprise.commands.campaign.run.cutting_off import OutOfTime
+from reprise.commands.campaign.run.evidence import ERROR_FILE
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.run.unfinished import without_verdict
+from reprise.commands.campaign.systems.execution import (
     hashes_of_programs,
     judge_system,
     observe_in_real_time,
     store_scenario,
 )
-from commands.campaign.systems.lives.second_life import Maintained, Maintenance, second_life
-from commands.campaign.systems.lives.states import ClusterState, StateOrder
-from commands.campaign.systems.lives.stored_state import write_state
-from commands.campaign.systems.plan import SystemPlan
-from commands.campaign.systems.real_world import real_world
-from commands.campaign.systems.resolved_run import resolve
-from harness.checkers.run.availability import CATCH_UP
-from harness.checkers.run.cut_off import STUCK_MIN_S
-from harness.checkers.run.exact_faults import ExactFaults
-from harness.checkers.run.unused_disks import UnusedDisks
-from harness.errors import HarnessError
-from harness.generator import (
+from reprise.commands.campaign.systems.lives.second_life import Maintained, Maintenance, second_life
+from reprise.commands.campaign.systems.lives.states import ClusterState, StateOrder
+from reprise.commands.campaign.systems.lives.stored_state import write_state
+from reprise.commands.campaign.systems.plan import SystemPlan
+from reprise.commands.campaign.systems.real_world import real_world
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.harness.checkers.run.availability import CATCH_UP
+from reprise.harness.checkers.run.cut_off import STUCK_MIN_S
+from reprise.harness.checkers.run.exact_faults import ExactFaults
+from reprise.harness.checkers.run.unused_disks import UnusedDisks
+from reprise.harness.errors import HarnessError
+from reprise.harness.generator import (
     SECOND_NS,
     Generator,
     Generatorish,
@@ -52,16 +52,16 @@ from harness.generator import (
     on_threads,
     phases,
 )
-from harness.history.journal import Journal
-from harness.history.operation import COMPARE
-from harness.records.failure_cause import signatures_of
-from harness.scenario import Scenario
-from harness.store import RunFolder
-from harness.user_files import mistake_in_file, words_of
-from nemesis.package import Composed
-from nemesis.process import ProcessNemesis
-from nemesis.ready import ReadyNemesis
-from workloads.resuming import NewWrites, recall
+from reprise.harness.history.journal import Journal
+from reprise.harness.history.operation import COMPARE
+from reprise.harness.records.failure_cause import signatures_of
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import RunFolder
+from reprise.harness.user_files import mistake_in_file, words_of
+from reprise.nemesis.package import Composed
+from reprise.nemesis.process import ProcessNemesis
+from reprise.nemesis.ready import ReadyNemesis
+from reprise.workloads.resuming import NewWrites, recall
 
 _SETTLE_MIN_S: Final = 2.0
 """After a real crash the load goes on for a moment, in which stale replicas catch up."""

@@ -11,17 +11,17 @@ from collections.abc import Callable, Sequence
 from contextlib import closing
 from typing import Any, Final, cast
 
-from cluster.worlds.world import World
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import untested
-from harness.checkers.run.availability import CATCH_UP
-from harness.checkers.traits import Traits
-from harness.generator import Generatorish, nemesis, phases
-from harness.history.operation import COMPARE, NEMESIS, Operation
-from harness.history.writes import is_acknowledged_write
-from harness.runner.client import IdleNemesis
-from nemesis.process import at_once
-from workloads.ending import when_due
+from reprise.cluster.worlds.world import World
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import untested
+from reprise.harness.checkers.run.availability import CATCH_UP
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.generator import Generatorish, nemesis, phases
+from reprise.harness.history.operation import COMPARE, NEMESIS, Operation
+from reprise.harness.history.writes import is_acknowledged_write
+from reprise.harness.runner.client import IdleNemesis
+from reprise.nemesis.process import at_once
+from reprise.workloads.ending import when_due
 
 MAINTAIN: Final = "maintain"
 

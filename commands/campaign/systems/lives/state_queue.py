@@ -6,8 +6,8 @@ from collections import deque
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
-from commands.campaign.systems.lives.life import Life
-from commands.campaign.systems.lives.states import ClusterState, Crash, build_states
+from reprise.commands.campaign.systems.lives.life import Life
+from reprise.commands.campaign.systems.lives.states import ClusterState, Crash, build_states
 
 _BUILT_MAX, _BUILT_BYTES = 100, 1 << 31
 """So many states are built at once; fewer if their sizes would add up to more."""

@@ -15,29 +15,29 @@ from typing import Any, Final, NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from cluster.ledger import legible
-from cluster.trace import Event, Started, Stopped, WorkLost, ZerosLeft
-from cluster.worlds.disks.crash_images.crash_states import further_states, partial_losses
-from cluster.worlds.disks.crash_images.losses import CrashState, Image, image_of
-from cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
-from cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN
-from cluster.worlds.hosts.namespaces.recorded_folder import PASSED_ON
-from cluster.worlds.system.resumed_world import CrashedCluster, CrashedNode
-from commands.campaign.judge.run_record import CONTROL, CRASH_STATE, Kind, Seen
-from commands.campaign.project.keeping import Used
-from commands.campaign.systems.lives.life import Life, Log
-from commands.campaign.systems.lives.losses import FURTHER_LIFE, ZEROS, Way
-from commands.campaign.systems.lives.moments import Moment
-from harness.history.operation import NEMESIS, Operation
-from harness.records.cluster_states import (
+from reprise.cluster.ledger import legible
+from reprise.cluster.trace import Event, Started, Stopped, WorkLost, ZerosLeft
+from reprise.cluster.worlds.disks.crash_images.crash_states import further_states, partial_losses
+from reprise.cluster.worlds.disks.crash_images.losses import CrashState, Image, image_of
+from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
+from reprise.cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN
+from reprise.cluster.worlds.hosts.namespaces.recorded_folder import PASSED_ON
+from reprise.cluster.worlds.system.resumed_world import CrashedCluster, CrashedNode
+from reprise.commands.campaign.judge.run_record import CONTROL, CRASH_STATE, Kind, Seen
+from reprise.commands.campaign.project.keeping import Used
+from reprise.commands.campaign.systems.lives.life import Life, Log
+from reprise.commands.campaign.systems.lives.losses import FURTHER_LIFE, ZEROS, Way
+from reprise.commands.campaign.systems.lives.moments import Moment
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.records.cluster_states import (
     SECOND_LIFE,
     UPGRADE_AFTER_CRASH,
     AroundCrash,
     ClusterCrash,
     Loss,
 )
-from harness.scenario import Scenario
-from workloads.resuming import cut_history
+from reprise.harness.scenario import Scenario
+from reprise.workloads.resuming import cut_history
 
 _SHOWN: Final = 5
 """So many operations of each node are kept on either side of the crash."""

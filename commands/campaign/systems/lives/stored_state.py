@@ -15,17 +15,17 @@ from typing import Any, Final
 import msgspec
 from msgspec.structs import asdict, replace
 
-from cluster.command_name import CALLED
-from cluster.decoding import prepared
-from cluster.masking.mask import Secrets
-from cluster.worlds.disks.crash_images.image_files import read_image, write_image
-from cluster.worlds.disks.crash_images.losses import Image
-from cluster.worlds.masked_folder import mask_folder
-from cluster.worlds.system.resumed_world import CrashedCluster, CrashedNode
-from commands.campaign.systems.lives.states import ClusterState
-from harness.errors import UserMistake
-from harness.records.cluster_states import crash_of
-from harness.store import RunFolder
+from reprise.cluster.command_name import CALLED
+from reprise.cluster.decoding import prepared
+from reprise.cluster.masking.mask import Secrets
+from reprise.cluster.worlds.disks.crash_images.image_files import read_image, write_image
+from reprise.cluster.worlds.disks.crash_images.losses import Image
+from reprise.cluster.worlds.masked_folder import mask_folder
+from reprise.cluster.worlds.system.resumed_world import CrashedCluster, CrashedNode
+from reprise.commands.campaign.systems.lives.states import ClusterState
+from reprise.harness.errors import UserMistake
+from reprise.harness.records.cluster_states import crash_of
+from reprise.harness.store import RunFolder
 
 _FOLDER: Final = "state"
 _IMAGES: Final = {"disk": "data", "folder": "prepared"}

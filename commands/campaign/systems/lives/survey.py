@@ -15,12 +15,18 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from cluster.trace import Started, Stopped
-from commands.campaign.judge.goals import Ages, Goal, turn_by_age
-from commands.campaign.judge.run_record import CONTROL, CRASH_STATE, RECORDING, REPLACED, RunRecord
-from commands.campaign.systems.lives.crash_choice import CrashChoice
-from commands.campaign.systems.lives.life import Life
-from commands.campaign.systems.lives.losses import (
+from reprise.cluster.trace import Started, Stopped
+from reprise.commands.campaign.judge.goals import Ages, Goal, turn_by_age
+from reprise.commands.campaign.judge.run_record import (
+    CONTROL,
+    CRASH_STATE,
+    RECORDING,
+    REPLACED,
+    RunRecord,
+)
+from reprise.commands.campaign.systems.lives.crash_choice import CrashChoice
+from reprise.commands.campaign.systems.lives.life import Life
+from reprise.commands.campaign.systems.lives.losses import (
     FURTHER_LIFE,
     KILL,
     NEXT_VERSION,
@@ -33,11 +39,16 @@ from commands.campaign.systems.lives.losses import (
     way_and_kind,
     ways_for,
 )
-from commands.campaign.systems.lives.state_queue import NEW_AND_CHEAP, Planned, StateQueue, Turn
-from commands.campaign.systems.lives.states import Crash, StateOrder
-from harness.records.cluster_states import ClusterCrash, StateCounts
-from harness.scenario import Scenario, StateAim
-from nemesis.episodes.life import CRASH_OF_ALL, STAGE
+from reprise.commands.campaign.systems.lives.state_queue import (
+    NEW_AND_CHEAP,
+    Planned,
+    StateQueue,
+    Turn,
+)
+from reprise.commands.campaign.systems.lives.states import Crash, StateOrder
+from reprise.harness.records.cluster_states import ClusterCrash, StateCounts
+from reprise.harness.scenario import Scenario, StateAim
+from reprise.nemesis.episodes.life import CRASH_OF_ALL, STAGE
 
 _FURTHER_ROUNDS: Final = 2
 """Then a new recording is worth more, with its other workload and timing."""

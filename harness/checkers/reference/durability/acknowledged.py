@@ -25,30 +25,39 @@ from typing import Any
 
 import msgspec
 
-from cluster.reference.encryption.identity import node16
-from cluster.reference.encryption.payloads import Registration
-from cluster.reference.encryption.registry_rows import decode_row, registry_key
-from cluster.reference.machine.entries import OPCODE_REGISTRATION
-from cluster.trace import Applied, Event, FalseClaim, Fault, HitPoint, Installed, Started, Stopped
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.disk_faults import is_file_damage
-from harness.checkers.evidence import LastCrash, finding, prioritise_findings, untested
-from harness.checkers.invariant_names import writer_name
-from harness.checkers.memberships import Members, members_at
-from harness.checkers.reference.durability.disk_ledgers import LedgerChecker
-from harness.checkers.reference.durability.refused_disks import entries_gone
-from harness.checkers.reference.durability.survived_crashes import survived_crashes
-from harness.checkers.reference.meanings import SYNCED_WRITES
-from harness.checkers.reference.raft.committed_log import (
+from reprise.cluster.reference.encryption.identity import node16
+from reprise.cluster.reference.encryption.payloads import Registration
+from reprise.cluster.reference.encryption.registry_rows import decode_row, registry_key
+from reprise.cluster.reference.machine.entries import OPCODE_REGISTRATION
+from reprise.cluster.trace import (
+    Applied,
+    Event,
+    FalseClaim,
+    Fault,
+    HitPoint,
+    Installed,
+    Started,
+    Stopped,
+)
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.disk_faults import is_file_damage
+from reprise.harness.checkers.evidence import LastCrash, finding, prioritise_findings, untested
+from reprise.harness.checkers.invariant_names import writer_name
+from reprise.harness.checkers.memberships import Members, members_at
+from reprise.harness.checkers.reference.durability.disk_ledgers import LedgerChecker
+from reprise.harness.checkers.reference.durability.refused_disks import entries_gone
+from reprise.harness.checkers.reference.durability.survived_crashes import survived_crashes
+from reprise.harness.checkers.reference.meanings import SYNCED_WRITES
+from reprise.harness.checkers.reference.raft.committed_log import (
     LostLogTail,
     committed_logs,
     encryption_entries,
     kv_requests,
 )
-from harness.checkers.reference.raft.replica_state import corrupt_replicas
-from harness.checkers.reference.registry.reference_model import RowKey, reference_registries
-from harness.checkers.traits import Tick, Traits
-from harness.history.operation import Operation
+from reprise.harness.checkers.reference.raft.replica_state import corrupt_replicas
+from reprise.harness.checkers.reference.registry.reference_model import RowKey, reference_registries
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.history.operation import Operation
 
 _LOG_OP = {"write": "put", "cas": "cas"}
 """f of a register operation -> op of its request."""

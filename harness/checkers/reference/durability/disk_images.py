@@ -32,18 +32,18 @@ from typing import Any
 
 import msgspec
 
-from cluster.crash_points import point_phrase
-from cluster.reference.encryption.identity import node16
-from cluster.reference.encryption.registry_rows import (
+from reprise.cluster.crash_points import point_phrase
+from reprise.cluster.reference.encryption.identity import node16
+from reprise.cluster.reference.encryption.registry_rows import (
     RegistryKeyMalformed,
     RegistryValueMalformed,
     decode_key,
     decode_row,
 )
-from cluster.trace import Applied, Event
-from harness.checkers.evidence import finding
-from harness.checkers.reference.registry.key_model import KeyVersion
-from harness.checkers.reference.registry.reference_model import (
+from reprise.cluster.trace import Applied, Event
+from reprise.harness.checkers.evidence import finding
+from reprise.harness.checkers.reference.registry.key_model import KeyVersion
+from reprise.harness.checkers.reference.registry.reference_model import (
     RowKey,
     Version,
     reference_registries,

@@ -13,10 +13,10 @@ from typing import Any
 
 import msgspec
 
-from cluster.crash_points import point_phrase
-from cluster.ledger import LedgerPart, LedgerRecord
-from harness.checkers.evidence import finding
-from harness.checkers.reference.durability.expected_image import LedgerImage, compare
+from reprise.cluster.crash_points import point_phrase
+from reprise.cluster.ledger import LedgerPart, LedgerRecord
+from reprise.harness.checkers.evidence import finding
+from reprise.harness.checkers.reference.durability.expected_image import LedgerImage, compare
 
 PROMISES: dict[str, tuple[str, str]] = {
     "reg.after_set": ("D1", "store"),

@@ -17,7 +17,7 @@ without a sync, a random part of it survived, or a name moved between directorie
 import zlib
 from collections.abc import Callable, Iterator
 
-from cluster.ledger import LedgerRecord
+from reprise.cluster.ledger import LedgerRecord
 
 
 class _File:

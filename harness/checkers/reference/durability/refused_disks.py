@@ -9,11 +9,11 @@ no segment and no usable snapshot has it.
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any
 
-from cluster.trace import Appended, Event, Fault, Installed, Started, Stopped
-from harness.checkers.checker import Run
-from harness.checkers.disk_faults import is_file_damage
-from harness.checkers.evidence import LastCrash, finding
-from harness.checkers.reference.raft.committed_log import committed_logs
+from reprise.cluster.trace import Appended, Event, Fault, Installed, Started, Stopped
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.disk_faults import is_file_damage
+from reprise.harness.checkers.evidence import LastCrash, finding
+from reprise.harness.checkers.reference.raft.committed_log import committed_logs
 
 
 def entries_gone(checker: str, run: Run) -> Iterator[dict[str, Any]]:

@@ -7,11 +7,11 @@ node has started again, because only that shows what the disk has kept.
 from collections.abc import Sequence
 from typing import Final
 
-from cluster.trace import Started, Stopped
-from harness.checkers.checker import Run
-from harness.checkers.memberships import Members, members_at
-from harness.checkers.run.struck_faults import CRASHES
-from harness.checkers.trace_views import rare_events
+from reprise.cluster.trace import Started, Stopped
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.memberships import Members, members_at
+from reprise.harness.checkers.run.struck_faults import CRASHES
+from reprise.harness.checkers.trace_views import rare_events
 
 BEFORE_CRASH: Final = "acked_before_crash"
 BEFORE_MAJORITY_LOSS: Final = "acked_before_majority_power_loss"

@@ -14,13 +14,13 @@ from collections import Counter
 from collections.abc import Mapping
 from typing import Any
 
-from cluster.trace import Applied
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import concluded, finding
-from harness.checkers.reference.mvcc.version_model import VersionModel
-from harness.checkers.reference.raft.committed_log import GroupLog, committed_logs
-from harness.checkers.traits import Tick, Traits
-from harness.history.operation import NEMESIS, Operation
+from reprise.cluster.trace import Applied
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import concluded, finding
+from reprise.harness.checkers.reference.mvcc.version_model import VersionModel
+from reprise.harness.checkers.reference.raft.committed_log import GroupLog, committed_logs
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.history.operation import NEMESIS, Operation
 
 _FACTS = (
     "deleted_values_read",

@@ -9,8 +9,12 @@ from typing import Any, Final
 
 import msgspec
 
-from cluster.reference.machine.kv_requests import KvRequest, micro_operations
-from harness.checkers.reference.raft.committed_log import GroupLog, clock_ceilings, kv_requests
+from reprise.cluster.reference.machine.kv_requests import KvRequest, micro_operations
+from reprise.harness.checkers.reference.raft.committed_log import (
+    GroupLog,
+    clock_ceilings,
+    kv_requests,
+)
 
 _COUNTER_BITS: Final = 16
 

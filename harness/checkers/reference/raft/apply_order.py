@@ -6,7 +6,7 @@ applied index as long as the node does not crash. The mistake is reported where 
 
 from collections.abc import Callable
 
-from cluster.trace import Applied, Event, Installed, SnapshotTaken, Started
+from reprise.cluster.trace import Applied, Event, Installed, SnapshotTaken, Started
 
 
 class ApplyOrder:

@@ -15,7 +15,7 @@ from collections.abc import Callable, Iterator, Sequence
 
 import msgspec
 
-from cluster.reference.encryption.payloads import (
+from reprise.cluster.reference.encryption.payloads import (
     Bootstrap,
     FsmWireMalformed,
     FsmWireSubtagError,
@@ -26,7 +26,7 @@ from cluster.reference.encryption.payloads import (
     decode_registration,
     decode_rotation,
 )
-from cluster.reference.machine.entries import (
+from reprise.cluster.reference.machine.entries import (
     ENCRYPTION_OPCODES,
     OPCODE_BATCH,
     OPCODE_KV,
@@ -37,11 +37,24 @@ from cluster.reference.machine.entries import (
     decode_lease,
     opcode_of,
 )
-from cluster.reference.machine.kv_requests import KvMalformed, KvRequest, decode_batch, decode_kv
-from cluster.trace import Appended, Committed, Event, Installed, KeysStored, RoleChanged, Started
-from harness.checkers.reference.raft.encrypted_entries import EntryReader
-from harness.checkers.reference.run_keys import revealed
-from harness.checkers.trace_views import once_per_trace
+from reprise.cluster.reference.machine.kv_requests import (
+    KvMalformed,
+    KvRequest,
+    decode_batch,
+    decode_kv,
+)
+from reprise.cluster.trace import (
+    Appended,
+    Committed,
+    Event,
+    Installed,
+    KeysStored,
+    RoleChanged,
+    Started,
+)
+from reprise.harness.checkers.reference.raft.encrypted_entries import EntryReader
+from reprise.harness.checkers.reference.run_keys import revealed
+from reprise.harness.checkers.trace_views import once_per_trace
 
 UNKNOWN = -1
 """The term of an entry that no event reports."""

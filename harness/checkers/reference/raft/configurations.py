@@ -12,11 +12,11 @@ from collections.abc import Callable
 
 import msgspec
 
-from cluster.decoding import prepared
-from cluster.trace import Appended, Event, SnapshotTaken
-from harness.checkers.memberships import Members
-from harness.checkers.reference.raft.committed_log import UNKNOWN, GroupLog
-from harness.checkers.reference.raft.decisions import Report
+from reprise.cluster.decoding import prepared
+from reprise.cluster.trace import Appended, Event, SnapshotTaken
+from reprise.harness.checkers.memberships import Members
+from reprise.harness.checkers.reference.raft.committed_log import UNKNOWN, GroupLog
+from reprise.harness.checkers.reference.raft.decisions import Report
 
 _TAG = b"\x02"
 """Begins the entry of a configuration; voters, outgoing voters and learners follow."""

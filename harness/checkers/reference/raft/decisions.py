@@ -14,7 +14,7 @@ each decision by itself, so a mistake shows as soon as it is made.
 
 from collections.abc import Callable, Sequence
 
-from cluster.trace import (
+from reprise.cluster.trace import (
     Committed,
     Event,
     ReadAnswered,
@@ -23,7 +23,7 @@ from cluster.trace import (
     RoleChanged,
     VoteDecided,
 )
-from harness.checkers.memberships import Members
+from reprise.harness.checkers.memberships import Members
 
 Report = Callable[[str, str, Event], None]
 """Takes the rule, what was wrong, and the event."""

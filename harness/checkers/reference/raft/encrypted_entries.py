@@ -6,14 +6,19 @@ The data keys are in the log itself, wrapped by the key of all test runs
 
 from collections.abc import Iterator
 
-from cluster.reference.encryption.envelope import unwrap_payload
-from cluster.reference.encryption.errors import EncryptionApplyError, RaftUnwrapFailed
-from cluster.reference.encryption.key_wrapping import unwrap_key
-from cluster.reference.encryption.keystore import Keystore
-from cluster.reference.encryption.node_keys import FRAME_BYTES, is_framed
-from cluster.reference.encryption.payloads import decode_bootstrap, decode_rotation
-from cluster.reference.machine.entries import OPCODE_BOOTSTRAP, OPCODE_ROTATION, body_of, opcode_of
-from harness.checkers.reference.run_keys import KEK
+from reprise.cluster.reference.encryption.envelope import unwrap_payload
+from reprise.cluster.reference.encryption.errors import EncryptionApplyError, RaftUnwrapFailed
+from reprise.cluster.reference.encryption.key_wrapping import unwrap_key
+from reprise.cluster.reference.encryption.keystore import Keystore
+from reprise.cluster.reference.encryption.node_keys import FRAME_BYTES, is_framed
+from reprise.cluster.reference.encryption.payloads import decode_bootstrap, decode_rotation
+from reprise.cluster.reference.machine.entries import (
+    OPCODE_BOOTSTRAP,
+    OPCODE_ROTATION,
+    body_of,
+    opcode_of,
+)
+from reprise.harness.checkers.reference.run_keys import KEK
 
 
 class EntryReader:

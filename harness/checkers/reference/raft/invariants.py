@@ -25,7 +25,7 @@ import zlib
 from collections.abc import Callable
 from typing import Any
 
-from cluster.trace import (
+from reprise.cluster.trace import (
     Appended,
     Applied,
     Committed,
@@ -43,15 +43,15 @@ from cluster.trace import (
     Stopped,
     VoteDecided,
 )
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.disk_faults import is_file_damage
-from harness.checkers.evidence import LastCrash, capped, finding
-from harness.checkers.memberships import Members, members_of
-from harness.checkers.reference.raft.apply_order import ApplyOrder
-from harness.checkers.reference.raft.committed_log import UNKNOWN, Conflict, GroupLog, Peer
-from harness.checkers.reference.raft.configurations import ConfigurationRules
-from harness.checkers.reference.raft.decisions import DecisionRules, Report
-from harness.checkers.traits import Traits
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.disk_faults import is_file_damage
+from reprise.harness.checkers.evidence import LastCrash, capped, finding
+from reprise.harness.checkers.memberships import Members, members_of
+from reprise.harness.checkers.reference.raft.apply_order import ApplyOrder
+from reprise.harness.checkers.reference.raft.committed_log import UNKNOWN, Conflict, GroupLog, Peer
+from reprise.harness.checkers.reference.raft.configurations import ConfigurationRules
+from reprise.harness.checkers.reference.raft.decisions import DecisionRules, Report
+from reprise.harness.checkers.traits import Traits
 
 _CONFLICTS = {"data": "log matching", "history": "log matching", "commit": "state machine safety"}
 

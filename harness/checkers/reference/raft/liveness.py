@@ -21,8 +21,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Any
 
-from cluster.crash_points import point_phrase
-from cluster.trace import (
+from reprise.cluster.crash_points import point_phrase
+from reprise.cluster.trace import (
     Applied,
     Committed,
     Event,
@@ -34,12 +34,12 @@ from cluster.trace import (
     Started,
     Stopped,
 )
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import finding
-from harness.checkers.run.availability import RECOVERY_LIMIT_NS, healed_at_ns
-from harness.checkers.traits import Traits
-from harness.fault_names import fault_name
-from harness.history.operation import Operation
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import finding
+from reprise.harness.checkers.run.availability import RECOVERY_LIMIT_NS, healed_at_ns
+from reprise.harness.checkers.traits import Traits
+from reprise.harness.fault_names import fault_name
+from reprise.harness.history.operation import Operation
 
 UNDONE_BY = {
     "pause": "resume",

@@ -13,9 +13,13 @@ number of numbered requests that the process had made; the content must match to
 from collections.abc import Sequence
 from typing import Final
 
-from harness.checkers.checker import Run
-from harness.checkers.reference.raft.committed_log import GroupLog, committed_logs, kv_requests
-from harness.history.operation import NEMESIS, Operation
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.reference.raft.committed_log import (
+    GroupLog,
+    committed_logs,
+    kv_requests,
+)
+from reprise.harness.history.operation import NEMESIS, Operation
 
 _OPS: Final = {"write": "put", "append": "append", "cas": "cas"}
 """f of an operation -> op of its request; all of these are numbered requests."""

@@ -11,13 +11,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from typing import Any
 
-from cluster.trace import Applied, Event, HitPoint, Installed, SnapshotTaken, Started
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.disk_faults import ROW_CORRUPT
-from harness.checkers.evidence import EVIDENCE_MAX, LastCrash, finding
-from harness.checkers.memberships import members_at
-from harness.checkers.reference.raft.right_states import Report, right_states
-from harness.checkers.traits import Traits
+from reprise.cluster.trace import Applied, Event, HitPoint, Installed, SnapshotTaken, Started
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.disk_faults import ROW_CORRUPT
+from reprise.harness.checkers.evidence import EVIDENCE_MAX, LastCrash, finding
+from reprise.harness.checkers.memberships import members_at
+from reprise.harness.checkers.reference.raft.right_states import Report, right_states
+from reprise.harness.checkers.traits import Traits
 
 _Incarnation = tuple[str, int]
 """(node, incarnation) that reported a hash."""

@@ -6,9 +6,23 @@ be ahead of the log, whether an entry is a replay, and which injected fault excu
 
 from collections.abc import Sequence
 
-from cluster.trace import Applied, Event, Fault, Halted, HitPoint, Installed, Started, Stopped
-from harness.checkers.disk_faults import DISK_HEALED, ROW_CORRUPT, is_disk_fault, is_file_damage
-from harness.checkers.trace_views import once_per_trace, rare_events
+from reprise.cluster.trace import (
+    Applied,
+    Event,
+    Fault,
+    Halted,
+    HitPoint,
+    Installed,
+    Started,
+    Stopped,
+)
+from reprise.harness.checkers.disk_faults import (
+    DISK_HEALED,
+    ROW_CORRUPT,
+    is_disk_fault,
+    is_file_damage,
+)
+from reprise.harness.checkers.trace_views import once_per_trace, rare_events
 
 EFFECT_POINTS = frozenset(
     {

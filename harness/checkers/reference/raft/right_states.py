@@ -8,7 +8,7 @@ vote. Where there is none, all do.
 from collections import Counter, defaultdict
 from collections.abc import Sequence
 
-from cluster.trace import Applied, Installed, SnapshotTaken
+from reprise.cluster.trace import Applied, Installed, SnapshotTaken
 
 Report = Applied | Installed | SnapshotTaken
 """Events with a state hash."""

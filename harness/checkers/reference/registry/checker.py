@@ -22,16 +22,25 @@ from collections import Counter, defaultdict
 from collections.abc import Callable, Sequence
 from typing import Any
 
-from cluster.crash_points import point_phrase
-from cluster.reference.machine.entries import ENCRYPTION_OPCODES, OPCODE_REGISTRATION
-from cluster.trace import Applied, Event, Fault, Halted, HitPoint, Installed, Started, Stopped
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.evidence import LastCrash, concluded, finding, prioritise_findings
-from harness.checkers.invariant_names import writer_name
-from harness.checkers.memberships import members_at
-from harness.checkers.reference.meanings import deed
-from harness.checkers.reference.raft.replica_state import ReplicaState, corrupt_replicas
-from harness.checkers.reference.registry.figures import (
+from reprise.cluster.crash_points import point_phrase
+from reprise.cluster.reference.machine.entries import ENCRYPTION_OPCODES, OPCODE_REGISTRATION
+from reprise.cluster.trace import (
+    Applied,
+    Event,
+    Fault,
+    Halted,
+    HitPoint,
+    Installed,
+    Started,
+    Stopped,
+)
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import LastCrash, concluded, finding, prioritise_findings
+from reprise.harness.checkers.invariant_names import writer_name
+from reprise.harness.checkers.memberships import members_at
+from reprise.harness.checkers.reference.meanings import deed
+from reprise.harness.checkers.reference.raft.replica_state import ReplicaState, corrupt_replicas
+from reprise.harness.checkers.reference.registry.figures import (
     EQUAL_REPLAYS,
     OLDER_REPLAYS,
     ROLLBACKS,
@@ -40,8 +49,8 @@ from harness.checkers.reference.registry.figures import (
     concurrent_registrations,
     halt_facts,
 )
-from harness.checkers.reference.registry.halts import completed_halts
-from harness.checkers.reference.registry.reference_model import (
+from reprise.harness.checkers.reference.registry.halts import completed_halts
+from reprise.harness.checkers.reference.registry.reference_model import (
     HALT_KINDS,
     Expectation,
     ReferenceRegistry,
@@ -49,7 +58,7 @@ from harness.checkers.reference.registry.reference_model import (
     reference_registries,
     row_phrase,
 )
-from harness.checkers.traits import Tick, Traits
+from reprise.harness.checkers.traits import Tick, Traits
 
 _INVARIANT_OF_KIND = {
     "rollback": "rollback-halts",

@@ -7,12 +7,12 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Any, Final
 
-from cluster.reference.encryption.identity import node16
-from cluster.reference.machine.entries import OPCODE_REGISTRATION
-from cluster.trace import Applied, Halted
-from harness.checkers.checker import Run
-from harness.checkers.reference.registry.reference_model import HALT_KINDS
-from harness.checkers.traits import Tick
+from reprise.cluster.reference.encryption.identity import node16
+from reprise.cluster.reference.machine.entries import OPCODE_REGISTRATION
+from reprise.cluster.trace import Applied, Halted
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.reference.registry.reference_model import HALT_KINDS
+from reprise.harness.checkers.traits import Tick
 
 EQUAL_REPLAYS: Final = Tick(
     "replays of an equal epoch changed nothing",

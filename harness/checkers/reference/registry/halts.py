@@ -6,9 +6,9 @@ process exits. A crash in between leaves a replica that has not halted, and may 
 
 from collections.abc import Sequence
 
-from cluster.trace import Event, Halted, HitPoint, Stopped
-from harness.checkers.run.struck_faults import CRASHES
-from harness.checkers.trace_views import rare_events
+from reprise.cluster.trace import Event, Halted, HitPoint, Stopped
+from reprise.harness.checkers.run.struck_faults import CRASHES
+from reprise.harness.checkers.trace_views import rare_events
 
 
 def completed_halts(trace: Sequence[Event]) -> list[Halted]:

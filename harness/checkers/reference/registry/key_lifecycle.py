@@ -12,21 +12,34 @@ from collections import Counter
 from itertools import pairwise, starmap
 from typing import Any
 
-from cluster.reference.encryption.stored_values import version_key
-from cluster.reference.machine.entries import OPCODE_BOOTSTRAP, OPCODE_ROTATION
-from cluster.reference.machine.row_keys import VERSION_PREFIX, session_key, user_key
-from cluster.trace import Applied, EpochBegun, Event, Fault, Installed, KeysStored, Started, Stopped
-from harness.checkers.checker import Run, Verdict
-from harness.checkers.disk_faults import is_file_damage
-from harness.checkers.evidence import LastCrash, concluded, finding, prioritise_findings
-from harness.checkers.invariant_names import CODES
-from harness.checkers.reference.raft.committed_log import GroupLog, committed_logs, kv_requests
-from harness.checkers.reference.registry.key_model import KeyModel, KeyVersion
-from harness.checkers.reference.registry.reference_model import reference_registries
-from harness.checkers.run.availability import RECOVERY_LIMIT_NS, healed_at_ns
-from harness.checkers.traits import Tick, Traits
-from harness.generator import SECOND_NS
-from harness.history.operation import Operation
+from reprise.cluster.reference.encryption.stored_values import version_key
+from reprise.cluster.reference.machine.entries import OPCODE_BOOTSTRAP, OPCODE_ROTATION
+from reprise.cluster.reference.machine.row_keys import VERSION_PREFIX, session_key, user_key
+from reprise.cluster.trace import (
+    Applied,
+    EpochBegun,
+    Event,
+    Fault,
+    Installed,
+    KeysStored,
+    Started,
+    Stopped,
+)
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.disk_faults import is_file_damage
+from reprise.harness.checkers.evidence import LastCrash, concluded, finding, prioritise_findings
+from reprise.harness.checkers.invariant_names import CODES
+from reprise.harness.checkers.reference.raft.committed_log import (
+    GroupLog,
+    committed_logs,
+    kv_requests,
+)
+from reprise.harness.checkers.reference.registry.key_model import KeyModel, KeyVersion
+from reprise.harness.checkers.reference.registry.reference_model import reference_registries
+from reprise.harness.checkers.run.availability import RECOVERY_LIMIT_NS, healed_at_ns
+from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.generator import SECOND_NS
+from reprise.harness.history.operation import Operation
 
 
 def _kind_of(before: KeyVersion, after: KeyVersion) -> str:

@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from cluster.reference.encryption.payloads import (
+from reprise.cluster.reference.encryption.payloads import (
     PURPOSE_STORAGE,
     SUB_TAG_ENABLE_RAFT_ENVELOPE,
     SUB_TAG_ENABLE_STORAGE_ENVELOPE,
@@ -18,7 +18,7 @@ from cluster.reference.encryption.payloads import (
     Registration,
     Rotation,
 )
-from harness.checkers.reference.run_keys import is_wrapped_key
+from reprise.harness.checkers.reference.run_keys import is_wrapped_key
 
 KeyChange = Bootstrap | Rotation
 

@@ -18,22 +18,22 @@ from operator import attrgetter
 
 import msgspec
 
-from cluster.reference.encryption.identity import node16
-from cluster.reference.encryption.payloads import Registration
-from cluster.reference.encryption.registry_rows import (
+from reprise.cluster.reference.encryption.identity import node16
+from reprise.cluster.reference.encryption.payloads import Registration
+from reprise.cluster.reference.encryption.registry_rows import (
     RegistryRow,
     RegistryValueMalformed,
     decode_row,
     encode_row,
 )
-from cluster.trace import Event
-from harness.checkers.reference.raft.committed_log import (
+from reprise.cluster.trace import Event
+from reprise.harness.checkers.reference.raft.committed_log import (
     EncryptionEntry,
     committed_logs,
     encryption_entries,
 )
-from harness.checkers.reference.registry.key_model import KeyChange, KeyModel, writers_of
-from harness.checkers.trace_views import once_per_trace
+from reprise.harness.checkers.reference.registry.key_model import KeyChange, KeyModel, writers_of
+from reprise.harness.checkers.trace_views import once_per_trace
 
 RowKey = tuple[int, int]
 """(dek_id, node16): one row."""

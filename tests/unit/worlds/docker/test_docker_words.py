@@ -13,18 +13,18 @@ from unittest.mock import Mock
 
 import pytest
 
-import cluster
-from cluster.requests import Request
-from cluster.worlds.errors import WorldMissing
-from cluster.worlds.hosts.docker import daemon, system_hosts
-from cluster.worlds.hosts.docker.cleanup import is_dead, labels, this_harness
-from cluster.worlds.hosts.docker.network import POOL, free_subnets, routed_networks
-from cluster.worlds.hosts.docker.wheels import IMAGE, ImagePython, pins
-from cluster.worlds.reference.docker.client_connection import ContainerConnection
-from cluster.worlds.reference.docker.image import program_files
-from commands.campaign.subjects import single_run
-from harness.errors import UserMistake
-from harness.scenario import Scenario
+from reprise import cluster
+from reprise.cluster.requests import Request
+from reprise.cluster.worlds.errors import WorldMissing
+from reprise.cluster.worlds.hosts.docker import daemon, system_hosts
+from reprise.cluster.worlds.hosts.docker.cleanup import is_dead, labels, this_harness
+from reprise.cluster.worlds.hosts.docker.network import POOL, free_subnets, routed_networks
+from reprise.cluster.worlds.hosts.docker.wheels import IMAGE, ImagePython, pins
+from reprise.cluster.worlds.reference.docker.client_connection import ContainerConnection
+from reprise.cluster.worlds.reference.docker.image import program_files
+from reprise.commands.campaign.subjects import single_run
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import Scenario
 
 ROUTES = """\
 Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask\t\tMTU\tWindow\tIRTT

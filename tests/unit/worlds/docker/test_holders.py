@@ -6,7 +6,7 @@ from unittest.mock import Mock
 import docker
 import pytest
 
-from cluster.worlds.hosts.docker.holders import start_holder
+from reprise.cluster.worlds.hosts.docker.holders import start_holder
 
 
 @pytest.mark.parametrize("version", ["1.41", "1.52"])

@@ -9,8 +9,8 @@ from pathlib import Path
 
 import pytest
 
-from cluster.worlds.errors import WorldFailed
-from cluster.worlds.linux.archives import unpack
+from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.linux.archives import unpack
 
 FILE, LINK, HARD_LINK = tarfile.REGTYPE, tarfile.SYMTYPE, tarfile.LNKTYPE
 

@@ -6,8 +6,8 @@ import errno
 
 import pytest
 
-from cluster.worlds.disks.mounted.device import Device, DeviceFault
-from cluster.worlds.disks.mounted.recorder import Recorder
+from reprise.cluster.worlds.disks.mounted.device import Device, DeviceFault
+from reprise.cluster.worlds.disks.mounted.recorder import Recorder
 
 
 def test_faults_hold_below_their_path():

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from cluster.worlds.disks.mounted.first_files import Observer
+from reprise.cluster.worlds.disks.mounted.first_files import Observer
 from tests.unit.worlds.host.test_name_rules import content, put, volume_in
 
 both_models = pytest.mark.parametrize("ext4", [True, False])

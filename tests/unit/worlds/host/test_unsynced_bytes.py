@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from cluster.power_loss import surviving_content
-from cluster.worlds.disks.mounted.unsynced_bytes import UnsyncedBytes
+from reprise.cluster.power_loss import surviving_content
+from reprise.cluster.worlds.disks.mounted.unsynced_bytes import UnsyncedBytes
 
 FILE = 7
 

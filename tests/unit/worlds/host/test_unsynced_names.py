@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import random
 
-from cluster.worlds.disks.mounted.unsynced_names import UnsyncedNames
+from reprise.cluster.worlds.disks.mounted.unsynced_names import UnsyncedNames
 
 ROOT, OTHER, FILE, SECOND = 1, 2, 10, 11
 

@@ -12,11 +12,11 @@ import pytest
 from cryptography.hazmat.primitives import serialization
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PrivateKey
 
-from cluster.worlds.errors import WorldMissing
-from cluster.worlds.hosts.ssh import connection
-from cluster.worlds.hosts.ssh.addresses import SshAccess, parse_host
-from cluster.worlds.hosts.ssh.connection import ssh_options
-from cluster.worlds.hosts.ssh.known_hosts import known_keys
+from reprise.cluster.worlds.errors import WorldMissing
+from reprise.cluster.worlds.hosts.ssh import connection
+from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess, parse_host
+from reprise.cluster.worlds.hosts.ssh.connection import ssh_options
+from reprise.cluster.worlds.hosts.ssh.known_hosts import known_keys
 
 NOW_S = 1000.0
 OLD, NEW, AUTHORITY = (Ed25519PrivateKey.from_private_bytes(bytes([n]) * 32) for n in (1, 2, 3))

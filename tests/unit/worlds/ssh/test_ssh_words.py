@@ -7,9 +7,9 @@ from __future__ import annotations
 import msgspec
 import pytest
 
-from cluster.trace import Appended, Committed, RoleChanged
-from cluster.worlds.hosts.ssh.addresses import SshAccess, parse_host
-from cluster.worlds.hosts.ssh.agent_messages import (
+from reprise.cluster.trace import Appended, Committed, RoleChanged
+from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess, parse_host
+from reprise.cluster.worlds.hosts.ssh.agent_messages import (
     Answer,
     Call,
     FileChunk,
@@ -18,15 +18,15 @@ from cluster.worlds.hosts.ssh.agent_messages import (
     ToAgent,
     message_frame,
 )
-from cluster.worlds.hosts.ssh.agent_pool import link_fault_obstacle
-from cluster.worlds.hosts.ssh.clock_alignment import HostClock, Translator
-from cluster.worlds.hosts.ssh.file_follower import FileFollower
-from cluster.worlds.hosts.ssh.link_rules import device_of, render_shut
-from commands.campaign.run.places import reach_from_environment
-from commands.campaign.run.storing import command_of
-from harness.errors import UserMistake
-from harness.scenario import Scenario
-from harness.store import RunFolder
+from reprise.cluster.worlds.hosts.ssh.agent_pool import link_fault_obstacle
+from reprise.cluster.worlds.hosts.ssh.clock_alignment import HostClock, Translator
+from reprise.cluster.worlds.hosts.ssh.file_follower import FileFollower
+from reprise.cluster.worlds.hosts.ssh.link_rules import device_of, render_shut
+from reprise.commands.campaign.run.places import reach_from_environment
+from reprise.commands.campaign.run.storing import command_of
+from reprise.harness.errors import UserMistake
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import RunFolder
 
 MS = 1_000_000
 

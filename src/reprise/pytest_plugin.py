@@ -1,5 +1,5 @@
 """The pytest plug-in: the fixture `chaos`, and the rule that stores are not collected
-(docs/nightly.md#pytest). It imports none of Reprise's packages.
+(docs/nightly.md#pytest). Every start of pytest loads it, so it imports little.
 """
 
 import re
@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from reprise_child import PROGRAM, USUAL_SEED, Answer, call, explore
+from reprise.child_process import PROGRAM, USUAL_SEED, Answer, call, explore
 
 __tracebackhide__ = True
 _VERDICTS: dict[object, str] = {True: "valid", False: "invalid", "unknown": "unknown"}

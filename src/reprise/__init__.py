@@ -22,10 +22,17 @@
 docs/python.md has examples. A name is loaded at its first use.
 """
 
+import os
 from importlib import import_module
-from typing import TYPE_CHECKING
 
-from reprise_names import PACKAGES, guard_names, require_own
+# Each node and daemon imports this file at its start, so it spares them `typing` and `pathlib`.
+TYPE_CHECKING = False
+
+# In a checkout, the subpackages are folders at the top. Type checkers and editors find them through
+# the links beside this file. Python finds them here, so that tracebacks name the real files.
+_CHECKOUT = os.path.realpath(f"{__file__}/../../..")
+if os.path.isfile(f"{_CHECKOUT}/reprise") and os.path.isdir(f"{_CHECKOUT}/harness"):
+    __path__.insert(0, _CHECKOUT)
 
 _PLACES = {
     "Etcd": "cluster.systems.etcd",
@@ -107,7 +114,7 @@ _PLACES = {
     "Workload": "harness.runner.test",
     "Package": "nemesis.package",
     "load_nights": "reports.results.nights",
-    "Answer": "reprise_child",
+    "Answer": "child_process",
     "Promise": "workloads.promise.base",
     "Call": "workloads.promise.calls",
     "Action": "workloads.promise.parts",
@@ -120,15 +127,10 @@ _PLACES = {
     "unique": "workloads.promise.parts",
     "__version__": "harness.version:VERSION",
 }
-"""Name -> its module, with the name that it has there if that is another."""
-
-# A folder that joins the path later may hold packages of the same names.
-for _package in PACKAGES:
-    import_module(_package)
-guard_names()
+"""Name -> its module below `reprise`, with the name that it has there if that is another."""
 
 if TYPE_CHECKING:
-    from commands.public_api import *  # noqa: F403 - its `__all__` says what
+    from reprise.commands.public_api import *  # noqa: F403 - its `__all__` says what
 else:
     __all__ = sorted(_PLACES)  # noqa: PLE0605 - type checkers read the branch above
 
@@ -136,11 +138,7 @@ else:
         if name not in _PLACES:
             raise AttributeError(f"module 'reprise' has no attribute {name!r}")
         module, _, own_name = _PLACES[name].partition(":")
-        try:
-            value = globals()[name] = getattr(import_module(module), own_name or name)
-        except ModuleNotFoundError as error:
-            require_own(str(error.name).partition(".")[0])
-            raise
+        value = globals()[name] = getattr(import_module(f"reprise.{module}"), own_name or name)
         return value
 
     def __dir__() -> list[str]:

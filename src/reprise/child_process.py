@@ -1,14 +1,10 @@
-"""Carry out a command of Reprise in a child process, for the pytest plug-in and for
-``import reprise``.
+"""Carry out a command of Reprise in a child process, for the pytest plug-in and the Python API.
 
-The caller's side uses the standard library only, so the caller may have packages with the names of
-ours.
+A run enters Linux namespaces and handles signals, which must not happen to the caller's process.
 """
 
-import functools
 import json
 import os
-import runpy
 import subprocess
 import sys
 import sysconfig
@@ -18,11 +14,10 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-_HERE = Path(__file__).resolve().parent
-_IN_CHECKOUT = (_HERE / "reprise").is_file()
-PROGRAM = str((_HERE if _IN_CHECKOUT else Path(sysconfig.get_path("scripts"))) / "reprise")
-_CHILD = (_HERE if _IN_CHECKOUT else _HERE / "reprise" / "packages") / "commands/cli/child.py"
-_PACKAGES = ("cluster", "commands", "harness", "nemesis", "reports", "workloads")
+from reprise.cluster.python_path import IMPORT_FOLDER, IN_CHECKOUT, ROOT
+
+PROGRAM = str((ROOT if IN_CHECKOUT else Path(sysconfig.get_path("scripts"))) / "reprise")
+_CHILD = ROOT / "commands/cli/child.py"
 _CALLED = PROGRAM if Path(PROGRAM).exists() else "reprise"
 USUAL_SEED = "usual_seed"
 """An argument of `call`: the seed if no other is given, or the first of many."""
@@ -51,7 +46,7 @@ def call(command: str, given: dict[str, Any]) -> Answer:
     with tempfile.TemporaryDirectory(prefix="reprise-call-") as scratch:
         request, output, errors = (Path(scratch, name) for name in ("request", "out", "errors"))
         request.write_text(json.dumps([given, project], default=str))
-        words = [sys.executable, "-P", str(_CHILD), command, str(request)]
+        words = [sys.executable, "-P", str(_CHILD), str(IMPORT_FOLDER), command, str(request)]
         with output.open("wb") as out, errors.open("wb") as err:
             child = subprocess.Popen(
                 words,
@@ -94,37 +89,16 @@ def explore(given: dict[str, Any]) -> Answer:
 
 
 def _explore_here(given: dict[str, Any]) -> int:
-    """Put our packages in the place of the caller's, which its functions get back."""
+    """Do the work of `explore` in the fork, and return its exit code."""
+    from reprise.commands.cli import child  # noqa: PLC0415 - the caller's process needs none of it
+
     os.setsid()
     os.environ["REPRISE_CALLED_AS"] = _CALLED
     sys.stdout, sys.stderr = (open(n, "w", 1, "utf-8", closefd=False) for n in (1, 2))  # noqa: SIM115
-    path, theirs = [*sys.path], {name: sys.modules[name] for name in _loaded()}
-    ours = f"{_CHILD.parents[2]}/"
-    if not all(str(getattr(one, "__file__", "")).startswith(ours) for one in theirs.values()):
-        _load({})
-
-    def enter() -> None:
-        sys.path[:] = path
-        _load(theirs)
-
-    steps = {name: functools.partial(one) for name, one in given.items() if callable(one)}
-    for step in steps.values():
-        vars(step)["enter"] = enter
-    code: int = runpy.run_path(str(_CHILD))["explore"]({**given, **steps})
+    code = child.explore(given)
     with suppress(OSError):
         sys.stdout.flush()
     return code
-
-
-def _loaded() -> list[str]:
-    return [name for name in sys.modules if name.partition(".")[0] in _PACKAGES]
-
-
-def _load(modules: dict[str, Any]) -> None:
-    """Let `modules` be all that is loaded under the names of our packages."""
-    for name in _loaded():
-        del sys.modules[name]
-    sys.modules.update(modules)
 
 
 def _answer(exit_code: int, output: bytes, errors: bytes) -> Answer:
