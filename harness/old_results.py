@@ -22,12 +22,6 @@ def _code_version(results: Mapping[str, Any]) -> str:
     return version
 
 
-def _workload_rules(results: Mapping[str, Any]) -> int:
-    """A system whose results name no rules was checked by the first ones."""
-    is_of_system = results.get("promise") or results.get("disk_rule")
-    return results.get("workload_rules") or (1 if is_of_system else 0)
-
-
 def _groups(results: Mapping[str, Any], key: str) -> list[dict[str, Any]]:
     """A group of runs had its cause only as text."""
     return [
@@ -51,7 +45,6 @@ def _causes(summary: Mapping[str, Any]) -> list[dict[str, Any]]:
 
 RESULT_UPGRADES: Final[_Upgrades] = {
     "code_version": _code_version,
-    "workload_rules": _workload_rules,
     "accepted": partial(_groups, key="accepted"),
 }
 SUMMARY_UPGRADES: Final[_Upgrades] = {

@@ -105,8 +105,6 @@ class RunResult(_Judged, upgrades=RESULT_UPGRADES):
     not_honoured: list[str] = []
     """Of a compose file: the nodes of each service, the image id of each node, and its notes."""
     versions: dict[str, list[list[Any]]] = {}
-    workload_rules: int = 0
-    """See `harness.scenario.WORKLOAD_RULES`."""
     promise: str = ""
     promise_source: str = ""
     disk_rule: str = ""

@@ -23,7 +23,6 @@ import msgspec
 from msgspec.structs import replace
 
 from reprise.cluster.masking.written import with_passwords
-from reprise.cluster.rules import Rules, rules_of_keys
 from reprise.harness.errors import UserMistake, allowed_names
 from reprise.harness.fault_names import (
     fault_name,
@@ -67,8 +66,6 @@ TRIAL = "trial"
 DISK_CONTROL = "disk control"
 """The kind of run which shows that a system keeps its data on the disks that faults reach."""
 
-WORKLOAD_RULES = "workload_rules"
-"""The option that names a version of `cluster.rules`, by which old files are read."""
 
 ALL_NEMESES = "all"
 SURVIVABLE = "survivable"
@@ -246,24 +243,6 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
         return self.drawn.kind or str(self.options.get(PROFILE, ""))
 
     @property
-    def rules(self) -> Rules:
-        """How its files are read. A wrong value of the option is refused with the other options."""
-        version = self.options.get(WORKLOAD_RULES)
-        return Rules(version) if isinstance(version, int) else Rules()
-
-    def under(self, rules: Rules) -> "Scenario":
-        """Return this scenario with `rules`, unless it names older ones itself."""
-        oldest = min(rules, self.rules)
-        named = {WORKLOAD_RULES: oldest.version} if oldest.is_outdated else {}
-        return replace(self, options={**self.options, **named})
-
-    def with_steps_under(self, rules: Rules) -> "Scenario":
-        """Like `under`, but only as far as its steps need, because it runs on today's system."""
-        episodes = [fault.value.get("steps") for fault in self.faults]
-        steps = [str(step) for episode in episodes if isinstance(episode, list) for step in episode]
-        return self.under(rules.needed_by(steps))
-
-    @property
     def simulated(self) -> bool:
         """Whether its runs take place in virtual time, and thus repeat exactly."""
         return self.world == "sim"
@@ -282,6 +261,7 @@ class Known(msgspec.Struct, frozen=True, kw_only=True):
     """The environment, which may have the passwords that a stored scenario lacks."""
 
 
+_DROPPED_OPTIONS = ("workload_rules", "episodes_end_s", "episodes_writes_max", "episodes_turn")
 _ALWAYS_DUMPED = ("name", "nemesis", "bug", "compat", "options", "stimuli", "faults")
 """`dump_scenario` of every release writes these keys, also where they are empty."""
 
@@ -297,6 +277,8 @@ def load_scenario(text: str, known: Known) -> Scenario:
         raw["concurrency"] = parse_concurrency(spelled, raw.get("nodes", 5))
     if _is_dumped(raw):
         raw.setdefault("zeros", False)  # the releases without this key left none
+        for name in _DROPPED_OPTIONS if isinstance(raw["options"], dict) else ():
+            raw["options"].pop(name, None)
     elif raw.get("faults"):
         raw.setdefault("must_strike", True)  # a person has asked for each of them
     scenario = with_stored_words(_converted(raw), known)
@@ -307,8 +289,6 @@ def load_scenario(text: str, known: Known) -> Scenario:
     check_names(scenario, known)
     if not _is_dumped(raw):  # a stored run must open, whatever its release has let pass
         refuse_empty_episodes(scenario)
-    elif scenario.system != REFERENCE and WORKLOAD_RULES not in scenario.options:
-        return scenario.with_steps_under(rules_of_keys(raw))
     return scenario
 
 

@@ -46,8 +46,7 @@ class Package(msgspec.Struct, frozen=True, kw_only=True):
 
     `opening` is one fault, for runs that must have it. `final_generator` undoes the faults before
     the final reads; `needs` are the abilities that the world must have. With `outlasts` the load
-    goes on until the last fault is over, and `closing` follows the time limit. The generator may
-    go on until `overrun` times that limit.
+    goes on until the last fault is over, and `closing` follows the time limit.
     """
 
     name: str
@@ -58,7 +57,6 @@ class Package(msgspec.Struct, frozen=True, kw_only=True):
     needs: frozenset[str] = frozenset()
     outlasts: bool = False
     closing: Generatorish = None
-    overrun: int = 1
 
 
 def random_faults(
@@ -130,5 +128,4 @@ def compose(packages: Sequence[Package], first: Collection[str] = ()) -> Package
         ],
         needs=frozenset().union(*[package.needs for package in packages]),
         outlasts=any(package.outlasts for package in packages),
-        overrun=max((package.overrun for package in packages), default=1),
     )

@@ -31,7 +31,6 @@ from reprise.harness.fault_names import (
 from reprise.harness.scenario import REFERENCE, After, At, InOrder, OnEvent, Scenario
 from reprise.nemesis.catalogue import ARGUMENTS, CATALOGUE
 from reprise.nemesis.episodes.steps import _WORDS, ROLES, VERBS
-from reprise.nemesis.old_options import OLD_OPTIONS
 from reprise.nemesis.targets import DOWN, TARGETS
 from reprise.workloads.catalogue import WORKLOADS
 
@@ -255,7 +254,7 @@ def public_keys() -> set[str]:
     """The keys of scenarios, systems, plans and ``x-reprise``, and the options of ``-o``."""
     keys = {line.split()[-1] for line in offered.lines() if line.startswith("key ")}
     keys |= {*settings.AS_IN_TOML, *settings._OF_SERVICES, *settings._AT_THE_TOP}
-    keys |= {*CLUSTER_OPTIONS, *OF_RUNS} - {*OLD_OPTIONS}
+    keys |= {*CLUSTER_OPTIONS, *OF_RUNS}
     return keys.union(
         *(trigger.__struct_encode_fields__ for trigger in (At, After, OnEvent, InOrder)),
         *(workload.options for workload in WORKLOADS.values()),

@@ -225,13 +225,11 @@ class _Described(DescribedService, System):
             member.run(self._filled(command, node, member=member.address))
 
 
-def described(
-    text: str, path: Path, *, only_client: bool = False, convert: _Convert = msgspec.convert
-) -> type[System]:
+def described(text: str, path: Path, *, convert: _Convert = msgspec.convert) -> type[System]:
     """Return the class for the description in `text`, which stands in the file `path`.
 
-    Raises ValueError for a mistake in it. See `Protocol` for `only_client`. `convert` turns a table
-    into a struct, and so words the mistakes of types.
+    Raises ValueError for a mistake in it. `convert` turns a table into a struct, and so words the
+    mistakes of types.
     """
     tables = tomllib.loads(text)
     if isinstance(keys := tables.get("system"), dict):
@@ -240,12 +238,12 @@ def described(
     found, here = file.system, path.absolute().parent
     if bool(found.client) == bool(found.protocol):
         raise ValueError("[system] needs a protocol or a client, and not both")
-    use = {"is_shared": bool(file.services), "only_client": only_client}
+    is_shared = bool(file.services)
     services = {
-        name: _service(name, keys, found, here, use, convert=convert)
+        name: _service(name, keys, found, here, is_shared=is_shared, convert=convert)
         for name, keys in file.services.items()
     }
-    fields = fields_of(found, here, _protocol_in_toml(found, use))
+    fields = fields_of(found, here, _protocol_in_toml(found, is_shared=is_shared))
     fields |= system_defaults(fields["stated_protocol"], services.values(), services.values())
     fields |= {"name": found.name or path.stem, "options": found.options}
     same = ("sizes", "draws", "shares_data", "workloads", *_OF_OPERATORS)
@@ -293,8 +291,8 @@ def _service(
     keys: Any,
     system: Description,
     here: Path,
-    use: Mapping[str, bool],
     *,
+    is_shared: bool,
     convert: _Convert,
 ) -> type[Service]:
     """Return the class for the table ``[services.NAME]``. Raises ValueError."""
@@ -303,7 +301,7 @@ def _service(
         return dependency(keys)
     try:
         found = _service_description(keys, convert)
-        fields = fields_of(found, here, _protocol_in_toml(found, use))
+        fields = fields_of(found, here, _protocol_in_toml(found, is_shared=is_shared))
     except ValueError as error:
         raise ValueError(f"[services.{name}]: {error}") from None
     return type("DescribedService", (DescribedService,), fields)
@@ -341,10 +339,10 @@ def protocol_named(name: str, login: Collection[str]) -> type[Protocol] | None:
     return kind
 
 
-def _protocol_in_toml(found: ServiceDescription, use: Mapping[str, Any]) -> Protocol | None:
+def _protocol_in_toml(found: ServiceDescription, *, is_shared: bool) -> Protocol | None:
     kind = protocol_named(found.protocol, found.login)
     server = Server(found.command, found.environment, found.image)
-    return kind(server, found.nodes, found.login, **use) if kind else None
+    return kind(server, found.nodes, found.login, is_shared=is_shared) if kind else None
 
 
 def system_defaults(

@@ -57,7 +57,6 @@ class HttpClient:
             import httpx  # noqa: PLC0415 - an extra, and slow to import
 
         self._life_of_node = getattr(node, "_life", None)
-        self._parses_json_lines = getattr(node, "_parses_json_lines", True)
         self._not_sent = (httpx.ConnectError, httpx.ConnectTimeout)
         self._http = httpx.Client(
             base_url=httpx.URL(scheme="http", host=node.address, port=port or node.port),
@@ -99,8 +98,6 @@ class HttpClient:
         if answers and reply.status_code in answers:
             return answers[reply.status_code]
         if reply.is_success:
-            if not (lines or self._parses_json_lines):
-                return self._result_of(reply, life, None)
             return self._result_of(reply, life, _rows(reply) if lines else _json_lines(reply))
         words = f"{method} {path}: {reply.status_code} {reply.text[:_BODY_SHOWN]}"
         if reply.status_code not in self.refusals:

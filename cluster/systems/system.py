@@ -40,8 +40,6 @@ class Node:
 
     _life: Callable[[], object] | None = None
     """For `HttpClient`: a value that changes with each crash; None while the node is down."""
-    _parses_json_lines = True
-    """For `HttpClient`, see `Rules.parses_json_lines`."""
 
     def __init__(
         self,

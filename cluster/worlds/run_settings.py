@@ -2,7 +2,6 @@
 
 import msgspec
 
-from reprise.cluster.rules import NEWEST_RULES, Rules
 from reprise.cluster.worlds.world import World
 
 
@@ -37,8 +36,3 @@ class RunSettings(msgspec.Struct, frozen=True, kw_only=True):
 def settings_of(world: World) -> RunSettings:
     """Return the settings of `world`. The reference cluster has the defaults."""
     return getattr(world, "settings", RunSettings())
-
-
-def rules_of(world: World) -> Rules:
-    """Return the rules of `world`. The reference cluster has the newest."""
-    return getattr(world, "rules", NEWEST_RULES)

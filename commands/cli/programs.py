@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import os
-import sys
 from collections.abc import Callable, Mapping
 from functools import partial
 from pathlib import Path
@@ -21,7 +20,7 @@ from reprise.harness.checkers.evidence import finding
 from reprise.harness.checkers.finding import STIMULUS
 from reprise.harness.errors import RunFailed, UserMistake, allowed_names
 from reprise.harness.records.fix_evidence import Lack
-from reprise.harness.scenario import WORKLOAD_RULES, Scenario, dump_scenario
+from reprise.harness.scenario import Scenario, dump_scenario
 from reprise.harness.store import Store, open_run
 from reprise.reports.results.run_data import Result, load
 
@@ -77,8 +76,6 @@ def run(
     if subject_of(checked.system).needs_namespaces(checked.world) and os.geteuid() != 0:
         given |= {"accept": accept, "accept_all": accept_all}
         return load(_in_child("run", store=store, **given).data["run"])  # in a user namespace
-    if WORKLOAD_RULES in checked.options:
-        sys.stderr.write(f"reprise: {checked.rules.notice}\n")
     prepare(checked)
     summary = run_seed(checked, Store(Path(store)), start_time_now())
     if file and accept_all:

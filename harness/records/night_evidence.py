@@ -19,7 +19,6 @@ from reprise.harness.checkers.signature import NOT_STORED, Cause
 from reprise.harness.checkers.traits import Promise
 from reprise.harness.records.crash_causes import CAUSE_KINDS
 from reprise.harness.records.night_contents import Contents
-from reprise.harness.scenario import WORKLOAD_RULES
 
 
 class Commit(msgspec.Struct, frozen=True):
@@ -81,7 +80,7 @@ class Program(msgspec.Struct, frozen=True):
             names = [
                 name for name, part in self.parts.items() if other.parts.get(name, part) != part
             ]
-        if _compared(self.options) != _compared(other.options):
+        if _without_folders(self.options) != _without_folders(other.options):
             names.append("the entry's options")
         return names
 
@@ -184,11 +183,6 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
 def digest(value: object) -> str:
     """Return a short hash of anything that JSON can hold."""
     return sha256(msgspec.json.encode(value, order="sorted")).hexdigest()[:12]
-
-
-def _compared(options: dict[str, Any]) -> object:
-    """An upgrade may add the version of the rules, or ask to remove it. That fixes no program."""
-    return _without_folders({name: options[name] for name in options if name != WORKLOAD_RULES})
 
 
 def _without_folders(value: object) -> object:

@@ -8,7 +8,6 @@ from fnmatch import fnmatchcase
 from typing import Any, Final, cast
 
 from reprise.cluster.worlds.disks.file_kinds import is_of_kind
-from reprise.cluster.worlds.run_settings import rules_of
 from reprise.cluster.worlds.world import DiskCrash, DiskCrashes, Programs
 from reprise.harness.generator import SECOND_NS
 from reprise.nemesis.episodes.crash_points import LOAD, REJOIN, START, LearnedSteps, disk_steps
@@ -62,8 +61,10 @@ class Crashes:
         await self._arm(nodes, how)
         operation, pattern, number = step
         is_done, is_torn = when != "before", when == "during"
-        is_power, counts_opens = how == "power", rules_of(self._faults.world).counts_opens
-        crash = DiskCrash(operation, pattern, int(number), is_done, is_power, is_torn, counts_opens)
+        is_power = how == "power"
+        crash = DiskCrash(
+            operation, pattern, int(number), is_done, is_power, is_torn, counts_opens=True
+        )
         if self._learns:
             self._on_disk = step
             self._disk_positions = {node: self._world.disk_position(node) for node in nodes}

@@ -21,14 +21,9 @@ class Cut(NamedTuple):
 
 
 class Cuts:
-    """Each node is in the last cut that named it, until it is restored.
+    """Each node is in the last cut that named it, until it is restored."""
 
-    A cut that `stays_whole` holds all its nodes until the last one is restored. See
-    `Rules.restores_singly`.
-    """
-
-    def __init__(self, *, stays_whole: bool) -> None:
-        self._stays_whole = stays_whole
+    def __init__(self) -> None:
         self._of_node: dict[str, Cut] = {}
 
     def add(self, cut: Cut) -> None:
@@ -44,6 +39,4 @@ class Cuts:
         return [link for cut in self._of_node.values() for link in cut.links(self._left(cut))]
 
     def _left(self, cut: Cut) -> list[str]:
-        if self._stays_whole:
-            return []
         return [node for node in cut.nodes if self._of_node.get(node) is not cut]

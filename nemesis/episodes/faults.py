@@ -8,7 +8,6 @@ from typing import Any, Final, Literal, cast
 
 from reprise.cluster.node_names import first_service, service_of
 from reprise.cluster.worlds.errors import WorldFailed
-from reprise.cluster.worlds.run_settings import rules_of
 from reprise.cluster.worlds.world import (
     ClockFaults,
     DiskFault,
@@ -63,7 +62,7 @@ class Faults:
         """The leaders of the present episode."""
         self.other_leaders: Counter[str] = Counter()
         """The leaders of the other shards, if the system names several."""
-        self._cuts = Cuts(stays_whole=not rules_of(world).restores_singly)
+        self._cuts = Cuts()
         self._slow_links = False
         self._drifting: list[str] = []
         self._latest: list[str] = []

@@ -58,8 +58,6 @@ class Scope(msgspec.Struct, frozen=True, kw_only=True):
     """How many versions follow the first."""
     awaits_work: bool = False
     """Whether each calm lasts until the work in the background is done."""
-    random_end_ns: int = 0
-    """For `nemesis.old_options`: after this time only `first` begin, until three times as late."""
 
     @property
     def fails_over(self) -> bool:
@@ -282,7 +280,6 @@ class _Episodes(msgspec.Struct, frozen=True):
     draw: Draw
     coming: tuple[str, ...] = ()
     """The next openings."""
-    begun: int = 0
 
     def operation(self, context: Context) -> Answer:
         """See `Generator`."""
@@ -290,10 +287,6 @@ class _Episodes(msgspec.Struct, frozen=True):
             return None
         if context.some_free_process() is None:
             return PENDING
-        is_late = 0 < self.scope.end_ns <= context.time_ns
-        may_overrun = self.begun < len(self.scope.first) and not is_late
-        if 0 < self.scope.random_end_ns <= context.time_ns and not may_overrun:
-            return None
         opening, *coming = self.coming or shuffled(context, self.kinds)
         steps = self.draw(opening, self.scope, context.random)
         value = {
@@ -304,7 +297,7 @@ class _Episodes(msgspec.Struct, frozen=True):
         item = Operation(
             time_ns=context.time_ns, process=NEMESIS, type="info", f=EPISODE, value=value
         )
-        return item, msgspec.structs.replace(self, coming=tuple(coming), begun=self.begun + 1)
+        return item, msgspec.structs.replace(self, coming=tuple(coming))
 
     def update(self, context: Context, event: Operation) -> Generator:
         """See `Generator`."""
@@ -321,7 +314,6 @@ def episodes(scope: Scope, kinds: Sequence[str], draw: Draw, first: Sequence[str
         generator=nemesis(_Episodes(scope, tuple(kinds), draw, tuple(first))),
         needs=needs_of(scope.verbs),
         outlasts=True,
-        overrun=3 if scope.random_end_ns else 1,
     )
 
 

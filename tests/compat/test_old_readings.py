@@ -5,9 +5,9 @@ import re
 
 import pytest
 import yaml
+from reprise.cluster.rules import NEWEST, Rules
 
 import reprise
-from reprise.cluster.rules import NEWEST, Rules
 from reprise.cluster.systems.compose import loading
 from reprise.cluster.systems.compose.deployment import containers_of
 from reprise.commands.campaign.project import systems

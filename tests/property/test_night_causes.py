@@ -156,13 +156,6 @@ def test_an_upgrade_keeps_a_fix_and_its_evidence():
     assert (cause.state, cause.reproducer.hits, cause.reproducer.clean) == ("fixed", 5, 11)
 
 
-def test_the_version_of_the_rules_is_no_change_of_the_program():
-    """An old scenario gets this option when it is loaded."""
-    program = Program({"server": "a"}, {"workload_rules": 7})
-
-    assert states(FOUND, replace(searched(1, "a", clean=900), program=program)) == "new open"
-
-
 def test_a_reverted_fix_brings_the_cause_back_without_a_sighting():
     """The program is one that had it."""
     assert states(FOUND, searched(1, "b", clean=900), searched(2, "a", clean=9)) == "new fixed back"

@@ -61,24 +61,15 @@ def composed(
     base: type[System] = System,
     *,
     clients: _Clients = MappingProxyType({}),
-    as_stack: bool = True,
 ) -> type[System]:
     """Return the system of the compose file at `path`. Raises ValueError.
 
     `base` is the class that names the file; what it defines holds for the system's own nodes.
-    `clients` has the class in each Python file that a service names. Runs under earlier rules are
-    not read `as_stack`: they have one store, groups by image, no declared ports, and of a protocol
-    only the client.
+    `clients` has the class in each Python file that a service names.
     """
     check_settings(deployment)
-    if not as_stack:
-        containers = {name: replace(one, ports=()) for name, one in deployment.containers.items()}
-        deployment = replace(deployment, containers=containers)
-    groups = groups_of(deployment.containers, by_program=as_stack)
-    fields = {
-        name: _fields(deployment, nodes, path, clients, as_stack=as_stack)
-        for name, nodes in groups.items()
-    }
+    groups = groups_of(deployment.containers)
+    fields = {name: _fields(deployment, nodes, path, clients) for name, nodes in groups.items()}
     warnings = [
         f"{', '.join(groups[name])}: {warning}"
         for name, one in fields.items()
@@ -106,9 +97,8 @@ def composed(
     own = {key: value for key, value in own.items() if key not in defined}
     own |= {"services": services, "nodes": len(groups[OWN]), "__module__": base.__module__}
     own |= {"node_groups": groups, "nodes_without_clients": _without_clients(deployment, groups)}
-    if as_stack:
-        asked = groups[OWN] if "client" in defined else ()
-        own["node_stores"] = _stores(deployment, groups, asked)
+    asked = groups[OWN] if "client" in defined else ()
+    own["node_stores"] = _stores(deployment, groups, asked)
     own["maintenance"] = own.get("maintenance", base.maintenance)
     bases = (_ComposedSystem,) if base is System else (base, _ComposedSystem)
     return type(base.__name__, bases, own)
@@ -135,9 +125,7 @@ def _with_defaults(
     return found if faults is None else found | {"faults": faults, "faults_in_searches": ()}
 
 
-def _protocol(
-    members: Mapping[str, Container], settings: Mapping[str, Any], *, as_stack: bool
-) -> Protocol | None:
+def _protocol(members: Mapping[str, Container], settings: Mapping[str, Any]) -> Protocol | None:
     name = settings.get("protocol", "")
     kind = protocol_named(name, [key for key in LOGIN if settings.get(key)])
     if kind is None:
@@ -151,7 +139,7 @@ def _protocol(
         if login.get("password") not in (None, shared.get("password"))
     }
     server = server_of(next(filter(is_reached, members.values())))
-    return kind(server, len(members), shared, own, is_shared=True, only_client=not as_stack)
+    return kind(server, len(members), shared, own, is_shared=True)
 
 
 def _stores(
@@ -176,7 +164,7 @@ def _without_clients(deployment: Deployment, groups: Mapping[str, Sequence[str]]
 
 
 def _fields(
-    deployment: Deployment, nodes: Sequence[str], path: Path, clients: _Clients, *, as_stack: bool
+    deployment: Deployment, nodes: Sequence[str], path: Path, clients: _Clients
 ) -> dict[str, Any]:
     members = {name: deployment.containers[name] for name in nodes}
     settings = {"log_errors": deployment.settings.get("log_errors"), **settings_of(members)}
@@ -191,7 +179,7 @@ def _fields(
     try:
         if settings.get("protocol") == "maelstrom":
             raise ValueError("protocol: maelstrom is not spoken over a port")  # noqa: TRY301 - named below
-        protocol = _protocol(members, settings, as_stack=as_stack)
+        protocol = _protocol(members, settings)
         fields = fields_of(_description(settings, members[nodes[0]].command), path.parent, protocol)
     except ValueError as error:
         raise ValueError(f"service {nodes[0]}: x-reprise: {error}") from None

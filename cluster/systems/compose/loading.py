@@ -57,20 +57,16 @@ def forget_deployments() -> None:
     _read.clear()
 
 
-def load_deployment(path: Path, *, as_up: bool = True) -> Deployment:
-    """Return what the file at an absolute `path` means. Raises ValueError and OSError.
-
-    `as_up` is false for the files of runs without `Rules.reads_stacks`. They read no override
-    file, chose all addresses, and gave overlapping mounts separate copies.
-    """
+def load_deployment(path: Path) -> Deployment:
+    """Return what the file at an absolute `path` means. Raises ValueError and OSError."""
     if _given:
         return _given[0]
-    around = Surroundings(path, as_up=as_up)
+    around = Surroundings(path)
     files = [path, *filter(Path.is_file, [*around.parts[1:], path.with_name(".env")])]
     text = "\n".join(file.read_text(errors="replace") for file in files)
     words = {*re.findall(r"\w+", text), *CHOOSE_SERVICES, "COMPOSE_ENV_FILES"}
     shell = sorted(one for one in os.environ.items() if one[0] in words)
-    inputs = _hash((text, shell, around.project, as_up))
+    inputs = _hash((text, shell, around.project))
     if path not in _read or _read[path][0] != inputs:
         _read[path] = (inputs, _deployment(path, around, text, inputs))
     return _read[path][1]
@@ -91,7 +87,7 @@ def _deployment(path: Path, around: Surroundings, text: str, inputs: str) -> Dep
             if _image_keys(project) != _image_keys(without_left_out(last.project)):
                 raise
             images, notes = last.images, [_WITHOUT_DOCKER]
-        found = deployment_of(project, images, as_up=around.as_up)
+        found = deployment_of(project, images)
     _remember(file, _Answers(inputs, whole, images))
     if gone := left_out(whole):
         notes.append(f"left out: {', '.join(gone)}")
@@ -102,9 +98,8 @@ def _deployment(path: Path, around: Surroundings, text: str, inputs: str) -> Dep
     private_files += private_overrides(around, secrets)
     private_files += map(str, password_files(found.containers.values()))
     variables = {name: os.environ.get(name) for name in sorted(around.names)}
-    if around.as_up:
-        refuse_secrets_in_settings(around, taken)
-        variables[PROJECT_NAME] = around.project
+    refuse_secrets_in_settings(around, taken)
+    variables[PROJECT_NAME] = around.project
     with _masking_errors(around, project):
         check_settings(found)
     return msgspec.structs.replace(

@@ -56,11 +56,10 @@ def check(project: Keys) -> None:
             raise ValueError(f"service {name}: {error}; {how_to_leave_out(name)}") from None
 
 
-def deployment_of(project: Keys, images: Mapping[str, Keys], *, as_up: bool = True) -> Deployment:
+def deployment_of(project: Keys, images: Mapping[str, Keys]) -> Deployment:
     """Return what a `project` means that passes `check`. Raises ValueError.
 
-    `images` has for each service what ``docker image inspect`` says about its image. For `as_up`
-    see `cluster.systems.compose.loading.load_deployment`.
+    `images` has for each service what ``docker image inspect`` says about its image.
     """
     containers: dict[str, Container] = {}
     for name in _in_order(project["services"]):
@@ -70,9 +69,7 @@ def deployment_of(project: Keys, images: Mapping[str, Keys], *, as_up: bool = Tr
                 containers[node] = _in_shared_network(own, containers, project)
             except ValueError as error:
                 raise ValueError(f"service {name}: {error}; {how_to_leave_out(name)}") from None
-    containers = _with_shared_mounts(containers)
-    if as_up:
-        containers = with_addresses(with_overlaps(containers), project)
+    containers = with_addresses(with_overlaps(_with_shared_mounts(containers)), project)
     return Deployment(
         containers=containers,
         settings=_settings(project),

@@ -40,11 +40,6 @@ class DeploymentRecord(msgspec.Struct, frozen=True):
     """Those of the shell that may be stored; None: it was not set."""
     taken: list[Taken] = []
 
-    @property
-    def as_up(self) -> bool:
-        """See `load_deployment`. Every run that was loaded so has stored its project's name."""
-        return self.variables.get(PROJECT_NAME) is not None
-
 
 class Differences(NamedTuple):
     """How a deployment differs from that of a run."""
@@ -108,7 +103,7 @@ def restore(record: DeploymentRecord, system: Path) -> Differences:
                     "build, load or pull it"
                 )
     try:
-        deployment = load_deployment(file, as_up=around.as_up)
+        deployment = load_deployment(file)
     except ValueError as error:
         known, _ = sorted_out(around, {"services": {}}, {})
         lacks = _left_out([one for one in record.taken if not one.secret_file], known, around)
@@ -125,16 +120,16 @@ def restore(record: DeploymentRecord, system: Path) -> Differences:
 
 def _restore_variables(record: DeploymentRecord, file: Path) -> Surroundings:
     variables = {name: value for name, value in record.variables.items() if value is not None}
-    if record.as_up:
+    if PROJECT_NAME in variables:
         name_copy(file, variables[PROJECT_NAME])
-    around = Surroundings(file, as_up=record.as_up)
+    around = Surroundings(file)
     if not around.dot_env:  # else it holds as it is: its edit may be the fix
         filled = (one for one in record.taken if one.is_stored and not one.env_file)
         variables |= {one.name: one.value for one in filled}
     # COMPOSE_FILE may bring further files, which name further variables.
     while missing := (variables.keys() & around.names) - os.environ.keys():
         os.environ.update({name: variables[name] for name in sorted(missing)})
-        around = Surroundings(file, as_up=record.as_up)
+        around = Surroundings(file)
     return around
 
 

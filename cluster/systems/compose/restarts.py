@@ -8,8 +8,6 @@ from typing import Any, Final
 
 import msgspec
 
-from reprise.cluster.rules import Rules
-
 _FIRST_DELAY_NS: Final = 100_000_000
 _DELAY_MAX_NS: Final = 60_000_000_000
 _STEADY_NS: Final = 10_000_000_000
@@ -21,11 +19,6 @@ class RestartPolicy(msgspec.Struct, frozen=True, kw_only=True):
 
     only_on_failure: bool = False
     attempts_max: int = 0
-    lacks_condition: bool = False
-
-    def holds(self, rules: Rules) -> bool:
-        """Without a condition Compose never restarts, whatever its specification says."""
-        return not (self.lacks_condition and rules.restart_needs_condition)
 
     def allows(self, exit_code: int, exits_ns: Sequence[int]) -> bool:
         """Return whether a start follows the last of these exits, which has `exit_code`."""
@@ -40,8 +33,11 @@ def restart_policy(service: Mapping[str, Any]) -> RestartPolicy | None:
         condition, attempts = policy.get("condition"), str(policy.get("max_attempts"))
     else:
         condition, _, attempts = str(service.get("restart") or "no").partition(":")
+    # Without a condition Compose never restarts, whatever its specification says.
+    if not condition or condition in ("no", "none"):
+        return None
     if condition != "on-failure":
-        return None if condition in ("no", "none") else RestartPolicy(lacks_condition=not condition)
+        return RestartPolicy()
     attempts_max = int(attempts) if attempts.isdecimal() else 0
     return RestartPolicy(only_on_failure=True, attempts_max=attempts_max)
 

@@ -85,16 +85,14 @@ def is_spared(container: Container) -> bool:
     return container.is_job or settings.get("spare", False) or settings.get("faults") == []
 
 
-def groups_of(
-    containers: Mapping[str, Container], *, by_program: bool = True
-) -> dict[str, tuple[str, ...]]:
+def groups_of(containers: Mapping[str, Container]) -> dict[str, tuple[str, ...]]:
     """Return the nodes of each service. The first is `OWN`: the largest that clients reach,
     and one with the user's own client before a database.
     """
     alike: dict[object, list[str]] = {}
     for name, one in containers.items():
         # A protocol tells the program better than a command, which differs for a replica.
-        is_told = not by_program or "protocol" in one.settings
+        is_told = "protocol" in one.settings
         program = () if is_told else (program_of(one), code_of(one))
         usual = (one.image_id, program, json.dumps(one.settings, sort_keys=True), one.is_job)
         alike.setdefault(one.settings.get("group") or usual, []).append(name)
@@ -103,7 +101,7 @@ def groups_of(
         members = [containers[name] for name in alike[key]]
         has_port = any("port" in one.settings for one in members)
         is_hit = not any(map(is_spared, members))
-        is_application = by_program and any("client" in one.settings for one in members)
+        is_application = any("client" in one.settings for one in members)
         has_clients = any(map(is_reached, members))
         return key == OWN, is_hit, is_application, has_clients, has_port, len(members)
 

@@ -45,9 +45,7 @@ class Surroundings:
     Raises ValueError for files that are too large.
     """
 
-    def __init__(self, path: Path, *, as_up: bool = True) -> None:
-        """For `as_up` see `cluster.systems.compose.loading.load_deployment`."""
-        self.as_up = as_up
+    def __init__(self, path: Path) -> None:
         self.folder = path.parent
         self.names = {*CHOOSE_SERVICES}
         """The variables that are filled in, or handed on to a container or a build."""
@@ -60,15 +58,14 @@ class Surroundings:
         self.dot_env: dict[str, str] = {}
         for name in (DOT_ENV, *filter(None, os.getenv("COMPOSE_ENV_FILES", "").split(","))):
             self.dot_env |= self._variables_in(self.folder / name)
-        self.merged = self._merged_with(Path(os.path.normpath(path))) if as_up else [path]
+        self.merged = self._merged_with(Path(os.path.normpath(path)))
         """The files that Compose is given, in their order."""
         self._trees: dict[Path, Any] = {}
         for file in (path, *self.merged):
             self._read(file)
         self.names.difference_update(_OF_EACH_SHELL)
-        self.project = self._project_name(path) if as_up else "reprise"
-        if as_up:
-            self.names.discard(PROJECT_NAME)  # a run stores `project`, wherever that came from
+        self.project = self._project_name(path)
+        self.names.discard(PROJECT_NAME)  # a run stores `project`, wherever that came from
 
     def variables(self) -> dict[str, str]:
         """Return the variables that Compose fills in."""
@@ -76,7 +73,7 @@ class Surroundings:
 
     def value_of(self, name: str) -> str:
         """Return one of the variables that control Compose itself."""
-        return (self.variables() if self.as_up else os.environ).get(name, "")
+        return self.variables().get(name, "")
 
     def named_in_settings(self) -> Iterator[tuple[str, str]]:
         """Yield each key of an ``x-reprise`` with each variable that its value names."""

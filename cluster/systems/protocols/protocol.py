@@ -48,8 +48,6 @@ class Protocol(ABC):
     """By node, for those that have a password of their own."""
     is_shared: bool = False
     """Whether an application may have data in the same server."""
-    only_client: bool = False
-    """Whether it brings nothing but a client, as in runs under earlier rules."""
     options: Mapping[str, Any] = field(default_factory=dict)
     value_bytes: int = 0
     slow: bool = False
@@ -68,12 +66,12 @@ class Protocol(ABC):
     def is_original(self) -> bool:
         """Whether the server is the program of the shipped system."""
         names = " ".join([*self.server.command, self.server.image, *self.server.environment])
-        return not self.only_client and bool(re.search(self.signs, names))
+        return bool(re.search(self.signs, names))
 
     @property
     def prefix(self) -> str:
         """How the names of our tables and keys begin."""
-        return "reprise_" if self.is_shared and not self.only_client else ""
+        return "reprise_" if self.is_shared else ""
 
     def login_at(self, node: Node) -> Mapping[str, str]:
         """Return the login for a node."""

@@ -56,7 +56,7 @@ class Redis(ConnectsLater):
         """Some images of Redis 8 have no telling variable, and a file may give only options."""
         server = self.server
         is_usual = _starts_plainly(server) and re.search(_PROGRAM, " ".join(server.image_command))
-        return super().is_original or (bool(is_usual) and not self.only_client)
+        return super().is_original or bool(is_usual)
 
     def unconnected(self, node: Node) -> KeyValueClient:
         kind = self.named_client or (redis.Client if self.is_original else KeyValueClient)

@@ -7,7 +7,6 @@ import time
 from collections.abc import Awaitable, Callable, Mapping
 
 from reprise.cluster.long_waits import named_wait
-from reprise.cluster.rules import NEWEST_RULES, Rules
 from reprise.cluster.systems.compose.deployment import containers_of
 from reprise.cluster.systems.compose.left_out import how_to_leave_out
 from reprise.cluster.systems.refused_logins import LOGIN_REFUSED
@@ -48,9 +47,8 @@ class FirstStart:
         slots: Mapping[str, NodeSlot],
         launch: Callable[[list[str]], Awaitable[None]],
         disk_position: Callable[[str], int],
-        rules: Rules = NEWEST_RULES,
     ) -> None:
-        self._disk_position, self._rules = disk_position, rules
+        self._disk_position = disk_position
         self._system, self._slots, self._launch = system, slots, launch
         self._containers = containers_of(system)
         self._timeout_s = first_start_s(system)
@@ -142,8 +140,7 @@ class FirstStart:
             if slot.exit_code is None or slot.is_done:
                 continue
             container = self._containers[name]
-            restarts = container.restarts and container.restarts.holds(self._rules)
-            if not restarts or len(slot.incarnations) >= _STARTS_MAX:
+            if not container.restarts or len(slot.incarnations) >= _STARTS_MAX:
                 raise WorldFailed(
                     f"{name} ended with exit code {slot.exit_code} before the load began"
                     f"{self._advice(name)}. "

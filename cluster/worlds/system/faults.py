@@ -15,7 +15,6 @@ import msgspec
 
 from reprise.cluster.node_names import OWN, service_of
 from reprise.cluster.old_disks import MUST_CATCH_UP, MUST_REFUSE, OLD_DISK, WIPED_DISK
-from reprise.cluster.rules import Rules
 from reprise.cluster.systems.compose.deployment import containers_of
 from reprise.cluster.systems.compose.shared_networks import SharedNetworks
 from reprise.cluster.systems.dependency import Dependency
@@ -48,9 +47,9 @@ class HostFaults(NodeProcesses):
     """The part of `cluster.worlds.system.world.SystemWorld` that passes faults on to the hosts."""
 
     def __init__(
-        self, system: System, nodes: Sequence[str], hosts: SystemHosts, folder: Path, rules: Rules
+        self, system: System, nodes: Sequence[str], hosts: SystemHosts, folder: Path
     ) -> None:
-        super().__init__(system, nodes, hosts, rules)
+        super().__init__(system, nodes, hosts)
         self.disk_differences: dict[str, list[str]] = {}
         """Node -> what `ask_disks` has learned, if anything."""
         self._leaderships: dict[str, Leadership] = {}

@@ -14,7 +14,6 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
-from reprise.cluster.rules import Rules
 from reprise.cluster.systems.system import System
 from reprise.cluster.trace import Stopped
 from reprise.cluster.worlds.real_time.event_loop import is_set_within
@@ -31,9 +30,9 @@ class Members(HostFaults):
     """The part of `cluster.worlds.system.world.SystemWorld` that changes the members."""
 
     def __init__(
-        self, system: System, nodes: Sequence[str], hosts: SystemHosts, folder: Path, rules: Rules
+        self, system: System, nodes: Sequence[str], hosts: SystemHosts, folder: Path
     ) -> None:
-        super().__init__(system, nodes, hosts, folder, rules)
+        super().__init__(system, nodes, hosts, folder)
         self._change: asyncio.Event | None = None
         """While a node leaves, is out or joins: set once it is wanted back."""
         self._changing = ""

@@ -35,18 +35,18 @@ def make_slots(
     names: Sequence[str],
     hosts: SystemHosts,
     *,
-    mask: Callable[[Secrets], None] | None = None,
+    mask: Callable[[Secrets], None],
 ) -> dict[str, NodeSlot]:
     """Return the nodes with these names on `hosts`, which are open.
 
-    Their commands get the variables of their service only if there is a `mask` for its passwords.
+    Their commands get the variables of their service, and `mask` gets the passwords among these.
     """
     services = make_services(system)
     slots: dict[str, NodeSlot] = {}
 
     def run(name: str, command: Sequence[str]) -> None:
         slot, variables = slots[name], {}
-        if mask and slot.container is None:
+        if slot.container is None:
             variables = variables_for_commands(slot.service, slot.node)
             mask(secrets_of_start(system, (), variables))
         note_command(system, command, variables.values())

@@ -20,7 +20,6 @@ from reprise.cluster.backtraces import Crash
 from reprise.cluster.masking.in_force import masked
 from reprise.cluster.masking.mask import Secrets
 from reprise.cluster.node_names import OWN
-from reprise.cluster.rules import Rules
 from reprise.cluster.systems.secrets_around import secrets_of_start
 from reprise.cluster.systems.services import services_of
 from reprise.cluster.systems.system import Node, Service, System
@@ -70,11 +69,8 @@ async def notice_exit(slot: NodeSlot) -> None:
 class NodeProcesses(FaultTimeline):
     """The part of `cluster.worlds.system.world.SystemWorld` that owns processes and the trace."""
 
-    def __init__(
-        self, system: System, nodes: Sequence[str], hosts: SystemHosts, rules: Rules
-    ) -> None:
+    def __init__(self, system: System, nodes: Sequence[str], hosts: SystemHosts) -> None:
         super().__init__()
-        self.rules = rules
         self.nodes = tuple(nodes)
         self.system = system
         self._hosts = hosts

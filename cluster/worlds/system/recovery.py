@@ -16,7 +16,6 @@ from pathlib import Path
 from typing import Final, Protocol
 
 from reprise.cluster.backtraces import Crash
-from reprise.cluster.rules import Rules
 from reprise.cluster.systems.caught_at_top import mark_caught
 from reprise.cluster.systems.compose.deployment import Container
 from reprise.cluster.systems.dependency import Dependency
@@ -86,9 +85,9 @@ class Recovery(Members):
     """The part of `cluster.worlds.system.world.SystemWorld` that follows `exit_rules`."""
 
     def __init__(
-        self, system: System, nodes: Sequence[str], hosts: SystemHosts, folder: Path, rules: Rules
+        self, system: System, nodes: Sequence[str], hosts: SystemHosts, folder: Path
     ) -> None:
-        super().__init__(system, nodes, hosts, folder, rules)
+        super().__init__(system, nodes, hosts, folder)
         self.exit_rules: ExitRules | None = None
         self.image_roots: Mapping[str, str] = {}
         """Where the image of each node is unpacked. A simulation cannot ask the cache for that."""

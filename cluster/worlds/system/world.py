@@ -23,7 +23,6 @@ from reprise.cluster.masking.in_force import mask_error, masked
 from reprise.cluster.masking.mask import Secrets
 from reprise.cluster.node_names import OWN, by_service, first_service, service_of
 from reprise.cluster.requests import CrashOrder
-from reprise.cluster.rules import NEWEST_RULES, Rules
 from reprise.cluster.systems.client_methods import methods_of
 from reprise.cluster.systems.compose.deployment import containers_of
 from reprise.cluster.systems.dependency import Dependency
@@ -85,14 +84,13 @@ class SystemWorld(Backups):
         folder: Path,
         name: str = "local",
         first_versions: Sequence[str] = (),
-        rules: Rules = NEWEST_RULES,
     ) -> None:
         """`folder` is the run's; `hosts` are the places of the nodes, not opened yet.
 
         `name` is that of the world: local, docker or ssh. `first_versions` are the versions with
         which the nodes start; by default the oldest.
         """
-        super().__init__(system, nodes, hosts, folder, rules)
+        super().__init__(system, nodes, hosts, folder)
         self.name = name
         self.versions = tuple(system.versions)
         own = len(first_service(nodes))
@@ -175,7 +173,7 @@ class SystemWorld(Backups):
         if containers_of(self.system):
             await self._prepare([*self._slots.values()])
             await FirstStart(
-                self.system, self._slots, self.start_together, self.disk_position, self.rules
+                self.system, self._slots, self.start_together, self.disk_position
             ).run()
         for name in self._start_order():
             slots = self._slots_of(name)
@@ -274,8 +272,7 @@ class SystemWorld(Backups):
         return slot.host.log.open("rb")
 
     def _make_nodes(self) -> None:
-        mask = self._mask if self.rules.commands_get_variables else None
-        self._slots.update(make_slots(self.system, self.nodes, self._hosts, mask=mask))
+        self._slots.update(make_slots(self.system, self.nodes, self._hosts, mask=self._mask))
         for name in by_service(self.nodes):
             self._leaderships[name] = Leadership(self.system, self._slots_of(name), self._record)
         for name, slot in self._slots.items():
@@ -376,8 +373,7 @@ class SystemWorld(Backups):
     def connect(self, node: str) -> SystemConnection:
         """See `World`. Calls the methods of the system's client."""
         slot = self._slots[node]
-        slot.node._life = slot.life  # noqa: SLF001 - these two are not for users
-        slot.node._parses_json_lines = self.rules.parses_json_lines  # noqa: SLF001
+        slot.node._life = slot.life  # noqa: SLF001 - it is not for users
         connection = SystemConnection(
             self.system, slot.node, slot.serve, self._writes_go, self.fail, service=slot.service
         )

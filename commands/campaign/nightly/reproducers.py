@@ -17,7 +17,6 @@ import msgspec
 from msgspec.structs import replace
 
 from reprise.cluster.masking.written import variables_for, with_passwords
-from reprise.cluster.rules import Rules
 from reprise.commands.campaign.judge.run_record import COUNTED, DISK_CONTROL, NOT_STARTED, RunRecord
 from reprise.commands.campaign.nightly.observer import (
     Observer,
@@ -43,12 +42,7 @@ from reprise.harness.records.night_evidence import Sample, SeenCause
 from reprise.harness.records.night_sightings import SCENARIO_KEYS
 from reprise.harness.records.old_signatures import stands_for
 from reprise.harness.records.signs import Sign
-from reprise.harness.scenario import (
-    WORKLOAD_RULES,
-    Known,
-    Scenario,
-    load_scenario,
-)
+from reprise.harness.scenario import Known, Scenario, load_scenario
 from reprise.harness.store import RunFolder
 
 RATE_HITS: Final = 5
@@ -89,17 +83,12 @@ def for_today(
     the others stay as the seed has drawn them, or as shrinking has left them.
     """
     changed = {name for name in (*then, *now) if then.get(name) != now.get(name)}
-    changed -= {WORKLOAD_RULES, *SCENARIO_KEYS}
+    changed -= {*SCENARIO_KEYS}
     options = {name: value for name, value in stored.options.items() if name not in changed}
     options |= {name: value for name, value in now.items() if name in changed}
     options = with_passwords(options, variables_for(today.options))
     keys = ("system", "accept", "keep_program", *SCENARIO_KEYS)
     return replace(stored, options=options, **{name: getattr(today, name) for name in keys})
-
-
-def with_its_faults(stored: Scenario, rules: int) -> Scenario:
-    """Return a scenario that ran under `rules`, so that its steps keep their meaning."""
-    return stored.with_steps_under(Rules(rules)) if rules else stored
 
 
 class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
@@ -183,11 +172,9 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
         if not subject.quick_seeds:  # slow seeds cannot wait for the same faults to come by chance
             with suppress(UserMistake):  # the faults of a user's nemesis cannot be written down
                 repeatable = subject.repeating.in_world(run, stored, stored.world)
-        rules = run.read_results().workload_rules
         then, now = cause.example_options, self.observer.options
         stored, repeatable = (
-            for_today(with_its_faults(scenario, rules), self.today, then, now)
-            for scenario in (stored, repeatable)
+            for_today(scenario, self.today, then, now) for scenario in (stored, repeatable)
         )
         prepare(repeatable)
         if not stored.simulated:

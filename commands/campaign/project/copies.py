@@ -17,7 +17,6 @@ from typing import Any, Final, Literal
 import msgspec
 
 from reprise.cluster.masking.written import STAND_IN, variable_of
-from reprise.cluster.rules import NEWEST, Rules
 from reprise.cluster.systems.compose.record import Differences, files_of_values, restore, stand_ins
 from reprise.cluster.systems.option_paths import without_folder
 from reprise.commands.campaign.project.completion import completed, found_around
@@ -33,7 +32,7 @@ from reprise.commands.campaign.project.systems import absolute_paths, is_file, l
 from reprise.harness.errors import UserMistake
 from reprise.harness.records.project import COPIES, Project, has_project, read_project
 from reprise.harness.scenario import Scenario
-from reprise.harness.store import NotARunFolder, RunFolder
+from reprise.harness.store import RunFolder
 
 _FILES_OF_A_RUN: Final = ("scenario.toml", "results.json", "nodes", "hosts", "project.json", COPIES)
 _NAMES_SHOWN: Final = 5
@@ -105,11 +104,9 @@ class ProgramCopy(msgspec.Struct, frozen=True, kw_only=True):
             os.environ["PYTHONPATH"] = os.pathsep.join(filter(None, [*folders, *given]))
 
     def in_place(self, scenario: Scenario, run: RunFolder) -> Scenario:
-        """Return `scenario`, which is that of `run`, with the paths of this copy and the rules
-        by which its files were read.
-        """
+        """Return `scenario`, which is that of `run`, with the paths of this copy."""
         recorded = read_project(run.path)
-        options = scenario.under(_rules_of(run)).options
+        options = scenario.options
         if recorded is not None and self.root is not None and self.root != Path(recorded.root):
             options = absolute_paths(relative_paths(options, recorded.root), self.root)
         return msgspec.structs.replace(
@@ -315,14 +312,6 @@ def relative_paths(options: Any, root: str) -> Any:
     if not isinstance(options, str):
         return options
     return without_folder(options, root)
-
-
-def _rules_of(run: RunFolder) -> Rules:
-    """Return the rules by which the files of `run` were read."""
-    try:
-        return Rules(run.read_results().workload_rules or NEWEST)
-    except NotARunFolder:
-        return Rules()  # its scenario can still run
 
 
 def _system_of(run: RunFolder) -> str:

@@ -20,7 +20,6 @@ import msgspec
 
 from reprise.cluster.decoding import prepared
 from reprise.cluster.node_names import name_services
-from reprise.cluster.rules import NEWEST_RULES, Rules
 from reprise.cluster.systems.attributes import check_attributes
 from reprise.cluster.systems.catalogue import GROUP, SHIPPED, registered_systems
 from reprise.cluster.systems.compose.composed import composed
@@ -97,11 +96,6 @@ def is_python_file(name: str) -> bool:
     return is_file(name) and not name.lower().endswith((".toml", *_YAML))
 
 
-def load_system_of(scenario: Scenario) -> type[System]:
-    """Return the class of a scenario's system, under its rules. Raises UserMistake."""
-    return load_system(scenario.system, as_stack=scenario.rules.reads_stacks)
-
-
 class SystemLoader:
     """Loads the class of a system once for a command, and once more for each further run.
 
@@ -109,37 +103,33 @@ class SystemLoader:
     """
 
     def __init__(self) -> None:
-        self._loaded: dict[tuple[str, bool], type[System]] = {}
+        self._loaded: dict[str, type[System]] = {}
         self._has_run = False
 
-    def kind(self, name: str, rules: Rules = NEWEST_RULES) -> type[System]:
+    def kind(self, name: str) -> type[System]:
         """Return the class of the system `name`, to plan or check runs. Raises UserMistake."""
-        key = (name, rules.reads_stacks)
-        if key not in self._loaded:
-            self._loaded[key] = load_system(name, as_stack=rules.reads_stacks)
-        return self._loaded[key]
+        if name not in self._loaded:
+            self._loaded[name] = load_system(name)
+        return self._loaded[name]
 
     def kind_to_run(self, scenario: Scenario) -> type[System]:
         """Return a class for `scenario` that no run has had. Raises UserMistake."""
         if self._has_run:
             self._loaded.clear()
         self._has_run = True
-        return self.kind(scenario.system, scenario.rules)
+        return self.kind(scenario.system)
 
 
-def load_system(
-    name: str, instead: str = "name another system", *, as_stack: bool = True
-) -> type[System]:
+def load_system(name: str, instead: str = "name another system") -> type[System]:
     """Return the class of the system with this name or in this file. Raises UserMistake; for the
-    reference cluster, which has no such class, with what to do `instead`. See `composed` for
-    `as_stack`.
+    reference cluster, which has no such class, with what to do `instead`.
     """
     if name == REFERENCE:
         raise UserMistake(instead)
-    kind = _found(name, as_stack=as_stack)
+    kind = _found(name)
     if _names_compose_file(kind):
         file = Path(name if is_file(name) else inspect.getfile(kind))
-        kind = _in_compose_file(file.parent / kind.compose, kind, as_stack=as_stack)
+        kind = _in_compose_file(file.parent / kind.compose, kind)
     name_services(named_groups(kind))
     return kind
 
@@ -150,12 +140,12 @@ def _names_compose_file(kind: type[System]) -> bool:
     return isinstance(named, str | Path) and bool(named)
 
 
-def _found(name: str, *, as_stack: bool) -> type[System]:
+def _found(name: str) -> type[System]:
     if is_file(name):
         path = Path(name)
         if not os.path.isfile(path):  # noqa: PTH113 - also for a name that is too long
             raise missing_file(name, Path())
-        return _in_file(path, as_stack=as_stack)
+        return _in_file(path)
     # To look for the systems of other packages reads the metadata of all that are installed.
     shipped = {entry.name: entry for entry in SHIPPED if entry.name == name}
     registered = shipped or registered_systems()
@@ -245,7 +235,7 @@ def name_of(kind: type[System]) -> str:
     return kind.name or kind.__name__.lower()
 
 
-def _in_file(path: Path, *, as_stack: bool) -> type[System]:
+def _in_file(path: Path) -> type[System]:
     """Return the system in a file; if its name does not tell the language, its content does."""
     suffix = path.suffix.lower()
     try:
@@ -257,17 +247,17 @@ def _in_file(path: Path, *, as_stack: bool) -> type[System]:
     ):
         return _checked(_in_module(load_module(path), str(path)), str(path))
     if b"[system]" not in content and (suffix in _YAML or _COMPOSE.search(content)):
-        return _in_compose_file(path, as_stack=as_stack)
-    return _in_toml(path, only_client=not as_stack)
+        return _in_compose_file(path)
+    return _in_toml(path)
 
 
-def _in_compose_file(path: Path, base: type[System] = System, *, as_stack: bool) -> type[System]:
+def _in_compose_file(path: Path, base: type[System] = System) -> type[System]:
     try:
-        deployment = with_test_commands(load_deployment(path.absolute(), as_up=as_stack))
+        deployment = with_test_commands(load_deployment(path.absolute()))
         containers = deployment.containers.values()
         files = {python_client(container.settings) for container in containers} - {""}
         clients = {file: _client_in(path.absolute().parent / file) for file in sorted(files)}
-        return composed(deployment, path.absolute(), base, clients=clients, as_stack=as_stack)
+        return composed(deployment, path.absolute(), base, clients=clients)
     except OSError as error:
         raise UserMistake(f"cannot read {path}: {error.strerror or error}") from None
     except (ValueError, WorldFailed) as error:
@@ -308,7 +298,7 @@ def _in_module(module: ModuleType, name: str) -> type[System]:
     raise UserMistake(f"{name} has no complete system: {reason}")
 
 
-def _in_toml(path: Path, *, only_client: bool) -> type[System]:
+def _in_toml(path: Path) -> type[System]:
     tables = read_toml(path)
     keys = tables.get("system")
     if not isinstance(keys, dict):
@@ -325,7 +315,7 @@ def _in_toml(path: Path, *, only_client: bool) -> type[System]:
             message = f"[system] has no key {key[:_KEY_MAX]!r}; {hint}"
             raise UserMistake(located(message, path, text))
     try:
-        return _drawable(described(text, path, only_client=only_client, convert=converted))
+        return _drawable(described(text, path, convert=converted))
     except ValueError as error:
         message = " ".join(str(error).split())[:_MESSAGE_MAX]
         raise UserMistake(located(message, path, text)) from None

@@ -197,7 +197,7 @@ def make_test(
     exact_faults_checker = ExactFaults(scenario.faults, must_strike=scenario.must_strike)
     # Even an empty opening would keep the first events from exact faults.
     opening: Generatorish = None
-    faults_ns = faults.overrun * limit_ns
+    faults_ns = limit_ns
     if scenario.drawn.kind and faults.outlasts and not scenario.faults:
         # A slow first answer must not use up a short seed.
         opening, before_faults = [*before_faults] or None, ()

@@ -10,7 +10,7 @@ from reprise.cluster.systems.secrets_around import secrets_of_system
 from reprise.cluster.systems.services import own_nodes
 from reprise.cluster.worlds.masked_folder import mask_abandoned
 from reprise.commands.campaign.project.keeping import Used
-from reprise.commands.campaign.project.systems import is_file, load_system_of, name_of
+from reprise.commands.campaign.project.systems import is_file, load_system, name_of
 from reprise.commands.campaign.run.cutting_off import budget_for_a_run, cut_words
 from reprise.commands.campaign.run.outcome import Finished
 from reprise.commands.campaign.run.shared_plan import node_names
@@ -41,7 +41,7 @@ def without_verdict(
 ) -> Finished:
     """Mask what a run has left in `folder`, and return it as unknown: by `checkers`, or `error`."""
     is_named = is_file(scenario.system) or scenario.system in registered_systems()
-    kind = load_system_of(scenario) if is_named else None
+    kind = load_system(scenario.system) if is_named else None
     secrets = secrets_of_system(kind)
     mask_abandoned(folder.path, secrets)
     system = name_of(kind) if kind else ""

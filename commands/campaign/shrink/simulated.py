@@ -19,7 +19,7 @@ from typing import Any, TypeVar
 
 import msgspec
 
-from reprise.commands.campaign.project.systems import load_system_of
+from reprise.commands.campaign.project.systems import load_system
 from reprise.commands.campaign.run.cutting_off import give_up_at
 from reprise.commands.campaign.run.executor import Threads
 from reprise.commands.campaign.run.outcome import Finished
@@ -193,7 +193,7 @@ def shrink_simulated(
 
 def _reduce(failure: Failure, starts: list[Scenario], candidates: _Candidates) -> None:
     """Try ever smaller versions of `failure`. Raises CannotShrink if not even its run fails."""
-    kind = load_system_of(failure.scenario)
+    kind = load_system(failure.scenario.system)
     sizes = [*kind.sizes, kind.nodes]
     history = failure.run.read_history().operations
     first_clue = clue_of(failure.cause, failure.run.read_results(), history)

@@ -18,7 +18,7 @@ from reprise.commands.campaign.run.storing import store_finished
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.subjects.interface import Subject
 from reprise.harness.run_result import Summary
-from reprise.harness.scenario import WORKLOAD_RULES, Scenario
+from reprise.harness.scenario import Scenario
 from reprise.harness.store import RunFolder, Store
 from reprise.nemesis.episodes.schedule import EPISODES
 
@@ -39,8 +39,6 @@ def prepare(
     subject: Subject | None = None,
 ) -> None:
     """Make the world of `scenario` ready, see `prepare_place`. A simulation needs nothing."""
-    if WORKLOAD_RULES in scenario.options:
-        say(scenario.rules.notice)
     if not scenario.simulated:
         subject = subject or subject_of(scenario.system)
         with offering_another_world(scenario, subject.try_world):

@@ -142,7 +142,7 @@ class SystemUnderTest(Subject):
         return with_disk_control(finished, folder, partial(self.execute, reach=reach))
 
     def _kind(self, scenario: Scenario) -> type[System]:
-        return self._loader.kind(scenario.system, scenario.rules)
+        return self._loader.kind(scenario.system)
 
     def _resolved(self, scenario: Scenario) -> ResolvedRun:
         return resolve(scenario, system_with_options(self._kind(scenario), scenario))

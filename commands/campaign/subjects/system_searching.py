@@ -38,7 +38,7 @@ class SystemSearching(Searching):
         self._loader = loader
 
     def workloads(self, scenario: Scenario, probe: Probe) -> list[str]:
-        kind = self._loader.kind(scenario.system, scenario.rules)
+        kind = self._loader.kind(scenario.system)
         return supported_workloads(scenario, kind, probe)
 
     def workloads_apart(self, scenario: Scenario) -> Collection[str]:
@@ -88,7 +88,7 @@ class SystemSearching(Searching):
         return {"happened": happened, "never": [*soon, *others], "never_yet": soon, "gaps": gaps}
 
     def system(self, scenario: Scenario) -> System:
-        kind = self._loader.kind(scenario.system, scenario.rules)
+        kind = self._loader.kind(scenario.system)
         own = {name: value for name, value in scenario.options.items() if name in kind.options}
         system = with_options(kind, own)
         set_versions(system, scenario)

@@ -46,7 +46,7 @@ from reprise.commands.campaign.project.masked_copies import copy_beside
 from reprise.commands.campaign.project.systems import (
     changed_options,
     is_file,
-    load_system_of,
+    load_system,
     name_of,
 )
 from reprise.commands.campaign.run.cutting_off import for_safety
@@ -99,7 +99,7 @@ def check_system(scenario: Scenario, kind: type[System] | None = None) -> Resolv
     """Raise UserMistake if the scenario cannot run as written, as far as that shows before
     a start. `kind` is the class of its system, if that is loaded.
     """
-    kind = kind or load_system_of(scenario)
+    kind = kind or load_system(scenario.system)
     if scenario.simulated:
         with world_errors():
             require_simulator()
@@ -297,7 +297,6 @@ def judge_system(
         system_options=without_passwords(options) | load,
         program=observed.program,
         versions=running_versions(observed.trace),
-        workload_rules=run.rules.version,
         promise=plan.promise,
         promise_source=system.source,
         disk_rule=name_rule(plan.scenario),

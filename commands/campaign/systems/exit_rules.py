@@ -63,7 +63,7 @@ class RulesOfRun:
     """Implements `cluster.worlds.system.recovery.ExitRules`."""
 
     def __init__(self, run: ResolvedRun) -> None:
-        self._nodes, self._rules = run.nodes, run.rules
+        self._nodes = run.nodes
         self._acceptance = acceptance_of(run)
         self._containers = containers_of(run.system)
         self.needs = needs_of(run.system, run.nodes)
@@ -94,9 +94,7 @@ class RulesOfRun:
         # The start after a fault is like one by hand, from which Docker counts anew.
         exits = takewhile(lambda stop: stop.cause == "error", reversed(own))
         exits_ns = sorted(stop.at_ns for stop in exits)
-        return bool(
-            policy and policy.holds(self._rules) and policy.allows(ending.exit_code, exits_ns)
-        )
+        return bool(policy and policy.allows(ending.exit_code, exits_ns))
 
     def may_repair(self, ending: Stopped, trace: Sequence[Event]) -> bool:
         """See `ExitRules`."""

@@ -46,7 +46,6 @@ from reprise.nemesis.episodes.program_schedule import (
 from reprise.nemesis.episodes.schedule import EPISODES, Scope
 from reprise.nemesis.episodes.steps import EPISODE, RESTORE_BACKUP, VERBS
 from reprise.nemesis.fault_arguments import check_word
-from reprise.nemesis.old_options import with_old_options
 from reprise.nemesis.package import Package
 
 INTERVALS_S = {"kill": 2.0, "power": 2.0, "pause": 2.0, "partition": 2.0, "upgrade": 1.0}
@@ -217,7 +216,7 @@ def episode_scope(run: ResolvedRun) -> Scope:
         check_word("drawn.episodes:", name, OPENINGS)
     # A stored seed may be run again with a time limit beyond the budget of its search.
     end_s = max(drawn.budget_s, scenario.time_limit_s) if drawn.budget_s else 0
-    scope = Scope(
+    return Scope(
         nodes=run.own_nodes,
         verbs=("resume", *(verb for verb in [*verbs, *_HELPING] if VERBS[verb].needs in able)),
         maintenance=tuple(system.maintenance),
@@ -231,4 +230,3 @@ def episode_scope(run: ResolvedRun) -> Scope:
         writes_max=drawn.writes_max,
         end_ns=round(end_s * SECOND_NS),
     )
-    return with_old_options(scope, scenario)

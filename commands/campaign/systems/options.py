@@ -6,7 +6,6 @@ from typing import Annotated, Any
 
 import msgspec
 
-from reprise.cluster.rules import Version
 from reprise.cluster.systems.compose.deployment import containers_of
 from reprise.cluster.systems.shipped import Shipped
 from reprise.cluster.systems.system import System
@@ -26,10 +25,8 @@ from reprise.harness.scenario import (
     CONCURRENCY_MAX,
     PROFILE,
     SECONDS_MAX,
-    WORKLOAD_RULES,
     Scenario,
 )
-from reprise.nemesis.old_options import OLD_OPTIONS
 from reprise.workloads.exact import EXACT
 
 BURST = "burst"
@@ -56,11 +53,9 @@ TIMES: dict[str, Any] = {
 OF_RUNS: dict[str, Any] = {
     BURST: Annotated[int, msgspec.Meta(ge=1, le=CONCURRENCY_MAX)],
     NAME_RULE: NameRule,
-    **OLD_OPTIONS,
     **TIMES,
     VERSIONS: Any,
     FIRST_VERSIONS: Any,
-    WORKLOAD_RULES: Version,
 }
 """The options that belong to neither a workload nor a system, with their types."""
 

@@ -46,8 +46,6 @@ ACTIONS: Final = frozenset(
 
 def check_triggers(scenario: Scenario, kind: type[System]) -> None:
     """Raise UserMistake for the first trigger of `scenario` that the system `kind` cannot fire."""
-    if not scenario.rules.refuses_impossible_triggers:
-        return
     for number, fault in enumerate(scenario.faults):
         chain = chain_of(fault.when) if isinstance(fault.when, OnEvent) else []
         for depth, trigger in enumerate(chain):

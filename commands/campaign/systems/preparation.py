@@ -72,7 +72,7 @@ def preparation_of(
     shared = {*kind.options, VERSIONS, FIRST_VERSIONS} - {*kind.draws}
     options = {name: scenario.options[name] for name in sorted(shared & {*scenario.options})}
     plain = Scenario(workload="set", system=scenario.system, world=scenario.world, seed=0)
-    plain = msgspec.structs.replace(plain, nodes=scenario.nodes, options=options).under(run.rules)
+    plain = msgspec.structs.replace(plain, nodes=scenario.nodes, options=options)
     key = f"{os.getpid()} {os.getenv('PATH')} {moves} {dump_scenario(plain)}"
     with _lock:
         found = _kept.pop(key, None)

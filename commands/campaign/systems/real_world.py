@@ -42,5 +42,4 @@ def real_world(
         folder=path,
         name=scenario.world,
         first_versions=first_versions(run.system, scenario),
-        rules=run.rules,
     )

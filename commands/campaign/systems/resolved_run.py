@@ -10,10 +10,9 @@ from collections.abc import Mapping
 
 import msgspec
 
-from reprise.cluster.rules import Rules
 from reprise.cluster.systems.services import further_nodes, own_nodes
 from reprise.cluster.systems.system import System, changes_members
-from reprise.commands.campaign.project.systems import load_system_of
+from reprise.commands.campaign.project.systems import load_system
 from reprise.commands.campaign.systems.fault_choice import check_faults
 from reprise.commands.campaign.systems.options import system_with_options
 from reprise.commands.campaign.systems.restorable import why_no_restore
@@ -25,7 +24,6 @@ class ResolvedRun(msgspec.Struct, frozen=True, kw_only=True):
     """What one run of a system needs. Its `system` collects state, so it can run only once."""
 
     scenario: Scenario
-    rules: Rules
     system: System
     """It has the scenario's options, versions and timeouts."""
     own_nodes: tuple[str, ...]
@@ -46,7 +44,7 @@ def resolve(scenario: Scenario, system: System | None = None) -> ResolvedRun:
 
     `system` has the options already; without it, the scenario's system is loaded.
     """
-    system = system or system_with_options(load_system_of(scenario), scenario)
+    system = system or system_with_options(load_system(scenario.system), scenario)
     own, further = own_nodes(system, scenario.nodes), further_nodes(system)
     hooks = changes_members(type(system))
     nemeses = check_faults(
@@ -60,7 +58,6 @@ def resolve(scenario: Scenario, system: System | None = None) -> ResolvedRun:
     )
     return ResolvedRun(
         scenario=scenario,
-        rules=scenario.rules,
         system=system,
         own_nodes=own,
         service_nodes=further,

@@ -96,7 +96,6 @@ def _observe(task: Task) -> Observed:
         folder=Path(RUN),
         name=scenario.world,
         first_versions=first_versions(system, scenario),
-        rules=run.rules,
     )
     world.given_secrets = task.secrets
     world.image_roots = task.image_roots

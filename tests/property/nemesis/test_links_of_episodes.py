@@ -12,7 +12,6 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
-from reprise.cluster.rules import NEWEST, Rules
 from reprise.cluster.worlds.tape import Stream
 from reprise.nemesis.episodes.faults import Faults
 from reprise.nemesis.episodes.program_schedule import draw_program_episode, possible_openings
@@ -25,8 +24,8 @@ class World:
 
     capabilities = frozenset({"logs"})
 
-    def __init__(self, nodes, rules):
-        self.nodes, self.rules = nodes, Rules(rules)
+    def __init__(self, nodes):
+        self.nodes = nodes
         self.links = set()
 
     def running(self, _node):
@@ -45,8 +44,8 @@ class World:
         pass
 
 
-async def first_wrong_step(steps, nodes, rules=NEWEST):
-    world = World(nodes, rules)
+async def first_wrong_step(steps, nodes):
+    world = World(nodes)
     faults = Faults(world)
     await faults.begin(nodes, 0)
     sides, shapes = {}, {}
@@ -83,9 +82,8 @@ def test_the_links_are_what_the_steps_of_any_episode_say(size, seed):
         assert asyncio.run(first_wrong_step(steps, scope.nodes)) is None, steps
 
 
-@pytest.mark.parametrize(("rules", "wrong"), [(NEWEST, None), (4, "restore majority")])
-def test_a_restored_node_leaves_those_with_which_it_was_cut_off(rules, wrong):
-    """Under the rules of stored runs it stays with them, which the model notices."""
+def test_a_restored_node_leaves_those_with_which_it_was_cut_off():
+    """It does not wait for the last of them."""
     steps = ["kill follower", "cut others", "restore majority"]
 
-    assert asyncio.run(first_wrong_step(steps, ("n1", "n2", "n3"), rules)) == wrong
+    assert asyncio.run(first_wrong_step(steps, ("n1", "n2", "n3"))) is None

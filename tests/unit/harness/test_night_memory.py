@@ -20,7 +20,6 @@ from reprise.commands.campaign.nightly.project import inputs_of
 from reprise.commands.campaign.nightly.pruning import prune
 from reprise.commands.campaign.nightly.reproducers import (
     for_today,
-    with_its_faults,
     with_later_findings,
 )
 from reprise.commands.cli import main
@@ -288,26 +287,6 @@ def test_the_headline_of_a_night_names_a_thin_search(tmp_path, thin):
     write_pages(PLAN, night)
 
     assert ("The search of “db” was thin" in night.index.read_text()) == bool(thin)
-
-
-@pytest.mark.parametrize(
-    ("stored", "step", "tonight"),
-    [
-        (0, "cut others", None),
-        (2, "cut others", 4),
-        (7, "cut others", None),
-        (2, "kill leader", None),
-        (2, "arm-disk n1 kill before truncate log 1", 7),
-        (8, "arm-disk n1 kill before truncate log 1", None),
-    ],
-)
-def test_a_reproducer_keeps_the_rules_of_its_episodes(stored, step, tonight):
-    """The reference cluster has no such rules, and stores 0."""
-    episode = FaultEntry(f="episode", when=At(time_s=0), value={"steps": [step]})
-
-    scenario = with_its_faults(Scenario(workload="set", faults=[episode]), stored)
-
-    assert scenario.options.get("workload_rules") == tonight
 
 
 @pytest.mark.parametrize(

@@ -3,8 +3,6 @@
 import msgspec
 import pytest
 
-from reprise.cluster.systems.compose.record import DeploymentRecord
-from reprise.cluster.systems.compose.surroundings import PROJECT_NAME
 from reprise.harness.checkers.signature import Cause, cause_in
 from reprise.harness.old_traces import upgraded_event
 from reprise.harness.records.cause_groups import Group
@@ -31,20 +29,6 @@ def test_a_group_of_today_is_not_changed():
     group = msgspec.to_builtins(Group("mine: unknown", 1, 0, "", entries=["a line"]))
 
     assert Summary(causes=[group]).causes == [group]
-
-
-@pytest.mark.parametrize(
-    ("stored", "rules"),
-    [
-        ({"promise": "durable"}, 1),
-        ({"disk_rule": "ext4"}, 1),
-        ({"disk_rule": "ext4", "workload_rules": 2}, 2),
-        ({}, 0),
-    ],
-)
-def test_a_system_without_stored_rules_had_the_first(stored, rules):
-    """The reference cluster stores none."""
-    assert RunResult.of(stored).workload_rules == rules
 
 
 def test_results_without_a_version_are_of_an_earlier_release():
@@ -99,10 +83,3 @@ def test_a_night_without_observations_gets_them_from_its_journal(tmp_path):
 
     assert [(seen.signature, seen.is_rough) for seen in observation.seen] == [("set: lost", True)]
     assert (observation.entry, observation.search.runs) == ("sets", 5)
-
-
-def test_a_compose_record_without_a_project_name_keeps_the_old_rules():
-    """Its replay must read the same files."""
-    assert DeploymentRecord("", {}, {PROJECT_NAME: "shop"}).as_up
-    assert not DeploymentRecord("", {}, {PROJECT_NAME: None}).as_up
-    assert not DeploymentRecord("", {}, {}).as_up

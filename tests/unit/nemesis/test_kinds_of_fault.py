@@ -4,9 +4,7 @@ from __future__ import annotations
 
 from typing import Any
 
-import msgspec
 import pytest
-from generator_runs import Draws
 
 from reprise.cluster.systems.etcd import Etcd
 from reprise.cluster.systems.tarantool import Tarantool
@@ -21,7 +19,6 @@ from reprise.commands.campaign.systems.went_through import left_out
 from reprise.harness.checkers.checker import Run
 from reprise.harness.checkers.run.rejoin import Rejoin, broken_at
 from reprise.harness.errors import UserMistake
-from reprise.harness.generator import generator, new_context
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.scenario import Drawn, Scenario
 from reprise.nemesis.episodes.program_schedule import (
@@ -57,48 +54,6 @@ def test_the_first_seeds_of_a_search_have_every_kind_of_fault(world: str) -> Non
 
     assert {name for names in planned(11, world=world) for name in names} >= wanted
     assert {names[0] for names in planned(34, world=world) if names} >= wanted
-
-
-@pytest.mark.parametrize(
-    ("options", "first"),
-    [
-        ({"episodes_turn": 1, "profile": "episodes"}, ("failing_disk", *["elections"] * 3)),
-        ({"episodes_turn": 2, "episodes_writes_max": 5}, ("state_transfer",)),
-        ({"episodes_turn": 7}, ()),
-    ],
-)
-def test_the_options_of_stored_seeds_keep_their_episodes(options, first) -> None:
-    """They also keep their end."""
-    stored = etcd(nemesis=["episodes"], options={"episodes_end_s": 12.0, **options})
-
-    scope = episode_scope(resolve(stored, Etcd()))
-
-    assert (scope.first, scope.end_ns) == (first, 12 * 10**9)
-
-
-def begun_at(episode_s: int, **fields: Any) -> list[int]:
-    """Return the seconds at which the episodes of a run of 10 s begin if each takes `episode_s`."""
-    scenario = etcd(nemesis=["episodes"], time_limit_s=10.0, **fields)
-    package = system_faults(resolve(scenario, Etcd())).package
-    schedule, seconds = package.generator, []
-    while (now_s := episode_s * len(seconds)) < package.overrun * scenario.time_limit_s:
-        context = msgspec.structs.replace(new_context(1, Draws()), time_ns=now_s * 10**9)
-        if (answer := generator(schedule).operation(context)) is None:
-            break
-        schedule = answer[1]
-        seconds.append(now_s)
-    return seconds
-
-
-def test_only_the_planned_episodes_of_old_options_begin_after_the_time_limit() -> None:
-    """They do until three times that limit, but not after the search's budget."""
-    old = {"episodes_turn": 0}
-
-    assert begun_at(2, options=old) == [0, 2, 4, 6, 8]
-    assert begun_at(8, options=old) == [0, 8, 16]
-    assert begun_at(16, options=old) == [0, 16]
-    assert begun_at(8, options={**old, "episodes_end_s": 12.0}) == [0, 8]
-    assert begun_at(8, drawn=Drawn(episodes=("elections",) * 3)) == [0, 8]
 
 
 def test_a_misspelt_kind_of_episode_is_refused() -> None:

@@ -6,7 +6,6 @@ from types import SimpleNamespace
 import pytest
 from cheating_store import Described
 
-from reprise.cluster.rules import Rules
 from reprise.cluster.trace import effective_ns
 from reprise.cluster.worlds.system.faults import HostFaults
 from reprise.cluster.worlds.world import DiskFault, LinkFault
@@ -21,7 +20,7 @@ class SlowWorld(HostFaults):
     time_ns = 0
 
     def __init__(self, name, folder):
-        super().__init__(Described(), ["n1", "n2"], None, folder, Rules())
+        super().__init__(Described(), ["n1", "n2"], None, folder)
         self.name = name
         changes = dict.fromkeys(("disk_fault", "disk_heal", "pause", "resume"), self._network)
         self._slots["n1"] = SimpleNamespace(

@@ -210,14 +210,6 @@ def test_appends_that_nobody_has_read_are_no_pass_without_the_final_reads():
     assert "ever read" in verdict.evidence[0]["what"]
 
 
-@pytest.mark.parametrize(
-    ("data", "workload"), [(NoWrites, "lock"), (NoTransfers, "bank"), (CompactsUnasked, "watch")]
-)
-def test_old_rules_let_no_cheat_pass(data, workload) -> None:
-    """The first release had no check for these."""
-    assert run_store(Store("honest", data), workload, workload_rules=1)[0].valid is not True
-
-
 def test_a_system_may_say_that_it_compacts_by_itself() -> None:
     """Its client needs no method for that."""
     store, methods = Store("honest", CompactsUnasked), all_methods("watch") - {"compact"}

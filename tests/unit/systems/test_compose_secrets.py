@@ -143,10 +143,9 @@ def test_an_override_is_kept_unless_it_adds_a_password(project, tmp_path, variab
 
 
 def test_the_files_that_dot_env_lists_are_found_again_without_it(project, tmp_path):
-    """They take the place of the override. A run of an earlier release has read only one file."""
+    """They take the place of the override."""
     write(project, {".env": "COMPOSE_FILE=compose.yaml:ci/more.yml\nSIZE=3"})
     write(project, {"ci/more.yml": "x-size: $SIZE", "compose.override.yml": ""})
-    assert len(Surroundings(project / "compose.yaml", as_up=False).merged) == 1
     run = stored(project)
     project.rename(tmp_path / "gone")
 

@@ -17,7 +17,7 @@ from reprise.commands.campaign.systems.exit_rules import RulesOfRun, needs_of
 from reprise.commands.campaign.systems.plan import plan_system
 from reprise.commands.campaign.systems.resolved_run import resolve
 from reprise.harness.errors import UserMistake
-from reprise.harness.scenario import WORKLOAD_RULES, Scenario
+from reprise.harness.scenario import Scenario
 
 REDIS = {"image": "redis:7", "x-reprise": {"protocol": "redis"}}
 SQL = {"image": "postgres:16", "x-reprise": {"protocol": "postgresql"}}
@@ -57,11 +57,10 @@ def stack(services, **more):
     ],
 )
 def test_groups_follow_the_program(one, other, are_alike):
-    """Under earlier rules they follow the image, so that stored runs get the same faults."""
+    """One image may serve several programs."""
     services = {"db": SQL, "a": {"command": one}, "b": {"command": other}}
 
     assert (("a", "b") in named_groups(stack(services)).values()) == are_alike
-    assert ("a", "b") in named_groups(stack(services, as_stack=False)).values()
 
 
 @pytest.mark.parametrize(
@@ -126,7 +125,6 @@ def test_nodes_of_one_protocol_are_one_store_unless_the_file_says_otherwise():
         "cache": ("c",),
         "postgresql": ("d",),
     }
-    assert not stores_of(stack(services, as_stack=False))
 
 
 def test_each_store_runs_what_its_client_supports_under_its_own_promise():
@@ -195,12 +193,11 @@ def test_only_an_exit_that_docker_follows_with_a_start_is_excused(
     assert rules.may_excuse(trace[-1], "", trace, was_struck=True)
 
 
-@pytest.mark.parametrize(("rules", "is_excused"), [(7, True), (8, False)])
-def test_a_restart_policy_without_a_condition_excuses_no_exit(rules, is_excused):
+def test_a_restart_policy_without_a_condition_excuses_no_exit():
     """Compose never starts such a service again, and the policy overrides `restart`."""
     keys = {"restart": "always", "deploy": {"restart_policy": {"delay": "1s"}}}
     system = stack({"db": REDIS, "worker": {"command": "work", **keys}})
     ending = Stopped(at_ns=1, node="worker", incarnation=1, cause="error", exit_code=1)
-    scenario = Scenario(workload="set", nodes=1, options={WORKLOAD_RULES: rules})
+    scenario = Scenario(workload="set", nodes=1)
 
-    assert RulesOfRun(resolve(scenario, system)).may_excuse(ending, "", [ending]) is is_excused
+    assert not RulesOfRun(resolve(scenario, system)).may_excuse(ending, "", [ending])

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from reprise import Node
-from reprise.commands.campaign.project.systems import load_system_of
+from reprise.commands.campaign.project.systems import load_system
 from reprise.commands.campaign.subjects.catalogue import scenario_from_file, subject_of
 from reprise.commands.cli.options import known
 from reprise.harness.scenario import load_scenario
@@ -33,7 +33,7 @@ def test_a_scenario_passes_the_checks_before_a_start(tmp_path, name, snapshot_co
     )
 
     subject_of(scenario.system).check(scenario)
-    system = load_system_of(scenario)(**scenario.options)
+    system = load_system(scenario.system)(**scenario.options)
 
     assert scenario.nodes == 3
     assert "--raftRedisMap=127.0.0.1:50051=127.0.0.1:6379" in system.command(node)

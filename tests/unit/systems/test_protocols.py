@@ -37,8 +37,8 @@ def deployment(protocol, names=("db",), top=None, **keys):
     return deployment_of(project, images)
 
 
-def system(protocol, *, as_stack=True, **keys):
-    return composed(deployment(protocol, **keys), Path("/app/compose.yaml"), as_stack=as_stack)
+def system(protocol, **keys):
+    return composed(deployment(protocol, **keys), Path("/app/compose.yaml"))
 
 
 def login(protocol, **keys):
@@ -112,16 +112,15 @@ def test_the_answer_to_a_challenge_is_that_of_rfc_7677():
 
 
 def test_only_the_original_gets_more_than_the_plain_client():
-    """Another program may lack commands, and a stored run keeps what it had."""
+    """Another program may lack commands."""
     original = system("redis", command="redis-server")
     assert {"txn", *original.maintenance} <= known_methods(original())
     assert (original.maintenance, original.faults_in_searches) == (("rewrite_log",), ("disk",))
     assert original.repair is not Service.repair
-    stored = system("redis", command="redis-server", as_stack=False)
-    for plain in (system("redis", command="my-redis-server"), stored):
-        assert "txn" not in known_methods(plain())
-        assert (plain.maintenance, plain.repair) == ((), Service.repair)
-    assert (original.stated_protocol.prefix, stored.stated_protocol.prefix) == ("reprise_", "")
+    plain = system("redis", command="my-redis-server")
+    assert "txn" not in known_methods(plain())
+    assert (plain.maintenance, plain.repair) == ((), Service.repair)
+    assert original.stated_protocol.prefix == "reprise_"
 
 
 def test_what_a_file_states_wins():
