@@ -39,8 +39,8 @@ from reprise.commands.campaign.systems.lives.recorded_run import RecordedRun  # 
 from reprise.commands.campaign.systems.lives.resumed_run import tried_state  # noqa: E402
 from reprise.commands.campaign.systems.lives.states import StateOrder  # noqa: E402
 from reprise.commands.campaign.systems.lives.survey import Survey  # noqa: E402
-from reprise.commands.campaign.systems.observation import OF_REAL_RUNS  # noqa: E402
 from reprise.commands.campaign.systems.resolved_run import resolve  # noqa: E402
+from reprise.commands.campaign.systems.testbed import OF_REAL_RUNS  # noqa: E402
 from reprise.harness.scenario import Scenario  # noqa: E402
 from reprise.harness.store import RunFolder  # noqa: E402
 

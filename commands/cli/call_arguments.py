@@ -130,7 +130,7 @@ def _scenario_keys(
     from reprise.commands.campaign.project.copies import stored_in_place
     from reprise.commands.campaign.project.extensions import files_in, register
     from reprise.commands.campaign.project.systems import absolute_paths
-    from reprise.commands.campaign.systems.execution import found_system
+    from reprise.commands.campaign.systems.validation import found_system
     from reprise.harness.toml_reader import NotToml, parse_toml, read_toml_text
 
     if not isinstance(scenario, str | Path):

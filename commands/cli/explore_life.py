@@ -20,8 +20,8 @@ from reprise.commands.campaign.search.job import run_seeds
 from reprise.commands.campaign.search.planner import SearchMode
 from reprise.commands.campaign.search.state_turns import OnlyStates
 from reprise.commands.campaign.subjects.catalogue import subject_of
-from reprise.commands.campaign.systems.execution import found_system
 from reprise.commands.campaign.systems.supported_workloads import Probe
+from reprise.commands.campaign.systems.validation import found_system
 from reprise.commands.cli.exit_codes import exit_for
 from reprise.commands.cli.explore_system import explorable_cluster
 from reprise.commands.cli.isolation import prepare_worlds

@@ -1,4 +1,8 @@
-"""``reprise run``: run a workload in one or several worlds, check and store each run."""
+"""``reprise run``: run a workload in one or several worlds, check and store each run.
+
+This file has the options and the output. The steps of one test are in `run_test`, in
+``commands/campaign/run/run_test.py``; `run_seed` gives a test its folder and stores its result.
+"""
 
 from __future__ import annotations
 

@@ -12,9 +12,9 @@ from reprise.cluster.systems.compose import loading
 from reprise.cluster.systems.compose.deployment import containers_of
 from reprise.commands.campaign.project import systems
 from reprise.commands.campaign.subjects.known_names import known
-from reprise.commands.campaign.systems.execution import check_system
 from reprise.commands.campaign.systems.faults import planned_entries
 from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.commands.campaign.systems.validation import check_system
 from reprise.commands.cli.error_handling import run_command
 from reprise.harness.errors import HarnessError, UserMistake
 from reprise.harness.scenario import dump_scenario, load_scenario

@@ -16,7 +16,7 @@ from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
 from reprise.cluster.worlds.errors import WorldMissing
 from reprise.cluster.worlds.system.client_assertions import ClientAssertions
 from reprise.commands.campaign.run.cutting_off import cutting_off
-from reprise.commands.campaign.systems import observation
+from reprise.commands.campaign.systems import testbed
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -109,7 +109,7 @@ def test_a_run_that_is_cut_off_keeps_its_assertions(tmp_path, require, monkeypat
     def has_begun() -> bool:
         return any(one.stat().st_size for one in tmp_path.glob("store/*/*/history.jsonl"))
 
-    monkeypatch.setattr(observation, "is_cut", has_begun)
+    monkeypatch.setattr(testbed, "is_cut", has_begun)
     with cutting_off(inf, is_first=False):
         result = run(tmp_path, "local", time_limit_s=60.0)
 

@@ -33,7 +33,7 @@ from reprise.cluster.long_waits import WAIT_S_MAX
 from reprise.commands.campaign.project.extensions import files_in, register, register_named
 from reprise.commands.campaign.project.systems import absolute_paths, load_system
 from reprise.commands.campaign.subjects.catalogue import scenario_from_file, subject_of
-from reprise.commands.campaign.systems.execution import found_system
+from reprise.commands.campaign.systems.validation import found_system
 from reprise.harness.checkers.entries import EVERY_CAUSE
 from reprise.harness.errors import UserMistake, allowed_names
 from reprise.harness.records.accept_file import read_accepted

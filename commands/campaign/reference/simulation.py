@@ -1,10 +1,11 @@
-"""Carry out one simulated run. It is deterministic: the same scenario and seed give the
-same bytes.
+"""Test the reference cluster in its simulator. That is deterministic: the same scenario and seed
+give the same bytes.
 """
 
 from __future__ import annotations
 
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextlib import contextmanager
 from hashlib import blake2b
 from typing import Any
 
@@ -19,6 +20,7 @@ from reprise.commands.campaign.reference.plan import Plan, make_plan
 from reprise.commands.campaign.reference.refused_disks import refused_disks
 from reprise.commands.campaign.run.cutting_off import OutOfTime, for_safety, is_cut
 from reprise.commands.campaign.run.outcome import Finished, final_state, judge_run
+from reprise.commands.campaign.run.run_test import Testbed, run_test
 from reprise.commands.campaign.run.stages import report_simulated
 from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.reference.first_cause import explain_findings
@@ -26,7 +28,7 @@ from reprise.harness.checkers.reference.livelock import LivelockFound
 from reprise.harness.checkers.reference.raft.invariants import RaftInvariants
 from reprise.harness.history.journal import Journal
 from reprise.harness.history.operation import Operation
-from reprise.harness.runner.interpreter import run as interpret
+from reprise.harness.runner.test import Test
 from reprise.harness.scenario import Scenario
 
 
@@ -92,42 +94,62 @@ def simulate_plan(
         observers=(*observers, invariants.observe),
         interrupt=report,
     )
-    journal = Journal()
-    state: dict[str, Any] = {}
-    disks: dict[str, Any] = {}
+    return run_test(_SimulatorTestbed(plan, tape, world, invariants))
 
-    async def main() -> None:
-        await world.up()
+
+class _SimulatorTestbed(Testbed[Finished]):
+    """The simulated reference cluster. The plan comes first: it configures the nodes."""
+
+    def __init__(self, plan: Plan, tape: Tape, world: SimWorld, invariants: RaftInvariants) -> None:
+        self.tape, self.journal = tape, Journal()
+        self._plan, self._world, self._invariants = plan, world, invariants
+        self._is_up = False
+        self._state: dict[str, Any] = {}
+        self._refused_disks: dict[str, Any] = {}
+
+    @contextmanager
+    def open_world(self) -> Iterator[SimWorld]:
         try:
-            await interpret(plan.test, world, journal, tape.stream("generator"))
-            state.update(await final_state(world, plan.node.groups))
-            disks.update(await refused_disks(world))
-        finally:
-            await world.down()
+            yield self._world
+        except Livelock as livelock:
+            self._plan = _for_livelock(self._plan, livelock)
+        except OutOfTime:
+            if not is_cut():  # `interrupt` has given the run up
+                raise
+            self._plan = for_safety(self._plan)
 
-    try:
-        world.kernel.run(main())
-    except Livelock as livelock:
-        plan = _for_livelock(plan, livelock)
-    except OutOfTime:
-        if not is_cut():  # `interrupt` has given the run up
-            raise
-        plan = for_safety(plan)
-    return judge_run(
-        plan=plan,
-        journal=journal,
-        trace=world.trace(),
-        state=state,
-        refused_disks=disks,
-        raft=_Online(invariants),
-        explain=explain_findings,
-        draws=tape.draws(),
-        entry_writes=world.entry_writes,
-        unmet_faults=world.unmet_faults(),
-        fingerprint=_fingerprint(world, journal.operations),
-        duration_ns=world.now_ns(),
-        events=world.kernel.events,
-    )
+    async def start_nodes(self) -> None:
+        await self._world.up()
+        self._is_up = True
+
+    async def plan_test(self) -> Test:
+        return self._plan.test
+
+    async def inspect_nodes(self) -> None:
+        self._state = await final_state(self._world, self._plan.node.groups)
+        self._refused_disks = await refused_disks(self._world)
+
+    async def stop_nodes(self) -> None:
+        if self._is_up:  # a simulation that ends in its start leaves nothing to clean up
+            await self._world.down()
+
+    def check_history(self) -> Finished:
+        world = self._world
+        return judge_run(
+            plan=self._plan,
+            journal=self.journal,
+            trace=world.trace(),
+            state=self._state,
+            refused_disks=self._refused_disks,
+            raft=_Online(self._invariants),
+            explain=explain_findings,
+            draws=self.tape.draws(),
+            entry_writes=world.entry_writes,
+            unmet_faults=world.unmet_faults(),
+            fingerprint=_fingerprint(world, self.journal.operations),
+            duration_ns=world.now_ns(),
+            events=world.kernel.events,
+        )
 
 
 def _for_livelock(plan: Plan, livelock: Livelock) -> Plan:

@@ -30,7 +30,7 @@ from reprise.commands.campaign.search.planner import PLAIN, Planner, SearchMode
 from reprise.commands.campaign.search.recorder import Recorder
 from reprise.commands.campaign.search.runner import Runner
 from reprise.commands.campaign.subjects.catalogue import subject_of
-from reprise.commands.campaign.systems.observation import OF_REAL_RUNS
+from reprise.commands.campaign.systems.testbed import OF_REAL_RUNS
 from reprise.harness.checkers.checker import Valid
 from reprise.harness.records.cause_groups import Group
 from reprise.harness.records.cluster_states import StateCounts

@@ -15,7 +15,7 @@ import msgspec
 from reprise.commands.campaign.project.copies import stored_in_place
 from reprise.commands.campaign.subjects.interface import Subject
 from reprise.commands.campaign.subjects.system import SystemUnderTest
-from reprise.commands.campaign.systems.execution import found_system
+from reprise.commands.campaign.systems.validation import found_system
 from reprise.harness.scenario import REFERENCE, Scenario
 from reprise.harness.store import RunFolder
 from reprise.harness.toml_reader import read_toml

@@ -109,8 +109,8 @@ class Subject(Protocol):
         return scenario.time_limit_s
 
     def execute(self, scenario: Scenario, folder: RunFolder, reach: SshAccess | None) -> Finished:
-        """Plan, run and judge `scenario` in its world, with its files in `folder`. Raises
-        RunFailed.
+        """Test `scenario` in its world with `commands.campaign.run.run_test.run_test`. Its files go
+        to `folder`. Raises RunFailed.
         """
 
     def controlled(

@@ -1,4 +1,7 @@
-"""Prepare the world of any scenario, run it with its own seed, and store the run."""
+"""Prepare the world of any scenario, run it with its own seed, and store the run.
+
+The test itself is `commands.campaign.run.run_test.run_test`, which `Subject.execute` calls.
+"""
 
 from __future__ import annotations
 

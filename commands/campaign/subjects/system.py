@@ -21,15 +21,15 @@ from reprise.commands.campaign.run.refusals import offering_another_world
 from reprise.commands.campaign.subjects.interface import Subject
 from reprise.commands.campaign.subjects.system_searching import SystemSearching
 from reprise.commands.campaign.systems.controlled_run import with_disk_control
-from reprise.commands.campaign.systems.execution import (
-    check_system,
-    try_system,
-    unknown_placeholders,
-)
 from reprise.commands.campaign.systems.faults import system_faults
 from reprise.commands.campaign.systems.lives.aimed_run import execute_scenario
 from reprise.commands.campaign.systems.options import system_with_options
 from reprise.commands.campaign.systems.resolved_run import ResolvedRun, resolve
+from reprise.commands.campaign.systems.validation import (
+    check_system,
+    try_system,
+    unknown_placeholders,
+)
 from reprise.commands.campaign.systems.watching import SEEN, seen_in_short_run
 from reprise.harness.errors import UserMistake
 from reprise.harness.scenario import Scenario, workloads_in

@@ -33,14 +33,16 @@ from reprise.cluster.worlds.linux.abi import CUT_SIGNAL
 from reprise.cluster.worlds.tape import Tape
 from reprise.commands.campaign.project.extensions import add_project, installed_in, reload
 from reprise.commands.campaign.run.cutting_off import OutOfTime
+from reprise.commands.campaign.run.run_test import run_test
 from reprise.commands.campaign.run.world_errors import world_errors
-from reprise.commands.campaign.systems.observation import Observed, observe
-from reprise.commands.campaign.systems.plan import SystemPlan
-from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.commands.campaign.systems.observation import Observed
+from reprise.commands.campaign.systems.resolved_run import ResolvedRun, resolve
 from reprise.commands.campaign.systems.services import naming_the_port
+from reprise.commands.campaign.systems.testbed import SystemTestbed
 from reprise.commands.campaign.systems.versions import first_versions
 from reprise.harness.errors import HarnessError, SystemFailed
 from reprise.harness.history.journal import Journal
+from reprise.harness.runner.test import Test
 from reprise.harness.scenario import Scenario
 from reprise.harness.store import RunFolder
 from reprise.harness.user_files import mistake_in_file
@@ -112,16 +114,36 @@ def _observe(task: Task) -> Observed:
             world.run(look_at_client())
         return Observed(methods=frozenset(methods), journal=Journal())
 
-    def planned(plan: SystemPlan) -> None:
-        world.expect_end(plan.test.time_limit_ns + plan.test.overtime_ns)
-
     def cut_off(*_: object) -> None:
         with suppress(RuntimeError):  # the run has not begun, or is over
             asyncio.get_running_loop().call_soon_threadsafe(world.end_early, OutOfTime())
 
     signal.signal(CUT_SIGNAL, cut_off)
     tape = Tape(scenario.seed, task.recorded)
-    return observe(run, lambda: world, RunFolder(Path(RUN)), tape, planned=planned)
+    return run_test(_SimulatedTestbed(run, world, tape))
+
+
+class _SimulatedTestbed(SystemTestbed[Observed]):
+    """A system in the simulator. This code is simulated too."""
+
+    def __init__(self, run: ResolvedRun, world: SimulatedWorld, tape: Tape) -> None:
+        super().__init__(run, RunFolder(Path(RUN)), tape)
+        self._simulated = world
+
+    def make_world(self) -> SimulatedWorld:
+        return self._simulated
+
+    async def plan_test(self) -> Test:
+        test = await super().plan_test()
+        self._simulated.expect_end(test.time_limit_ns + test.overtime_ns)
+        return test
+
+    def check_history(self) -> Observed:
+        """Return the history for the checkers, which run outside the simulator.
+
+        There they also check a run that the simulator had to give up.
+        """
+        return self.observed()
 
 
 if __name__ == "__main__":

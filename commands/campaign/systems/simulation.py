@@ -55,14 +55,17 @@ from reprise.commands.campaign.run.refusals import offering_another_world
 from reprise.commands.campaign.run.stages import START, report_simulated, report_stage
 from reprise.commands.campaign.run.world_errors import world_errors
 from reprise.commands.campaign.systems import runner
+from reprise.commands.campaign.systems.checking import judge_system
 from reprise.commands.campaign.systems.crash_stacks import StackTaker
-from reprise.commands.campaign.systems.execution import judge_system, store_scenario, try_system
+from reprise.commands.campaign.systems.execution import store_scenario
 from reprise.commands.campaign.systems.node_stacks import NodeStacks
-from reprise.commands.campaign.systems.observation import OF_EARLY_CHECKS, Observed
+from reprise.commands.campaign.systems.observation import Observed
 from reprise.commands.campaign.systems.options import name_rule
 from reprise.commands.campaign.systems.plan import all_methods, plan_system
 from reprise.commands.campaign.systems.preparation import preparation_of
 from reprise.commands.campaign.systems.resolved_run import ResolvedRun, resolve
+from reprise.commands.campaign.systems.testbed import OF_EARLY_CHECKS
+from reprise.commands.campaign.systems.validation import try_system
 from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.evidence import finding
 from reprise.harness.checkers.run.assertions import Assertions

@@ -22,11 +22,12 @@ from reprise.commands.campaign.run.evidence import keeping_evidence, keeping_log
 from reprise.commands.campaign.run.stages import StageTimes, listening
 from reprise.commands.campaign.run.unfinished import store_unfinished
 from reprise.commands.campaign.run.world_errors import world_errors
-from reprise.commands.campaign.systems.execution import check_system, store_scenario
+from reprise.commands.campaign.systems.execution import store_scenario
 from reprise.commands.campaign.systems.known_client import known_methods
 from reprise.commands.campaign.systems.real_world import real_world
 from reprise.commands.campaign.systems.resolved_run import ResolvedRun, resolve
 from reprise.commands.campaign.systems.services import naming_the_port
+from reprise.commands.campaign.systems.validation import check_system
 from reprise.harness.errors import RunFailed, SystemFailed, UserMistake
 from reprise.harness.history.joint import JOINABLE
 from reprise.harness.run_result import Summary

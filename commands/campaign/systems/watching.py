@@ -9,8 +9,9 @@ from __future__ import annotations
 
 import asyncio
 import os
+import shutil
+import time
 from contextlib import closing, suppress
-from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -22,13 +23,15 @@ from reprise.cluster.worlds.linux.open_watch import is_unnoticed
 from reprise.cluster.worlds.system.world import SystemWorld
 from reprise.cluster.worlds.tape import Tape
 from reprise.commands.campaign.project.keeping import Used, project_of
+from reprise.commands.campaign.project.libraries import program_hashes
 from reprise.commands.campaign.project.systems import is_file
 from reprise.commands.campaign.run.cutting_off import OutOfTime
-from reprise.commands.campaign.run.places import ignore
+from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.run.run_test import run_test
 from reprise.commands.campaign.run.swept_folder import swept_folder
-from reprise.commands.campaign.systems.observation import observe
 from reprise.commands.campaign.systems.real_world import real_world
 from reprise.commands.campaign.systems.resolved_run import ResolvedRun, resolve
+from reprise.commands.campaign.systems.testbed import SystemTestbed
 from reprise.commands.campaign.systems.versions import VERSIONS
 from reprise.harness.errors import HarnessError
 from reprise.harness.scenario import At, Drawn, FaultEntry
@@ -44,9 +47,38 @@ SEEN: Final[dict[str, list[str]]] = {}
 """Program -> the files that its short run has opened. A search hands them to its workers."""
 
 
-def watches_judged_runs(run: ResolvedRun) -> bool:
-    """Return whether the files of `run` are needed, and can be watched while it runs."""
-    return _needs_files(run) and is_unnoticed()
+class FileWatch:
+    """Finds the files that one run uses. Its nodes list what they open in `list_file`."""
+
+    def __init__(self, run: ResolvedRun) -> None:
+        self._is_installed = run.scenario.world == "local" and not deployment_in(run.system)
+        self._seen_before = seen_in_short_run(run)
+        self._opened = OpenedFiles(can_watch=_needs_files(run) and is_unnoticed())
+        self._began_ns = time.time_ns()
+        self.list_file = self._opened.file
+
+    def close(self) -> None:
+        """End the watch."""
+        self._opened.close()
+
+    def add_to(self, finished: Finished) -> Finished:
+        """Return the run with its files and the hashes of its programs, after `close`."""
+        if self._is_installed:
+            finished = with_program_hashes(finished)
+        used = replace(
+            finished.used,
+            watched=self._seen_before or self._opened.paths,
+            is_observed=self._opened.is_complete,
+            began_ns=self._began_ns,
+        )
+        return replace(finished, used=used)
+
+
+def with_program_hashes(finished: Finished) -> Finished:
+    """An installed program is no file of the project, and can change under the same version."""
+    programs = [shutil.which(command[0]) for command in finished.used.commands if command]
+    environment = finished.results.environment | program_hashes(filter(None, programs))
+    return replace(finished, results=finished.results.replace(environment=environment))
 
 
 def seen_in_short_run(run: ResolvedRun) -> list[str] | None:
@@ -76,11 +108,25 @@ def _watch(run: ResolvedRun) -> list[str]:
         closing(OpenedFiles()) as opened,
         suppress(HarnessError),  # the judged run reports what is wrong with the system
     ):
-        folder, watched = RunFolder(path), resolve(short)
-        world = partial(real_world, watched, folder.path, opened=opened.file)
-        observe(watched, world, folder, Tape(short.seed), planned=ignore, beside=_end_in_time)
+        run_test(_ShortRun(resolve(short), RunFolder(path), opened.file))
     return opened.paths
 
 
-async def _end_in_time(world: SystemWorld) -> None:
-    asyncio.get_running_loop().call_later(_LIMIT_S, world.end_early, OutOfTime())
+class _ShortRun(SystemTestbed[None]):
+    """A test that only makes the nodes open their files, which they list in the file `opened`."""
+
+    def __init__(self, run: ResolvedRun, folder: RunFolder, opened: str) -> None:
+        super().__init__(run, folder, Tape(run.scenario.seed))
+        self._opened = opened
+
+    def make_world(self) -> SystemWorld:
+        return real_world(self.run, self.folder.path, opened=self._opened)
+
+    async def prepare_load(self) -> bool:
+        has_load = await super().prepare_load()
+        if has_load:
+            asyncio.get_running_loop().call_later(_LIMIT_S, self.world.end_early, OutOfTime())
+        return has_load
+
+    def check_history(self) -> None:
+        """Check nothing: the watch may have made a system call fail."""

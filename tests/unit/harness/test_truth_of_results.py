@@ -12,7 +12,7 @@ import numpy as np
 import pytest
 
 import reprise
-from reprise.commands.campaign.systems.execution import check_system
+from reprise.commands.campaign.systems.validation import check_system
 from reprise.harness.checkers.checker import check_safely
 from reprise.harness.scenario import Scenario
 

@@ -9,10 +9,10 @@ from reprise.cluster.systems.described import described
 from reprise.cluster.systems.system import System, has_backups
 from reprise.commands.campaign.seeds.life_plan import plan_lives
 from reprise.commands.campaign.seeds.seed_plan import Place, plan_seed
-from reprise.commands.campaign.systems.execution import check_system
 from reprise.commands.campaign.systems.faults import everyday_list
 from reprise.commands.campaign.systems.resolved_run import resolve
 from reprise.commands.campaign.systems.restorable import why_no_restore
+from reprise.commands.campaign.systems.validation import check_system
 from reprise.commands.campaign.systems.went_through import left_out
 from reprise.harness.errors import UserMistake
 from reprise.harness.scenario import At, Drawn, FaultEntry, Scenario

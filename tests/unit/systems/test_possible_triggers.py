@@ -6,8 +6,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from reprise.commands.campaign.systems.execution import check_system
 from reprise.commands.campaign.systems.possible_triggers import ACTIONS, STEPS_INSTEAD
+from reprise.commands.campaign.systems.validation import check_system
 from reprise.commands.cli import main
 from reprise.harness.errors import UserMistake
 from reprise.harness.scenario import Scenario

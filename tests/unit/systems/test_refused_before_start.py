@@ -3,8 +3,8 @@
 import pytest
 
 from reprise.commands.campaign.project.systems import load_system
-from reprise.commands.campaign.systems.execution import check_system
 from reprise.commands.campaign.systems.known_client import known_methods
+from reprise.commands.campaign.systems.validation import check_system
 from reprise.commands.cli import main
 from reprise.harness.errors import UserMistake
 from reprise.harness.scenario import Scenario

@@ -14,8 +14,8 @@ from reprise.commands.campaign.shrink.smaller_scenarios import smaller_scenarios
 from reprise.commands.campaign.shrink.statistical import describe_shrunk, shrink_system
 from reprise.commands.campaign.shrink.trials import PROOF, Tally, is_proved
 from reprise.commands.campaign.systems import repeats
-from reprise.commands.campaign.systems.execution import check_system
 from reprise.commands.campaign.systems.repeats import Failure, recorded_failure, repeat_failure
+from reprise.commands.campaign.systems.validation import check_system
 from reprise.commands.cli import main
 from reprise.commands.cli.options import known
 from reprise.harness.errors import RunFailed, UserMistake

@@ -19,7 +19,6 @@ from reprise.cluster.trace import Stopped
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.run_settings import RunSettings
 from reprise.cluster.worlds.run_signals import RunSignals
-from reprise.commands.campaign.systems.execution import check_system
 from reprise.commands.campaign.systems.faults import system_faults
 from reprise.commands.campaign.systems.resolved_run import resolve
 from reprise.commands.campaign.systems.services import (
@@ -27,6 +26,7 @@ from reprise.commands.campaign.systems.services import (
     naming_the_port,
     with_port_advice,
 )
+from reprise.commands.campaign.systems.validation import check_system
 from reprise.commands.cli.accepted_lines import allowed_lines
 from reprise.harness.checkers.checker import Run
 from reprise.harness.checkers.run.stats import Stats

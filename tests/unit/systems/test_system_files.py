@@ -19,7 +19,7 @@ from reprise.commands.campaign.project.systems import (
     with_options,
 )
 from reprise.commands.campaign.subjects.catalogue import scenario_from_file
-from reprise.commands.campaign.systems.execution import found_system
+from reprise.commands.campaign.systems.validation import found_system
 from reprise.commands.cli import main
 from reprise.harness.errors import UserMistake
 from reprise.harness.scenario import Scenario

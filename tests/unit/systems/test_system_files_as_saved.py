@@ -11,7 +11,7 @@ from reprise.cluster.systems.described import Description
 from reprise.cluster.systems.system import Node
 from reprise.cluster.worlds.system.programs import command_of
 from reprise.commands.campaign.project.systems import load_system
-from reprise.commands.campaign.systems.execution import check_system
+from reprise.commands.campaign.systems.validation import check_system
 from reprise.harness.errors import UserMistake
 from reprise.harness.scenario import Scenario
 from reprise.harness.toml_writer import dumps

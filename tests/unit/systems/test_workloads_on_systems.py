@@ -19,11 +19,11 @@ from reprise.cluster.trace import Fault, Logged
 from reprise.cluster.worlds.real_time.timeline import WallTimeline
 from reprise.cluster.worlds.tape import Tape
 from reprise.commands.campaign.project.systems import load_system
-from reprise.commands.campaign.systems.execution import check_system
 from reprise.commands.campaign.systems.fault_choice import check_faults
 from reprise.commands.campaign.systems.options import system_with_options
 from reprise.commands.campaign.systems.plan import plan_system
 from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.commands.campaign.systems.validation import check_system
 from reprise.harness.checkers.checker import Run
 from reprise.harness.checkers.run.logged_errors import LoggedErrors
 from reprise.harness.errors import UserMistake

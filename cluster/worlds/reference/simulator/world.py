@@ -214,6 +214,10 @@ class SimWorld:
 
     # -- time --------------------------------------------------------------------------------------
 
+    def run(self, main: Coroutine[Any, Any, None]) -> None:
+        """Run until `main` finishes, in simulated time."""
+        self.kernel.run(main)
+
     def now_ns(self) -> int:
         return self.kernel.now_ns
 

@@ -39,7 +39,7 @@ from reprise.commands.campaign.systems.lives.recorded_run import RecordedRun
 from reprise.commands.campaign.systems.lives.resumed_run import is_worth_keeping, tried_state
 from reprise.commands.campaign.systems.lives.states import StateOrder
 from reprise.commands.campaign.systems.lives.survey import Survey
-from reprise.commands.campaign.systems.observation import OF_REAL_RUNS
+from reprise.commands.campaign.systems.testbed import OF_REAL_RUNS
 from reprise.harness.checkers.checker import Checker, Run, Verdict
 from reprise.harness.checkers.evidence import untested
 from reprise.harness.checkers.run.cut_off import Unfinished

@@ -1,8 +1,8 @@
-"""Carry out and judge a run like any other, and also return its recording."""
+"""Test a system while its disks record every file operation; crash states are built from these."""
 
 from __future__ import annotations
 
-from functools import partial
+from contextlib import closing
 from pathlib import Path
 from typing import Final
 
@@ -15,15 +15,14 @@ from reprise.cluster.worlds.log_times import LOG, TIMES, LogTimes
 from reprise.cluster.worlds.system.recorded_world import RecordedWorld
 from reprise.commands.campaign.judge.run_record import record_of
 from reprise.commands.campaign.run.outcome import Finished
-from reprise.commands.campaign.systems.execution import (
-    execute_system,
-    judge_system,
-    observe_in_real_time,
-)
+from reprise.commands.campaign.run.run_test import run_test
+from reprise.commands.campaign.systems.checking import judge_system
+from reprise.commands.campaign.systems.execution import RealTimeTestbed, store_scenario
 from reprise.commands.campaign.systems.lives.life import Life, Log, stages_in
 from reprise.commands.campaign.systems.observation import Observed
 from reprise.commands.campaign.systems.real_world import real_world
-from reprise.commands.campaign.systems.resolved_run import ResolvedRun
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.commands.campaign.systems.watching import FileWatch
 from reprise.harness.checkers.checker import Checker
 from reprise.harness.checkers.run.disk_differences import refusals_in_words
 from reprise.harness.run_result import RunResult
@@ -40,29 +39,41 @@ class RecordedRun:
         self.life: Life | None = None
 
     def execute(self, scenario: Scenario, folder: RunFolder) -> Finished:
-        """See `execute_system`."""
-        finished = execute_system(scenario, folder, carry_out=self._carry_out)
-        if self.life:
-            causes = record_of(finished.results).seen
-            self.life = replace(self.life, used=finished.used, causes=causes)
+        """Run `scenario` in real time. Raises RunFailed and UserMistake."""
+        run = resolve(store_scenario(scenario, folder))
+        with closing(FileWatch(run)) as files:
+            self._testbed = _RecordingTestbed(run, folder, opened=files.list_file)
+            finished = run_test(self._testbed)
+        finished = files.add_to(finished)
+        world, observed = self._testbed.world, self._testbed.observation
+        if world.disks and not observed.is_cut_off:
+            life = _life_of(run.scenario, world, observed, folder.path / "nodes")
+            self.life = replace(life, used=finished.used, causes=record_of(finished.results).seen)
         return finished
 
     def judged_with(self, checker: Checker) -> RunResult:
         """Return the results of the run with one more checker."""
-        test = replace(self._plan.test, checkers=(*self._plan.test.checkers, checker))
-        return self._judge(replace(self._plan, test=test)).results
+        testbed = self._testbed
+        test = replace(testbed.plan.test, checkers=(*testbed.plan.test.checkers, checker))
+        plan = replace(testbed.plan, test=test)
+        return judge_system(testbed.run, plan, testbed.observation, testbed.stacks.seen).results
 
-    def _carry_out(self, run: ResolvedRun, folder: RunFolder, opened: str) -> Finished:
-        has_folders = not containers_of(run.system)
+
+class _RecordingTestbed(RealTimeTestbed):
+    """A system on real processes, whose disks record all file operations."""
+
+    world: RecordedWorld
+
+    def make_world(self) -> RecordedWorld:
         world = real_world(
-            run, folder.path, opened=opened, make=RecordedWorld, records_folders=has_folders
+            self.run,
+            self.folder.path,
+            opened=self.opened,
+            make=RecordedWorld,
+            records_folders=not containers_of(self.run.system),
         )
         assert isinstance(world, RecordedWorld)
-        self._plan, observed, seen = observe_in_real_time(run, folder, lambda: world)
-        if world.disks and not observed.is_cut_off:
-            self.life = _life_of(run.scenario, world, observed, folder.path / "nodes")
-        self._judge = partial(judge_system, run, observed=observed, seen=seen)
-        return self._judge(self._plan)
+        return world
 
 
 def _life_of(scenario: Scenario, world: RecordedWorld, observed: Observed, nodes: Path) -> Life:

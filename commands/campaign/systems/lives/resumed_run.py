@@ -25,19 +25,16 @@ from reprise.commands.campaign.judge.run_record import CONTROL, ERROR, RunRecord
 from reprise.commands.campaign.run.cutting_off import OutOfTime
 from reprise.commands.campaign.run.evidence import ERROR_FILE
 from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.run.run_test import run_test
 from reprise.commands.campaign.run.unfinished import without_verdict
-from reprise.commands.campaign.systems.execution import (
-    hashes_of_programs,
-    judge_system,
-    observe_in_real_time,
-    store_scenario,
-)
+from reprise.commands.campaign.systems.execution import RealTimeTestbed, store_scenario
 from reprise.commands.campaign.systems.lives.second_life import Maintained, Maintenance, second_life
 from reprise.commands.campaign.systems.lives.states import ClusterState, StateOrder
 from reprise.commands.campaign.systems.lives.stored_state import write_state
 from reprise.commands.campaign.systems.plan import SystemPlan
 from reprise.commands.campaign.systems.real_world import real_world
-from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.commands.campaign.systems.resolved_run import ResolvedRun, resolve
+from reprise.commands.campaign.systems.watching import with_program_hashes
 from reprise.harness.checkers.run.availability import CATCH_UP
 from reprise.harness.checkers.run.cut_off import STUCK_MIN_S
 from reprise.harness.checkers.run.exact_faults import ExactFaults
@@ -124,7 +121,7 @@ def _own_part(record: RunRecord, of_recording: AbstractSet[Seen]) -> RunRecord:
 def _keep(
     state: ClusterState, finished: Finished, masked: Secrets, scratch: RunFolder, folder: RunFolder
 ) -> Finished:
-    finished.results["environment"] |= hashes_of_programs(finished.used)
+    finished = with_program_hashes(finished)
     mask_folder(scratch.path, masked)
     write_state(state, scratch, masked)
     return _move(finished, scratch, folder)
@@ -151,29 +148,49 @@ def _scratch_folder() -> Iterator[RunFolder]:
 def _run(order: StateOrder, folder: RunFolder) -> tuple[Finished, Secrets]:
     run, state = resolve(order.scenario), order.state
     run.system.settle_s = max(run.system.settle_s, _SETTLE_MIN_S)
-    make = partial(ResumedWorld, state.cluster)
-    home, addresses = state.cluster.home, state.cluster.addresses
-    world = real_world(run, folder.path, make=make, home=home, addresses=addresses)
-    assert isinstance(world, ResumedWorld)
-    observed = observe_in_real_time(
-        run, folder, lambda: world, resume=partial(_resumed, state, run.system)
-    )
-    finished = judge_system(run, *observed)
+    testbed = _CrashStateTestbed(run, folder, state)
+    finished = run_test(testbed)
     results = finished.results.replace(crash_state=msgspec.to_builtins(state.crash))
     used = order.used if order.used.commands else finished.used
     scenario = finished.scenario
     if (aim := scenario.drawn.states) and not aim.causes:
         aim = replace(aim, causes=tuple(signatures_of(results)))
         scenario = replace(scenario, drawn=replace(scenario.drawn, states=aim))
-    is_invalid = results.valid is False
-    finished = replace(finished, scenario=scenario, results=results, used=used)
-    return replace(finished, replayable=is_invalid), world.secrets
+    return replace(finished, scenario=scenario, results=results, used=used), testbed.world.secrets
 
 
-def _resumed(state: ClusterState, system: System, plan: SystemPlan, journal: Journal) -> SystemPlan:
-    """Put the history of `state` into `journal`, and return the plan of what follows it."""
-    for event in state.history:
-        journal.record(event, event.time_ns)
+class _CrashStateTestbed(RealTimeTestbed):
+    """A system that starts on the disks of a crash state, and continues the history before it."""
+
+    world: ResumedWorld
+
+    def __init__(self, run: ResolvedRun, folder: RunFolder, state: ClusterState) -> None:
+        super().__init__(run, folder)
+        self._state = state
+
+    def make_world(self) -> ResumedWorld:
+        cluster = self._state.cluster
+        world = real_world(
+            self.run,
+            self.folder.path,
+            make=partial(ResumedWorld, cluster),
+            home=cluster.home,
+            addresses=cluster.addresses,
+        )
+        assert isinstance(world, ResumedWorld)
+        return world
+
+    async def set_starting_point(self, plan: SystemPlan) -> SystemPlan:
+        """Put the history until the crash into the journal, and plan only the recovery."""
+        for operation in self._state.history:
+            self.journal.record(operation, operation.time_ns)
+        return _plan_of_recovery(self._state, self.run.system, plan, self.journal)
+
+
+def _plan_of_recovery(
+    state: ClusterState, system: System, plan: SystemPlan, journal: Journal
+) -> SystemPlan:
+    """Return the plan of what follows the crash, whose history is in `journal`."""
     test, workload, members = plan.test, plan.workload, state.cluster.members
     recall(test, state.history, state.cluster.trace)
     writes = NewWrites(test.workload, plan.timeouts)
