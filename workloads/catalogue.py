@@ -108,7 +108,7 @@ def _shared(module: ModuleType, **fields: Any) -> WorkloadEntry:
     """Return the entry of a workload for systems and for the reference cluster, whose client and
     checkers are in the module of the same name in `workloads.reference`.
     """
-    name = module.__name__.removeprefix("workloads.")
+    name = module.__name__.rpartition(".")[2]
 
     def make(options: Mapping[str, Any]) -> Workload:
         workload: Workload = import_module(f"reprise.workloads.reference.{name}").workload(options)

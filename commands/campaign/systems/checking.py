@@ -11,19 +11,12 @@ import msgspec
 from reprise.cluster.masking.written import without_passwords
 from reprise.cluster.systems.compose.deployment import deployment_in
 from reprise.cluster.systems.secrets_around import secrets_of_system
-from reprise.cluster.systems.services import (
-    named_groups,
-    services_of,
-    stores_of,
-)
+from reprise.cluster.systems.services import named_groups, services_of, stores_of
 from reprise.cluster.systems.system import System
 from reprise.cluster.worlds.hosts.docker.compose_host import limit_of_power_losses
 from reprise.cluster.worlds.time_spent import SPENT
 from reprise.commands.campaign.project.keeping import Used
-from reprise.commands.campaign.project.systems import (
-    changed_options,
-    name_of,
-)
+from reprise.commands.campaign.project.systems import changed_options, name_of
 from reprise.commands.campaign.run.cutting_off import for_safety
 from reprise.commands.campaign.run.outcome import Finished, judge_run
 from reprise.commands.campaign.systems.exit_rules import acceptance_of

@@ -16,9 +16,7 @@ from reprise.cluster.worlds.tape import Tape
 from reprise.commands.campaign.project.copies import name_of_copy
 from reprise.commands.campaign.project.extensions import keep_files
 from reprise.commands.campaign.project.masked_copies import copy_beside
-from reprise.commands.campaign.project.systems import (
-    is_file,
-)
+from reprise.commands.campaign.project.systems import is_file
 from reprise.commands.campaign.run.outcome import Finished, stored_text
 from reprise.commands.campaign.run.refusals import offering_another_world
 from reprise.commands.campaign.run.run_test import run_test
@@ -29,9 +27,7 @@ from reprise.commands.campaign.systems.real_world import real_world
 from reprise.commands.campaign.systems.resolved_run import ResolvedRun, resolve
 from reprise.commands.campaign.systems.testbed import SystemTestbed
 from reprise.commands.campaign.systems.validation import try_system
-from reprise.commands.campaign.systems.watching import (
-    FileWatch,
-)
+from reprise.commands.campaign.systems.watching import FileWatch
 from reprise.harness.scenario import Scenario
 from reprise.harness.store import RunFolder
 

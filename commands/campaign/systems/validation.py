@@ -21,11 +21,7 @@ from reprise.cluster.worlds.platforms import require_simulator
 from reprise.cluster.worlds.system.programs import find_program
 from reprise.cluster.worlds.tape import Tape
 from reprise.commands.campaign.project.copies import name_of_copy
-from reprise.commands.campaign.project.systems import (
-    is_file,
-    load_system,
-    name_of,
-)
+from reprise.commands.campaign.project.systems import is_file, load_system, name_of
 from reprise.commands.campaign.run.world_errors import world_errors
 from reprise.commands.campaign.systems.known_client import known_methods
 from reprise.commands.campaign.systems.options import system_with_options
