@@ -2,8 +2,6 @@
 client.
 
     ./reprise search --system benchmarks/black_box_cluster.py -o bug=R-D10 --budget 2m
-
-It imports modules by the names that every release has, so that older ones can be measured with it.
 """
 
 from __future__ import annotations

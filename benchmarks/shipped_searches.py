@@ -11,7 +11,7 @@ alarm of Reprise, and somebody has to find out which.
 ``pace`` searches Redis and etcd for a minute, in turns with another checkout, and compares the
 faults of their finished seeds. So that both systems stay healthy, disks leave no zeros, Redis gets
 no transactions and etcd no watches. A pair in which a search does not pass is left out, since
-earlier releases then store no totals.
+it ends early.
 
 ``states`` tries only crash states, of the stores in `STORES`, and prints a table. The seconds of a
 state include its share of the recordings, with all cores at work.

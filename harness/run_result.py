@@ -215,8 +215,6 @@ class Summary(RunResult, upgrades=SUMMARY_UPGRADES):
     violations: list[dict[str, Any]] = []
     """Each rule that a search has broken, also as a consequence, with a seed and its run."""
     cells: dict[str, int] = {}
-    ways: dict[str, int] = {}
-    """How a run was chosen -> number of runs."""
     checked_twice: int = 0
     seeds_with: dict[str, int] = {}
     """Fact -> number of runs in which it was above zero."""

@@ -50,12 +50,12 @@ class Row(msgspec.Struct, frozen=True):
 
 
 class Span(msgspec.Struct, frozen=True):
-    """A number of consecutive runs: the last run, how many new cells they reached by kind of run,
+    """A number of consecutive runs: the last run, how many new cells they reached,
     and the total.
     """
 
     until: int
-    opened: dict[str, int]
+    opened: int
     total: int
 
 
@@ -119,10 +119,7 @@ def growth(coverage: Coverage) -> list[Span]:
     length = max(1, -(-coverage.runs // _SPANS))
     spans, total = [], 0
     for start in range(0, coverage.runs, length):
-        opened: Counter[str] = Counter()
-        stretch = slice(start, start + length)
-        for origin, count in zip(coverage.ways[stretch], coverage.opened[stretch], strict=True):
-            opened[origin] += count
-        total += sum(opened.values())
-        spans.append(Span(min(start + length, coverage.runs), dict(opened), total))
+        opened = sum(coverage.opened[start : start + length])
+        total += opened
+        spans.append(Span(min(start + length, coverage.runs), opened, total))
     return spans

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from functools import partial
 from typing import Final
 
 import click
@@ -24,6 +23,3 @@ def _print_exploration(exploration: Exploration) -> None:
 
 
 ENTRY_OUTPUT: Final = entry.EntryOutput(click.echo, _print_search, _print_exploration)
-
-run_entry: Final = partial(entry.run_entry, output=ENTRY_OUTPUT)
-"""Only for programs that import it."""

@@ -89,8 +89,6 @@ from reprise.reports.wording import (
 if TYPE_CHECKING:
     from reprise.reports.findings import Card
 
-VERDICT_WORDS: Final = {valid: verdict_word(valid).upper() for valid in (True, False, UNKNOWN)}
-"""Only for programs that import it."""
 
 PAGES_MAX = 40
 """For further runs of a search, `reprise report` writes the page."""

@@ -76,7 +76,6 @@ class _World(click.Choice[str]):
 @click.option("--budget", "budget_s", type=DURATION, help="How long to search, such as 10m.")
 @click.option("--keep-going", is_flag=True, help="Continue after an invalid seed.")
 @jobs_option
-@click.option("--steer", "steered", is_flag=True, hidden=True)
 @click.option(
     "--wide",
     is_flag=True,
@@ -115,7 +114,6 @@ def command(
     budget_s: float | None,
     jobs: int,
     keep_going: bool,
-    steered: bool,
     wide: bool,
     mixed: bool,
     self_check_percent: float,
@@ -136,7 +134,7 @@ def command(
 
     began_s = time.monotonic()
     request = request_from({"worlds": (values["world"],) if values["world"] else (), **values})
-    varied = steered or wide or mixed
+    varied = wide or mixed
     if like is not None:
         altered = varied or keep_going or bool(scheduler)
         return _search_like(like, request, seeds=seeds, budget_s=budget_s, altered=altered)
@@ -158,7 +156,6 @@ def command(
         chosen=frozenset([*request.changes, *(["concurrency"] if request.concurrency else [])]),
         names_workload=request.workload is not None,
         has_scenario_file=request.file is not None,
-        steered=steered,
         wide=wide,
         self_check=self_check_percent / 100,
     )

@@ -29,18 +29,9 @@ _ROOT = Path(__file__).resolve().parents[2]
 @click.option(
     "--part", "parts", multiple=True, metavar="NAME", help="With --long: run only this part."
 )
-# Earlier releases offered these two, so they are accepted.
-@click.option("--keep-passes", is_flag=True, hidden=True)
-@click.option("--share", hidden=True)
 @click.argument("pytest_arguments", nargs=-1, type=click.UNPROCESSED)
 def command(
-    *,
-    quick: bool,
-    long: bool,
-    parts: tuple[str, ...],
-    keep_passes: bool,
-    share: str | None,
-    pytest_arguments: tuple[str, ...],
+    *, quick: bool, long: bool, parts: tuple[str, ...], pytest_arguments: tuple[str, ...]
 ) -> int:
     """Run the project's own tests. Further arguments are passed to pytest.
 
@@ -53,11 +44,6 @@ def command(
         raise UserMistake("the tests are in the source checkout, not in the installed package")
     if importlib.util.find_spec("pytest") is None:
         raise UserMistake("pytest is missing; ./reprise test installs it")
-    if keep_passes or share:
-        click.echo(
-            "reprise: --keep-passes and --share have no effect; choose tests with --lf or --part",
-            err=True,
-        )
     selection = ["-m", "not slow and not real"] if quick else []
     tier = ["--long"] if long else []
     tier += [f"--part={part}" for part in parts]

@@ -28,7 +28,6 @@ from reprise.harness.generator.combine import (
     mix,
     once,
     phases,
-    process_limit,
     repeat,
     synchronize,
     then,
@@ -47,7 +46,6 @@ from reprise.harness.generator.schedule import (
 )
 from reprise.harness.generator.threads import (
     clients,
-    each_process,
     each_thread,
     nemesis,
     on_threads,
@@ -75,7 +73,6 @@ __all__ = [
     "concat",
     "cycle",
     "delay",
-    "each_process",
     "each_thread",
     "flip_flop",
     "generator",
@@ -90,7 +87,6 @@ __all__ = [
     "on_trigger",
     "once",
     "phases",
-    "process_limit",
     "refused_without_leader",
     "repeat",
     "reserve",

@@ -207,25 +207,6 @@ class _UntilOk(msgspec.Struct, frozen=True, gc=False):
         return _UntilOk(inner, active)
 
 
-class _ProcessLimit(Wrapper, frozen=True, gc=False):
-    """`seen` holds all processes that could have taken an item so far."""
-
-    most: int
-    inner: Generator
-    seen: frozenset[int] = frozenset()
-
-    def operation(self, context: Context) -> Answer:
-        answer = self.inner.operation(context)
-        if answer is None or answer is PENDING:
-            return answer
-        seen = self.seen.union(context.all_processes())
-        return (
-            (answer[0], _ProcessLimit(self.most, answer[1], seen))
-            if len(seen) <= self.most
-            else None
-        )
-
-
 def concat(*generators: Generatorish) -> Generator:
     """Run the generators one after the other.
 
@@ -305,15 +286,6 @@ def flip_flop(first: Generatorish, second: Generatorish) -> Generator:
 def until_ok(inner: Generatorish) -> Generator:
     """Run `inner` until one of its operations ends ``ok``."""
     return _UntilOk(generator(inner))
-
-
-def process_limit(most: int, inner: Generatorish) -> Generator:
-    """Run `inner` while at most `most` different processes could have taken its items.
-
-    All processes of the context count, whether or not they took an item: otherwise the last few
-    would continue with less concurrency than the test has.
-    """
-    return _ProcessLimit(most, generator(inner))
 
 
 def _replaced(

@@ -56,21 +56,16 @@ class _OnPredicate(msgspec.Struct, frozen=True):
 
 
 class _Each(msgspec.Struct, frozen=True, gc=False):
-    """A copy of `fresh` for each thread or process.
-
-    `copies[thread]` is (process, remaining copy). With `by_process` the copy of a former process is
-    replaced by a fresh one.
-    """
+    """A copy of `fresh` for each thread. `copies[thread]` is what remains of it."""
 
     fresh: Generator
-    by_process: bool
-    copies: tuple[tuple[int, Generator], ...] = ()
+    copies: tuple[Generator, ...] = ()
 
     def operation(self, context: Context) -> Answer:
         candidates: list[Candidate] = []
         pending = False
         for thread in context.free_threads():
-            answer = self._copy(context, thread).operation(context.restricted(1 << (thread + 1)))
+            answer = self._copy(thread).operation(context.restricted(1 << (thread + 1)))
             if answer is PENDING:
                 pending = True
             elif answer is not None:
@@ -83,22 +78,17 @@ class _Each(msgspec.Struct, frozen=True, gc=False):
 
     def update(self, context: Context, event: Operation) -> Generator:
         thread = context.thread_of(event.process)
-        copy = self._copy(context, thread)
+        copy = self._copy(thread)
         updated = copy.update(context.restricted(1 << (thread + 1)), event)
         return self if updated is copy else self._with(context, thread, updated)
 
-    def _copy(self, context: Context, thread: int) -> Generator:
-        if not self.copies:
-            return self.fresh
-        process, copy = self.copies[thread]
-        if self.by_process and process != context.processes[thread]:
-            return self.fresh
-        return copy
+    def _copy(self, thread: int) -> Generator:
+        return self.copies[thread] if self.copies else self.fresh
 
     def _with(self, context: Context, thread: int, copy: Generator) -> Generator:
-        copies = list(self.copies) or [(process, self.fresh) for process in context.processes]
-        copies[thread] = (context.processes[thread], copy)
-        return _Each(self.fresh, self.by_process, tuple(copies))
+        copies = list(self.copies) or [self.fresh] * len(context.processes)
+        copies[thread] = copy
+        return _Each(self.fresh, tuple(copies))
 
 
 class _Reserve(msgspec.Struct, frozen=True, gc=False):
@@ -159,14 +149,7 @@ def nemesis(nemesis_generator: Generatorish, client_generator: Generatorish = No
 
 def each_thread(inner: Generatorish) -> Generator:
     """Run a separate copy of `inner` on every thread; a copy sees only its own thread."""
-    return _Each(generator(inner), by_process=False)
-
-
-def each_process(inner: Generatorish) -> Generator:
-    """Run a separate copy of `inner` for every process; a thread whose process crashed starts
-    again.
-    """
-    return _Each(generator(inner), by_process=True)
+    return _Each(generator(inner))
 
 
 def reserve(*counts_and_generators: Generatorish) -> Generator:

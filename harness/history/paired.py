@@ -6,7 +6,6 @@ the history, so "before" compares two numbers.
 """
 
 from collections.abc import Sequence
-from operator import attrgetter
 from typing import Any, Literal
 
 import msgspec
@@ -105,9 +104,6 @@ class Paired(msgspec.Struct, frozen=True, kw_only=True, gc=False):
     called_ns: int
     returned_ns: int
     index: int
-
-    asked = property(attrgetter("argument"), doc="The name of `argument` in the first release.")
-    told = property(attrgetter("result"), doc="The name of `result` in the first release.")
 
     @property
     def ok(self) -> bool:

@@ -7,7 +7,7 @@ that returned unknown.
 """
 
 from collections.abc import Collection, Iterable, Mapping
-from typing import Any, Protocol
+from typing import Any
 
 import msgspec
 from msgspec.structs import force_setattr
@@ -24,22 +24,6 @@ CAUSES_KEPT_MAX = 200
 """How many causes of each verdict get a run folder; for further causes only the seeds
 are reported.
 """
-
-
-class FailedRun(Protocol):
-    """What grouping needs to know of a run."""
-
-    @property
-    def seed(self) -> int:
-        """Its seed."""
-
-    @property
-    def cause(self) -> str:
-        """Why the run is not valid; empty if it is."""
-
-    @property
-    def run(self) -> str:
-        """The run's folder; empty if it was not stored."""
 
 
 class Group(msgspec.Struct, frozen=True):
@@ -107,15 +91,6 @@ def merged(groups: Iterable[Group]) -> list[Group]:
         else:
             totals[group.signature] = group
     return sorted(totals.values(), key=lambda group: -group.runs)
-
-
-def grouped(briefs: Iterable[FailedRun]) -> list[Group]:
-    """Return the same for runs as the first release described them, which may lack a verdict."""
-    return merged(
-        Group(one.cause, 1, one.seed, one.run, getattr(one, "valid", False))
-        for one in briefs
-        if one.cause
-    )
 
 
 def with_entries(groups: Iterable[Group], sightings: Collection[Sighting]) -> list[Group]:

@@ -19,8 +19,6 @@ class Coverage(msgspec.Struct, frozen=True, kw_only=True):
     cells: list[tuple[Cell, int]]
     opened: list[int]
     """Number of new cells, by run."""
-    ways: list[str]
-    """``fresh``, ``again`` or ``altered``, by run."""
     causes: list[Group]
 
 

@@ -30,7 +30,8 @@ class CheatingLab(Lab):
     """The same with nodes that claim a row durable without having synced it."""
 
     options = LocalOptions(
-        power_disk=True, parts=("reprise.cluster.reference.bugs.catalogue", "parts_with", "B-S10")
+        power_disk=True,
+        parts=("reprise.cluster.reference.bugs.catalogue", "node_parts", "B-S10", ""),
     )
 
 

@@ -15,7 +15,7 @@ from itertools import permutations, product
 
 from reprise.harness.checkers.transactions.history import load
 from reprise.harness.checkers.transactions.judge import judge
-from reprise.harness.checkers.transactions.lattice import implied_models
+from reprise.harness.checkers.transactions.lattice import _WEAKER, _closure, canonical_model
 from reprise.harness.history.operation import Operation
 
 SESSIONS = {
@@ -378,7 +378,7 @@ def judged(case):
         if verdict.valid == "unknown" and verdict.facts["dependencies"]:
             open_.add(model)
         else:
-            held |= implied_models(model)
+            held |= {*_closure([canonical_model(model)], _WEAKER)}
     return held & set(MODELS), open_
 
 

@@ -127,14 +127,12 @@ def test_the_long_tier_runs_whole_unless_only_its_failures_are_asked_for(project
     assert project.run("--long") == LONG
 
 
-def test_the_command_runs_a_part_and_accepts_the_options_of_earlier_releases(project):
+def test_the_command_runs_a_part(project):
     """Its exit code is that of pytest."""
     project.program = ["reprise.commands.cli", "test"]
     arguments = f"--long --part bugs -p xdist.plugin -n 0 {project.folder}"
 
     assert project.run(arguments, exit_code=1, fail="") == {"bug"}
-    assert project.run(f"{arguments} --keep-passes --share a") == {"bug"}
-    assert "have no effect" in project.output
 
 
 def test_the_tests_of_verdicts_and_of_earlier_releases_are_in_the_gate():

@@ -49,8 +49,6 @@ class Bug(msgspec.Struct, frozen=True, kw_only=True):
     replay: str = "any"
     guard: str = "any"
 
-    way = property(lambda self: self.scenario)
-
     def planted_in(self, parts: Components) -> Components:
         """Return `parts` with this bug."""
         planted: Components = msgspec.structs.replace(parts, **self.parts)

@@ -19,7 +19,7 @@ from reprise.cluster.reference.bugs.bug import Bug
 from reprise.cluster.reference.bugs.pending import PENDING
 from reprise.cluster.reference.machine.components import Components
 
-__all__ = ["CATALOGUE", "PENDING", "UnknownBug", "get", "node_parts", "parts_with"]
+__all__ = ["CATALOGUE", "PENDING", "UnknownBug", "get", "node_parts"]
 
 _ALL: tuple[Bug, ...] = (
     *registry_bugs.BUGS,
@@ -60,8 +60,3 @@ def node_parts(bug_id: str, compat: str) -> Components:
     """
     parts = key_bugs.original_parts() if compat == "original" else Components()
     return get(bug_id).planted_in(parts) if bug_id else parts
-
-
-def parts_with(bug_id: str) -> Components:
-    """Return the parts of a node with the bug `bug_id`. Raises UnknownBug."""
-    return get(bug_id).planted_in(Components())

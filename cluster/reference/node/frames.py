@@ -53,7 +53,7 @@ class Hello(msgspec.Struct, frozen=True, array_like=True, tag="hello"):
 
     `kind`: ``peer`` (the connection carries Raft messages from `node`) or ``client``. `to` is the
     node that the sender wants to reach; `to`, `cluster` and `version` must be the receiver's own.
-    `mvcc`: whether a peer keeps versions. Earlier releases do not send it.
+    `mvcc`: whether a peer keeps versions.
     """
 
     version: int

@@ -32,7 +32,7 @@ class GroupState:
         self.parts = parts
         self.disk = disk
         self.journal = opened.journal
-        self.stored_snapshots = self.shelf = opened.stored_snapshots  # `shelf` is its old name
+        self.stored_snapshots = opened.stored_snapshots
         self.directory = opened.directory
         self.machine = opened.machine
         self.raft: Raft = opened.raft

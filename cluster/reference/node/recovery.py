@@ -54,8 +54,6 @@ class RecoveredGroup(msgspec.Struct, frozen=True, kw_only=True):
     raft: Raft
     snapshot_index: int
 
-    shelf = property(lambda self: self.stored_snapshots)
-
 
 def open_group(
     *,

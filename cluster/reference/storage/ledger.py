@@ -1,13 +1,9 @@
 """`RecordingDisk`: a wrapper for any `Disk` that records every change and every sync, in order.
 
-The records tell what is not durable now (`unsynced`), and which fsync made a range of a file
-durable (`durable_by`). With `durable_by` a checker finds the fsync that made an acknowledged
-operation durable, or that there was none. Reads are not recorded.
+The records tell what is not durable now (`unsynced`). Reads are not recorded.
 """
 
 from collections import deque
-from collections.abc import Iterator
-from dataclasses import dataclass
 
 from reprise.cluster.ledger import LedgerRecord
 from reprise.cluster.reference.storage.disk import Disk, File, Lines, Lock
@@ -15,28 +11,6 @@ from reprise.cluster.reference.storage.unsynced import TrackedFile, Unsynced
 
 _RECORDS_MAX = 1_000_000
 """Limit for the number of records; the oldest are dropped."""
-
-
-@dataclass(frozen=True, slots=True)
-class Durability:
-    """The sequence numbers (or 0) of the operations that made a range of a file durable.
-
-    `written` is the last write to the range and `fsync` the first fsync of the file after it.
-    `named` is the last change of the file's directory entry and `fsync_dir` the first sync of the
-    directory after it. Both pairs are 0 for a file without records.
-    """
-
-    written: int
-    fsync: int
-    named: int
-    fsync_dir: int
-
-    @property
-    def durable(self) -> bool:
-        """Whether the range would survive a power loss now."""
-        bytes_safe = not self.written or self.fsync > 0
-        name_safe = not self.named or self.fsync_dir > 0
-        return bytes_safe and name_safe
 
 
 class RecordingDisk:
@@ -52,30 +26,6 @@ class RecordingDisk:
         self._unsynced = Unsynced()
         self._sequence = 0
         self._files: dict[TrackedFile, int] = {}
-
-    def durable_by(self, path: str, first: int, end: int) -> Durability:
-        """Return the operations that made bytes `first` to `end` of the file durable."""
-        file = self._number(self._unsynced.file(path))
-        directory = path.rpartition("/")[0]
-        written = fsync = named = fsync_dir = 0
-        for record in self.records:
-            if record.operation == "fsync_dir":
-                if record.path == directory and named and not fsync_dir:
-                    fsync_dir = record.sequence
-            elif record.operation in ("create", "rename") and record.path == path:
-                named, fsync_dir = record.sequence, 0
-            if record.file != file:
-                continue
-            if record.operation == "fsync":
-                if written and not fsync:
-                    fsync = record.sequence
-            elif _touches(record, first, end):
-                written, fsync = record.sequence, 0
-        return Durability(written, fsync, named, fsync_dir)
-
-    def operations(self, path: str) -> Iterator[LedgerRecord]:
-        """Return the records with the name `path`, oldest first."""
-        return (record for record in self.records if path in (record.path, record.source))
 
     # -- the protocol -----------------------------------------------------------------------------
 
@@ -197,10 +147,3 @@ class _RecordedFile:
 
     def close(self) -> None:
         self._file.close()
-
-
-def _touches(record: LedgerRecord, first: int, end: int) -> bool:
-    """Whether `record` changed any byte from `first` to `end`."""
-    if record.operation not in ("write", "truncate"):
-        return False
-    return record.offset < end and record.offset + record.length > first

@@ -14,7 +14,7 @@ import subprocess
 import sys
 from functools import cache
 
-from reprise.cluster.worlds.linux.programs import module_path
+from reprise.cluster.python_path import module_path
 
 _END_S = 5.0
 CONTAINERS = "containers"

@@ -14,7 +14,6 @@ from functools import cache
 from pathlib import Path
 from typing import Protocol
 
-from reprise.cluster.python_path import module_path as module_path  # noqa: PLC0414 - exported here too
 from reprise.cluster.worlds.errors import WorldFailed
 
 _SYSTEM_FOLDERS = ("/usr/local/sbin", "/usr/sbin", "/sbin")

@@ -44,7 +44,6 @@ class FailureToReproduce(msgspec.Struct, frozen=True, kw_only=True):
     scenario: Scenario
     cause: Cause
     events: list[str]
-    story = property(lambda self: self.events)  # its old name
 
 
 def failure_for_world(

@@ -42,8 +42,6 @@ DISK_CONTROL: Final = "disk control"
 Seen = tuple[Cause, bool]
 """A signature, and whether it is accepted. That depends on the faults before each finding."""
 
-How = Literal["fresh", "again", "altered"]
-"""How a search chose an attempt."""
 
 State = Literal[
     "",
@@ -92,7 +90,6 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     fingerprint: str
     facts: dict[str, Any]
     cpu_s: float
-    how: How = "fresh"
     cause: str = ""
     opened: tuple[Cell, ...] = ()
     """Cells that no earlier run covered."""

@@ -258,8 +258,8 @@ _MAIN_JOB: Final = "main job"
 MAIN_JOB_EVERY: Final = 5
 """One in so many seeds of its workload has this profile."""
 
-_BY_NAME_ONLY: Final = {"old copies": _old_copies, "restores": _recoveries}
-"""For nodes with data keys: a profile that is too narrow to be drawn, and a former name."""
+_BY_NAME_ONLY: Final = {"old copies": _old_copies}
+"""For nodes with data keys: a profile that is too narrow to be drawn."""
 
 
 def _name(make: Callable[[Stream], Changes]) -> str:

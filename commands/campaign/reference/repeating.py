@@ -14,15 +14,10 @@ from reprise.commands.campaign.run.outcome import Finished
 from reprise.commands.campaign.run.replay import chosen_cause, replay
 from reprise.commands.campaign.shrink.result_folder import ShrunkFolder
 from reprise.harness.errors import UserMistake
-from reprise.harness.scenario import Known, Scenario, load_scenario
+from reprise.harness.scenario import Scenario, load_scenario
 from reprise.harness.store import RunFolder
 
 SHRINK_BUDGET_S: Final = 60.0
-
-
-def replay_run(folder: RunFolder, known: Known) -> dict[str, Any]:
-    """Simulate a stored run of the reference cluster again, and compare the two; see `replay`."""
-    return replay(folder, known, simulate)
 
 
 class ReferenceRepeating(Repeating):

@@ -6,14 +6,7 @@ from collections.abc import Callable
 
 import msgspec
 
-from reprise.commands.campaign.judge.run_record import (
-    DISK_CONTROL,
-    RECORDING,
-    SEED,
-    TRIAL,
-    How,
-    Kind,
-)
+from reprise.commands.campaign.judge.run_record import DISK_CONTROL, RECORDING, SEED, TRIAL, Kind
 from reprise.commands.campaign.run.outcome import Finished
 from reprise.commands.campaign.seeds.seed_plan import plan_second_run
 from reprise.commands.campaign.subjects.catalogue import subject_of
@@ -25,15 +18,12 @@ from reprise.harness.scenario import Scenario
 class Attempt(msgspec.Struct, frozen=True):
     """Run `number` of a search.
 
-    `recorded` holds draws by stream that the tape returns before it draws anything. `like` is the
-    attempt that they come from, -1 for none. `how` is explained in
-    `commands.campaign.search.steering`. A run whose length was drawn `may_be_longer`.
+    `recorded` holds draws by stream that the tape returns before it draws anything. A run
+    whose length was drawn `may_be_longer`.
     """
 
     number: int
     scenario: Scenario
-    how: How = "fresh"
-    like: int = -1
     recorded: dict[str, list[int]] = {}
     may_be_longer: bool = False
     is_second_try: bool = False

@@ -31,13 +31,11 @@ class AttemptResult(msgspec.Struct, frozen=True):
     attempt: Attempt
     record: RunRecord
     cells: list[Cell]
-    plan: dict[str, list[int]]
     checkers: dict[str, Any] = {}
     took_s: float = 0.0
     archive: bytes = b""
     """The files of a run that is on its way from another machine."""
     life: Life | None = None
-    brief = property(lambda self: self.record)  # its old name
 
     def with_record(self, **changes: Any) -> AttemptResult:
         """Return a copy whose record has these `changes`."""
@@ -57,9 +55,9 @@ def result_of(attempt: Attempt, results: RunResult, run: str = "") -> AttemptRes
 
 def result_with(attempt: Attempt, record: RunRecord) -> AttemptResult:
     """Return the result that has `record`, with what only its attempt knows."""
-    about = {"seed": attempt.scenario.seed, "how": attempt.how, "longer": attempt.is_second_try}
+    about = {"seed": attempt.scenario.seed, "longer": attempt.is_second_try}
     record = replace(record, kind=attempt.kind, goals=attempt.goals, **about)
-    return AttemptResult(attempt, record, [], {})
+    return AttemptResult(attempt, record, [])
 
 
 def _trial_words(results: RunResult) -> str:

@@ -32,7 +32,6 @@ class SearchWishes(msgspec.Struct, frozen=True, kw_only=True):
     chosen: AbstractSet[str]
     names_workload: bool
     has_scenario_file: bool
-    steered: bool
     wide: bool
     self_check: float
 
@@ -55,7 +54,6 @@ def choose_search(
         seeds = USUAL_SEEDS if quick else REAL_TIME_SEEDS
     names = [each.workload for each in scenarios]
     mode = SearchMode(
-        steered=wishes.steered,
         wide=wishes.wide,
         profiles=not wishes.wide and not wishes.has_scenario_file,
         chosen=wishes.chosen,

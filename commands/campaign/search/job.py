@@ -251,7 +251,6 @@ def _of_all_seeds(shown: Summary, found: Search, folder: RunFolder) -> Summary:
     """Return the facts and the coverage of all seeds in place of the details of one run."""
     summary = Summary.of({name: shown[name] for name in _SHOWN if name in shown}).replace(
         cells=dict(Counter(str(cell[0]) for cell in found.cells)),
-        ways=dict(Counter(record.how for record in found.records)),
         checked_twice=sum(record.checked for record in found.records) + found.confirmed,
         facts=found.facts,
         seeds_with=found.seeds_with,
@@ -331,7 +330,6 @@ def write_coverage(folder: RunFolder, found: Search) -> None:
         runs=len(found.records),
         cells=sorted(found.cells.items(), key=lambda cell: tuple(map(str, cell[0]))),
         opened=[len(record.opened) for record in found.records],
-        ways=[record.how for record in found.records],
         causes=found.causes,
     )
     coverage_file(folder).write_bytes(msgspec.json.encode(coverage))

@@ -48,7 +48,6 @@ from reprise.commands.campaign.search.reruns import (
     second_try,
 )
 from reprise.commands.campaign.search.runner import Order, Runner
-from reprise.commands.campaign.search.steering import LAG
 from reprise.commands.campaign.search.waiting_states import Standing, WaitingStates
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.harness.records.explanation import add_to_explanation
@@ -62,6 +61,8 @@ _REPLY_S: Final = 0.5
 """How long a worker that gives up needs to say so."""
 _FIRST_CHECKED: Final = 20
 """Which seed of a system is the first to be run twice. Its first would delay every finding."""
+_QUICK_SEEDS_AHEAD: Final = 16
+"""At least so many quick seeds may be planned before the first of them is recorded."""
 
 
 class _Pending:
@@ -177,7 +178,6 @@ class SearchLoop:
     def _run_seeds(self) -> None:
         while not (self._must_stop or self.interrupted):
             self._start_runs()
-            # One at a time: a steered search plans its next attempt after each.
             if seed := self._next_to_record():
                 while seed.results:
                     self._recorder.record(seed.results.pop(0))
@@ -240,10 +240,8 @@ class SearchLoop:
 
     def _plan_next(self) -> bool:
         """Add a seed to the pending ones, and return whether that was possible."""
-        if self._planner.mode.steered:  # its attempts must not depend on the number of jobs
-            has_room = len(self._pending) < LAG
-        elif self._is_quick:
-            has_room = len(self._pending) < max(LAG, 2 * self._executor.jobs)
+        if self._is_quick:
+            has_room = len(self._pending) < max(_QUICK_SEEDS_AHEAD, 2 * self._executor.jobs)
         else:
             # What an ended seed has left of the list of faults is due once that is recorded.
             has_room = self._executor.has_room() and not self._next_to_record()

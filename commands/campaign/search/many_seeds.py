@@ -52,7 +52,6 @@ class SearchState(msgspec.Struct, frozen=True):
     remember: Callable[[RunRecord, float], None]
     listed: Progress | None = None
     keep_list: Callable[[Progress], None] = ignore
-    briefs = property(lambda self: self.records)  # its old name
 
 
 NOTHING_YET = SearchState((), 0.0, ignore)
@@ -95,7 +94,6 @@ class Search(msgspec.Struct, frozen=True, kw_only=True):
     """The run that has ended the search because its nodes did not start."""
     error: BaseException | None = None
     """What has ended the search after it had found something."""
-    briefs = property(lambda self: self.records)  # its old name
 
 
 def search(
@@ -184,7 +182,7 @@ def _result(planner: Planner, recorder: Recorder, loop: SearchLoop, wall_s: floa
         seeds_with=dict(seeds_with),
         causes=causes_in(seeds, recorder.others),
         accepted=accepted_in(attempts),
-        cells=planner.steering.runs_by_cell(),
+        cells=dict(planner.runs_by_cell),
         passed=planner.passed,
         valid_example=(example, planner.attempt_of(example)) if example else None,
         confirmed=failure is not None and loop.confirmations.get(failure.attempt.number, False),

@@ -1,13 +1,12 @@
 """Decide what a search runs next. Pure.
 
 Run number n has the scenario's seed plus n. A *wide* search also draws the settings that nobody
-chose (`commands.campaign.reference.swarm_config`); a *steered* one repeats and varies runs with
-rare situations (`commands.campaign.search.steering`), and its attempts depend on its first seed
-only.
+chose (`commands.campaign.reference.swarm_config`).
 """
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from collections.abc import Set as AbstractSet
 from math import inf
@@ -16,7 +15,7 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from reprise.cluster.worlds.tape import Stream, Tape
+from reprise.cluster.worlds.tape import Stream
 from reprise.commands.campaign.judge.goals import Goal, Goals, a_night_later
 from reprise.commands.campaign.judge.run_record import COUNTED, CRASH_STATE, RECORDING, RunRecord
 from reprise.commands.campaign.search.attempt import Attempt
@@ -25,7 +24,6 @@ from reprise.commands.campaign.search.checklist import AGES, Checklist, Costs, P
 from reprise.commands.campaign.search.disk_controls import DiskControls
 from reprise.commands.campaign.search.joint_workloads import WorkloadTurns
 from reprise.commands.campaign.search.state_turns import OnlyStates, StateTurns
-from reprise.commands.campaign.search.steering import Steering
 from reprise.commands.campaign.seeds.kinds_of_run import CRASH, FULL_SPEED, QUIET
 from reprise.commands.campaign.seeds.life_plan import CHOSEN_FAULTS, LifePlan
 from reprise.commands.campaign.seeds.seed_plan import Place, plan_trial
@@ -56,7 +54,6 @@ class SearchMode(msgspec.Struct, frozen=True, kw_only=True):
     see `Place`.
     """
 
-    steered: bool = False
     wide: bool = False
     profiles: bool = False
     chosen: AbstractSet[str] = frozenset()
@@ -71,8 +68,6 @@ class SearchMode(msgspec.Struct, frozen=True, kw_only=True):
     """Whether a pass needs every workload and each guarantee to be exercised, as in a night."""
     only_states: OnlyStates | None = None
 
-    said = property(lambda self: self.chosen)  # its old name
-
 
 PLAIN = SearchMode()
 """Run the scenario as it is, seed after seed."""
@@ -84,7 +79,7 @@ MIXED = SearchMode(profiles=True)
 def fresh_attempt(
     scenario: Scenario, number: int, mode: SearchMode, left_s: float = inf
 ) -> Attempt:
-    """Return run `number` of a search of `scenario` that is not steered."""
+    """Return run `number` of a search of `scenario`."""
     searching = subject_of(scenario.system).searching
     return _attempt_at(searching, scenario, Place(number, left_s, mode.is_long), mode)
 
@@ -129,9 +124,8 @@ class Planner:
         self._budget_s = None if seeds else budget_s
         # Seeds that were cut off leave gaps, and are not run again.
         self._number = max([len(earlier), *(record.seed - scenario.seed + 1 for record in earlier)])
-        self.steering = Steering(Tape(scenario.seed + self._number).stream("steering"))
-        for number, record in enumerate(earlier):
-            self.steering.remember(number, record.opened)
+        self.runs_by_cell = Counter(cell for record in earlier for cell in record.opened)
+        """How many seeds have reached each cell. Of earlier attempts only the first is known."""
         self.passed: dict[str, dict[str, Any]] = {}
         """Workload -> the checkers' verdicts on its newest run that passed."""
         self._turns = WorkloadTurns(mode.workloads, scenario.system)
@@ -261,7 +255,7 @@ class Planner:
             self.checklist.reserve(fresh.number, fresh.scenario.drawn.entries)
         elif due and fresh.scenario.drawn.entries:
             fresh = self._hand_out(fresh)
-        return self.steering.attempt(fresh) if self.mode.steered else fresh
+        return fresh
 
     def attempt_of(self, record: RunRecord) -> Attempt:
         """Return the attempt of a fresh simulated seed, which an earlier process may have run."""
@@ -304,8 +298,11 @@ class Planner:
             self._owed.add(scenario.workload)
         if scenario.kind not in (CRASH, FULL_SPEED, QUIET, LIFE):  # these run only one workload
             self._had_all_workloads = True
-        plan = result.plan if has_passed else None
-        return tuple(self.steering.took(result.attempt, result.cells, plan))
+        opened = tuple(
+            cell for cell in dict.fromkeys(result.cells) if cell not in self.runs_by_cell
+        )
+        self.runs_by_cell.update(result.cells)
+        return opened
 
     def goals(self, attempts: Sequence[RunRecord]) -> Goals:
         """Return what the verdict on these attempts asks for."""

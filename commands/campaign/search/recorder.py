@@ -206,14 +206,13 @@ class Recorder:
         return self._kept_causes[record.valid, record.is_finding]
 
     def _is_better_example(self, record: RunRecord) -> bool:
-        best = self.valid_example
+        """Prefer the run that has exercised most."""
+        best, exercised = self.valid_example, self._searching.exercised
         return (
-            not self._is_simulated or best is None or self._interest(record) > self._interest(best)
+            not self._is_simulated
+            or best is None
+            or exercised(record.facts) > exercised(best.facts)
         )
-
-    def _interest(self, record: RunRecord) -> tuple[int, ...]:
-        """Prefer a fresh run, which its seed alone repeats, then one that has exercised much."""
-        return (record.how == "fresh", *self._searching.exercised(record.facts))
 
 
 def _has_new_cause(record: RunRecord, known: set[Cause]) -> bool:

@@ -40,7 +40,6 @@ from reprise.commands.campaign.search.attempt_result import (
     without_results,
 )
 from reprise.commands.campaign.search.determinism_check import NotDeterministic, check_determinism
-from reprise.commands.campaign.search.steering import PLAN_STREAMS
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.subjects.interface import Subject
 from reprise.commands.campaign.subjects.single_run import run_seed
@@ -125,8 +124,7 @@ class Runner(msgspec.Struct, frozen=True):
             with suppress(OutOfTime, KeyboardInterrupt), interruptible():
                 runs.append(check_determinism(attempt, finished, partial(give_up_at, order.cut_s)))
         parts = {name: sum(run.cpu_parts[name] for run in runs) for name in finished.cpu_parts}
-        plan = {name: drawn for name, drawn in finished.draws.items() if name in PLAN_STREAMS}
-        return replace(result, cells=cells_of(finished.trace), plan=plan).with_record(
+        return replace(result, cells=cells_of(finished.trace)).with_record(
             cpu_s=time.process_time() - began_cpu_s + sum(parts.values()),
             cpu_parts=parts,
             checked=len(runs) > 1,

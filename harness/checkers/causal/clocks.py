@@ -212,5 +212,3 @@ class Clocks:
     def informative_reads(self) -> Integers:
         """Return the reads that saw a known write or the initial value."""
         return np.flatnonzero((self._saw >= 0) | (self._saw == INITIAL))
-
-    telling = informative_reads  # its name in the first release

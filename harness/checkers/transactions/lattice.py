@@ -127,11 +127,6 @@ def instances_of(anomalies: Iterable[str]) -> frozenset[str]:
     return frozenset(name for name in ANOMALIES if _closure([name], _IS_ALSO) & named)
 
 
-def implied_models(model: str) -> frozenset[str]:
-    """Return the canonical names of `model` and all weaker models."""
-    return frozenset(_closure([canonical_model(model)], _WEAKER))
-
-
 def implied_by(anomalies: Iterable[str]) -> tuple[str, ...]:
     """Return the more general anomalies that `anomalies` imply, sorted, without themselves."""
     seen = set(anomalies)

@@ -16,7 +16,6 @@ from reprise.harness.generator import (
     concat,
     cycle,
     delay,
-    each_process,
     each_thread,
     flip_flop,
     generator,
@@ -25,7 +24,6 @@ from reprise.harness.generator import (
     new_context,
     once,
     phases,
-    process_limit,
     repeat,
     reserve,
     sleep,
@@ -56,7 +54,6 @@ def combined(inner: st.SearchStrategy[Any]) -> st.SearchStrategy[Any]:
         st.builds(limit, small, inner),
         st.builds(lambda n, one: limit(n, repeat(one)), small, inner),
         st.builds(cycle, inner, small),
-        st.builds(lambda n, one: limit(9, process_limit(n + 2, repeat(one))), small, inner),
         st.builds(lambda n, one: stagger(5 * n, one), small, inner),
         st.builds(lambda n, one: delay(5 * n, one), small, inner),
         st.builds(lambda n, one: time_limit(20 * n, one), small, inner),
@@ -67,7 +64,6 @@ def combined(inner: st.SearchStrategy[Any]) -> st.SearchStrategy[Any]:
         inner.map(once),
         inner.map(synchronize),
         inner.map(each_thread),
-        inner.map(lambda one: limit(9, each_process(one))),
         inner.map(lambda one: limit(9, until_ok(repeat(one)))),
     )
 

@@ -77,7 +77,7 @@ def test_a_search_that_ends_does_not_wait_for_its_other_seeds() -> None:
     attempts = (Attempt(number, endless if number else short) for number in count())
     results = carried_out(lambda: next(attempts), 2, lambda _: False)
 
-    assert next(results).brief.seed == 0
+    assert next(results).record.seed == 0
     results.close()
 
 

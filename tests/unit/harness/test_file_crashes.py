@@ -52,7 +52,7 @@ def watched(search: FileCrashes, **seen: list[LedgerRecord]) -> list[str]:
         for role, done in seen.items()
     }
     record = RunRecord(0, True, "", {PLACES: places}, 0.0)
-    search.learn_from_seed(AttemptResult(attempt, record, [], {}))
+    search.learn_from_seed(AttemptResult(attempt, record, []))
     return attempt.scenario.faults[0].value["steps"]
 
 

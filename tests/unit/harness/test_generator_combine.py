@@ -37,7 +37,6 @@ from reprise.harness.generator import (
     concat,
     cycle,
     delay,
-    each_process,
     each_thread,
     flip_flop,
     generator,
@@ -50,7 +49,6 @@ from reprise.harness.generator import (
     on_threads,
     once,
     phases,
-    process_limit,
     repeat,
     reserve,
     sleep,
@@ -71,7 +69,7 @@ def counting(f: str) -> Generator:
 
 
 class TestHowMany:
-    """limit, once, repeat, cycle, process_limit."""
+    """limit, once, repeat, cycle."""
 
     def test_limit_ends_after_so_many(self) -> None:
         """Only the first items of an endless generator are given."""
@@ -121,16 +119,6 @@ class TestHowMany:
             "a",
             "a",
         ]
-
-    def test_process_limit_counts_all_processes_that_could_have_served(self) -> None:
-        """Two clients that always crash use four processes for four operations."""
-        taken = rows(perfect_info(clients(process_limit(4, repeat(A)))))
-
-        assert [process for _, process, *_ in taken] == [0, 1, 2, 3]
-
-    def test_process_limit_counts_idle_processes_too(self) -> None:
-        """With two free clients and a limit of one process, there is no operation at all."""
-        assert quick(clients(process_limit(1, repeat(A)))) == []
 
 
 class TestInTurn:
@@ -360,7 +348,7 @@ class TestPace:
 
 
 class TestThreads:
-    """on_threads, clients, nemesis, each_thread, each_process, reserve."""
+    """on_threads, clients, nemesis, each_thread, reserve."""
 
     def test_clients_and_nemesis_keep_apart(self) -> None:
         """Each of the two gets only what is meant for it."""
@@ -421,16 +409,6 @@ class TestThreads:
         taken = rows(perfect_info(clients(each_thread([A, B])), new_context(1, Draws())))
 
         assert taken == [(0, 0, "a", None), (10, 1, "b", None)]
-
-    def test_each_process_begins_anew_after_a_crash(self) -> None:
-        """The copy belongs to the process: the next one starts from the beginning."""
-        taken = rows(perfect_info(limit(3, clients(each_process([A, B]))), new_context(1, Draws())))
-
-        assert taken == [(0, 0, "a", None), (10, 1, "a", None), (20, 2, "a", None)]
-
-    def test_each_process_ends_like_each_thread_without_crashes(self) -> None:
-        """As long as no process crashes the two are the same."""
-        assert rows(perfect(each_process([A, B]))) == rows(perfect(each_thread([A, B])))
 
     def test_each_thread_learns_from_its_own_thread(self) -> None:
         """Each thread tries until it succeeds itself."""

@@ -11,10 +11,11 @@ import pytest
 from reprise.commands.campaign.judge.run_record import RunRecord
 from reprise.commands.campaign.nightly import entry as nightly_entry
 from reprise.commands.campaign.nightly import entry_budget, shrinking
+from reprise.commands.campaign.nightly.entry import run_entry
 from reprise.commands.campaign.nightly.search_progress import search_progress
 from reprise.commands.campaign.repeating.interface import Conclusion
 from reprise.commands.campaign.shrink.descent import CannotShrink
-from reprise.commands.cli.nightly_entry import ENTRY_OUTPUT, run_entry
+from reprise.commands.cli.nightly_entry import ENTRY_OUTPUT
 from reprise.harness.checkers.checker import Valid
 from reprise.harness.errors import UserMistake
 from reprise.harness.records.night_folder import GOES_ON_FOR_S, open_night, read_runs, write_run
@@ -251,7 +252,7 @@ def test_a_search_that_was_interrupted_continues_at_the_next_start(
     entry = msgspec.structs.replace(step("valid"), scenarios=(Scenario(workload="set"),))
 
     for left in (1, 0, 0):
-        run_entry(entry, 1, tmp_path, tmp_path)
+        run_entry(entry, 1, tmp_path, tmp_path, output=ENTRY_OUTPUT)
         assert len(ends) == left
     assert not read_runs(tmp_path)[0].interrupted
 

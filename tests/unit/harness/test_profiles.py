@@ -145,8 +145,7 @@ def test_a_blind_search_finds_a_bug_that_it_was_not_told_of() -> None:
 
 
 def test_a_profile_that_is_named_is_that_of_every_seed() -> None:
-    """Also one that is never drawn, and one under its former name."""
-    for name, fault in (("old copies", "stale"), ("restores", "episode")):
-        runs = drawn_runs("lifecycle", 5, options={PROFILE: name})
+    """Also one that is never drawn."""
+    runs = drawn_runs("lifecycle", 5, options={PROFILE: "old copies"})
 
-        assert all(fault in {one.f for one in run.faults} for run in runs)
+    assert all("stale" in {fault.f for fault in run.faults} for run in runs)

@@ -17,9 +17,9 @@ from reprise.commands.campaign.judge.goals import Goals
 from reprise.commands.campaign.judge.run_record import RunRecord
 from reprise.commands.campaign.judge.verdict import judge
 from reprise.commands.campaign.reference import simulation
-from reprise.commands.campaign.reference.repeating import replay_run
 from reprise.commands.campaign.reference.simulation import simulate
 from reprise.commands.campaign.run.cutting_off import cutting_off
+from reprise.commands.campaign.run.replay import replay
 from reprise.commands.campaign.search import budget
 from reprise.commands.campaign.search.attempt import Attempt
 from reprise.commands.campaign.search.determinism_check import NotDeterministic
@@ -36,7 +36,7 @@ from reprise.harness.store import Store, open_run
 from reprise.workloads.catalogue import ON_REFERENCE
 
 SHORT = Scenario(workload="set", nodes=3, time_limit_s=0.6, seed=40)
-STEERED = SearchMode(steered=True, wide=True, chosen=frozenset({"nodes"}), self_check=0.0)
+WIDE = SearchMode(wide=True, chosen=frozenset({"nodes"}), self_check=0.0)
 BROKEN = msgspec.structs.replace(SHORT, workload="queue", bug="K-13")
 """An element comes out twice: nearly every seed shows it."""
 
@@ -60,12 +60,11 @@ def without_cost(records: list[RunRecord]) -> list[RunRecord]:
 
 @pytest.mark.slow
 def test_how_many_processes_carry_it_out_changes_nothing() -> None:
-    """A steered search of one process and one of three try the same, in the same order."""
-    one, three = (searched(SHORT, STEERED, jobs=jobs) for jobs in (1, 3))
+    """A wide search of one process and one of three try the same, in the same order."""
+    one, three = (searched(SHORT, WIDE, jobs=jobs) for jobs in (1, 3))
 
     assert without_cost(one.records) == without_cost(three.records)
     assert one.cells == three.cells
-    assert {record.how for record in one.records} == {"fresh", "again", "altered"}
 
 
 @pytest.mark.slow
@@ -90,7 +89,7 @@ def test_one_run_of_each_cause_is_kept_and_can_be_replayed(tmp_path: Path) -> No
         jobs=1,
         progress=lambda _done, _failed: None,
         stop_at_first=False,
-        mode=STEERED,
+        mode=WIDE,
     )
 
     causes = summary["causes"]
@@ -103,7 +102,7 @@ def test_one_run_of_each_cause_is_kept_and_can_be_replayed(tmp_path: Path) -> No
     folders = [open_run(Path(group["run"])) for group in causes]
     kept = {run.path for run in Store(tmp_path).runs()}
     assert kept == {folder.path for folder in folders}
-    assert all(replay_run(folder, known())["identical"] for folder in folders)
+    assert all(replay(folder, known(), simulate)["identical"] for folder in folders)
     coverage = read_coverage(open_run(Path(summary["run"])))
     assert coverage is not None
     assert sum(coverage.opened) == len(coverage.cells) == sum(summary["cells"].values())
@@ -123,7 +122,7 @@ def test_a_search_goes_on_where_it_was_ended() -> None:
 
     def half(seeds: int) -> Search:
         memory = SearchState(tuple(reported), 0.0, lambda record, _spent_s: reported.append(record))
-        return searched(BROKEN, STEERED, seeds=seeds, memory=memory, keep=keep)
+        return searched(BROKEN, WIDE, seeds=seeds, memory=memory, keep=keep)
 
     half(15)
     written = msgspec.json.decode(msgspec.json.encode(reported), type=list[RunRecord])
@@ -140,11 +139,11 @@ def test_a_search_goes_on_where_it_was_ended() -> None:
 @pytest.mark.slow
 def test_a_search_stops_at_a_failure_and_not_at_a_seed_that_proved_nothing() -> None:
     """The next seed may show something; a search in which no seed did is unknown."""
-    stopped = searched(BROKEN, STEERED, stop_at_first=True)
+    stopped = searched(BROKEN, WIDE, stop_at_first=True)
     assert [record.valid for record in stopped.records].index(False) == len(stopped.records) - 1
 
     idle = msgspec.structs.replace(SHORT, stimuli={"kills": 10_000})
-    for mode in (PLAIN, STEERED):
+    for mode in (PLAIN, WIDE):
         unknown = searched(idle, mode, seeds=4, stop_at_first=True)
         assert (len(unknown.records), unknown.valid) == (4, "unknown")
         assert all(group.cause.endswith("stimuli: unknown") for group in unknown.causes)

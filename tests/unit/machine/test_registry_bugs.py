@@ -3,7 +3,7 @@
 import pytest
 from machine_lab import NODE, STORE_PATH, TWIN, Lab, LabProbe, registration_payload
 
-from reprise.cluster.reference.bugs.catalogue import CATALOGUE, UnknownBug, get, parts_with
+from reprise.cluster.reference.bugs.catalogue import CATALOGUE, UnknownBug, get, node_parts
 from reprise.cluster.reference.encryption.errors import UnsupportedStoreForWriterRegistry
 from reprise.cluster.reference.encryption.identity import node16
 from reprise.cluster.reference.encryption.payloads import Bootstrap, Registration, Rotation
@@ -19,7 +19,7 @@ KEY = registry_key(1, node16(NODE))
 
 
 def planted(bug_id):
-    return parts_with(bug_id)
+    return node_parts(bug_id, "")
 
 
 def lab_with(bug_id, platter=None, **options):

@@ -22,7 +22,6 @@ def coverage(**fields: object) -> Coverage:
             (("entry", 3, "insert"), 50),
         ],
         "opened": [3] + 49 * [0],
-        "ways": 20 * ["fresh", "altered"] + 10 * ["again"],
         "causes": [Group("raft: election safety", 4, 17, "/store/set/now"), Group("<b>", 1, 9, "")],
     }
     return Coverage(**{**given, **fields})  # type: ignore[arg-type]
@@ -51,12 +50,11 @@ def test_one_field_says_which_strikes_and_operations_it_stands_for() -> None:
 
 
 def test_growth_is_reported_in_stretches_that_add_up() -> None:
-    """By how the runs came about."""
+    """The last one has the total."""
     spans = growth(coverage(opened=list(range(50))))
 
     assert [span.until for span in spans] == [*range(3, 50, 3), 50]
-    assert sum(sum(span.opened.values()) for span in spans) == spans[-1].total == sum(range(50))
-    assert set(spans[-1].opened) == {"again"}
+    assert sum(span.opened for span in spans) == spans[-1].total == sum(range(50))
 
 
 def test_the_page_shows_causes_and_loads_nothing_from_elsewhere() -> None:

@@ -185,7 +185,7 @@ def test_coverage_is_linked_where_it_was_recorded(store: Store) -> None:
     assert "All 3 seeds" in run.report.read_text()
     assert "coverage.html" not in run.report.read_text()
 
-    found = Coverage(runs=3, cells=[], opened=[0, 0, 0], ways=["fresh"] * 3, causes=[])
+    found = Coverage(runs=3, cells=[], opened=[0, 0, 0], causes=[])
     coverage_file(run).write_bytes(msgspec.json.encode(found))
     write_report(run)
     assert 'href="coverage.html"' in run.report.read_text()

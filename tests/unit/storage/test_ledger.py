@@ -39,47 +39,7 @@ def test_operations_are_recorded_in_order(disk):
         (9, "rmdir", "d"),
     ]
     assert [(r.offset, r.length) for r in disk.records][2:4] == [(0, 3), (1, 2)]
-    assert [r.operation for r in disk.operations("d/a.tmp")][-1] == "rename"
-
-
-def test_the_fsync_behind_a_write_is_named(disk):
-    """The first fsync after the last write into the piece, and the first directory sync after the
-    name.
-    """
-    file = disk.open("a", create=True)  # 1
-    file.write(0, b"x" * 100)  # 2
-    file.write(100, b"y" * 100)  # 3
-    file.fsync()  # 4
-    disk.fsync_dir("")  # 5
-    file.write(150, b"z" * 10)  # 6
-    file.fsync()  # 7
-    first, second = disk.durable_by("a", 0, 100), disk.durable_by("a", 100, 200)
-
-    assert (first.written, first.fsync, first.named, first.fsync_dir) == (2, 4, 1, 5)
-    assert (second.written, second.fsync) == (6, 7)
-    assert first.durable
-    assert second.durable
-
-
-def test_a_missing_fsync_is_shown(disk):
-    """Without the fsync of the file, or of the directory after a rename, the piece is
-    not durable.
-    """
-    file = disk.open("a.tmp", create=True)
-    file.write(0, b"x")
-    assert disk.durable_by("a.tmp", 0, 1).fsync == 0
-    file.fsync()
-    disk.fsync_dir("")
-    assert disk.durable_by("a.tmp", 0, 1).durable
-    disk.rename("a.tmp", "a")
-    disk.mkdir("other")
-    disk.fsync_dir("other")
-    renamed = disk.durable_by("a", 0, 1)
-    assert renamed.fsync > 0
-    assert not renamed.durable
-    disk.fsync_dir("")
-
-    assert disk.durable_by("a", 0, 1).durable
+    assert [record.operation for record in disk.records if record.source == "d/a.tmp"] == ["rename"]
 
 
 def test_a_write_that_failed_half_way_is_unsynced():
@@ -104,4 +64,4 @@ def test_a_file_that_takes_a_name_is_another_file(disk):
     disk.rename("b", "a")
     new.write(0, b"y")
 
-    assert disk.durable_by("a", 0, 1).fsync == 0
+    assert "a: bytes 0..1 not fsynced" in disk.unsynced("")

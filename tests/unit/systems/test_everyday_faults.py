@@ -92,7 +92,7 @@ def finish(search, attempt, count=None, **completion):
     """Let the seed complete its first `count` entries."""
     facts = facts_of(*attempt.scenario.drawn.entries[:count], **completion)
     record = record_of(facts, attempt.scenario.seed)
-    search.learn_from_seed(AttemptResult(attempt, record, [], {}))
+    search.learn_from_seed(AttemptResult(attempt, record, []))
     return record
 
 

@@ -59,7 +59,7 @@ def test_a_second_try_has_a_seed_of_its_own():
     """A failure with an accepted cause would keep the other entries of its seed from their turn."""
     search = long_search()
     first = search.next_attempt()
-    search.learn_from_seed(AttemptResult(first, record_of({}, valid="unknown"), [], {}))
+    search.learn_from_seed(AttemptResult(first, record_of({}, valid="unknown"), []))
 
     entries = [one.drawn.entries for one in finished_seeds(search, 60)]
 

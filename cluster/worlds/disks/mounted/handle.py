@@ -15,11 +15,6 @@ class Handle:
         self.inode = os.fstat(descriptor).st_ino
         self.flags = flags
 
-    @property
-    def synchronous(self) -> bool:
-        """Whether each write is a sync (O_SYNC, O_DSYNC)."""
-        return bool(self.flags & os.O_DSYNC)
-
 
 def is_mapped(flags: int | None) -> bool:
     """Return whether a write is of mapped pages, which come without the flags of any open file."""

@@ -39,6 +39,7 @@ from reprise.cluster.command_name import CALLED
 from reprise.cluster.decoding import prepared
 from reprise.cluster.ledger import LedgerRecord
 from reprise.cluster.mount_protocol import FORGETTING_S
+from reprise.cluster.python_path import module_path
 from reprise.cluster.worlds.disks.mounted.daemon_watch import DaemonWatch
 from reprise.cluster.worlds.disks.mounted.device import DeviceFault
 from reprise.cluster.worlds.disks.mounted.messages import (
@@ -66,7 +67,6 @@ from reprise.cluster.worlds.disks.mounted.mount_table import unmount_stale
 from reprise.cluster.worlds.disks.mounted.socket_name import short_name
 from reprise.cluster.worlds.errors import HostUnfit, WorldFailed, WorldUnavailable
 from reprise.cluster.worlds.linux.cleanup import runtime_directory, start_ticks
-from reprise.cluster.worlds.linux.programs import module_path
 from reprise.cluster.worlds.platforms import IN_A_CONTAINER, require_linux
 from reprise.cluster.worlds.world import DiskCrash
 

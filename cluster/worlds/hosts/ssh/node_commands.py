@@ -36,10 +36,7 @@ DISK = "disk.tar.gz"
 """File name under which a node's disk is transferred."""
 
 _AGENT_FILE = "keeper"
-"""File in a node's folder with the agent's process id.
-
-It has the name of the first release, whose leftovers are removed too.
-"""
+"""File in a node's folder with the agent's process id."""
 _FOLLOW_EVERY_S = 0.02
 _CHUNK_BYTES = 1 << 20
 
@@ -153,8 +150,6 @@ class NodeCommands:
             for follower in self._followers:
                 for chunk in follower.news():
                     await self._send(chunk)
-
-    tell_news = send_output
 
     def _report_exit(self, message: ToHarness) -> None:
         """Send the rest of the node's output, and then `message`."""

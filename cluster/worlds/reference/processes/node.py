@@ -64,10 +64,6 @@ class NodeRecord:
         """Return the last lines that this incarnation wrote to the log."""
         return log_tail(self.log, self.log_start)
 
-    begin_life, last_words = begin_incarnation, last_output
-    life = property(lambda self: self.process)
-    line = property(lambda self: self.connection)
-
 
 def exit_cause(node: NodeRecord, exit_code: int, strike: str) -> tuple[str, str]:
     """Return why a process ended (as in `cluster.trace.Stopped`), and its last log line if that

@@ -111,8 +111,6 @@ class AgentCommands(NodeCommands, HostCommands):
             self._placeholder.close()
             self._placeholder = None
 
-    shut_door = stop_listening
-
     async def close(self) -> None:
         """End the node and undo all changes, even if a part fails. May be called in any state."""
         await self.stop_listening()

@@ -58,7 +58,7 @@ def verdict_without_bug(scenario: Scenario) -> Valid:
         return False
 
 
-def needs_bug(scenario: Scenario, cause: Cause | None = None) -> bool:  # noqa: ARG001 - the first release took it
+def needs_bug(scenario: Scenario) -> bool:
     """Return whether `scenario` has a seeded bug, or the original rules, and is not invalid
     without.
     """
