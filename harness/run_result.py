@@ -18,8 +18,8 @@ from reprise.harness.checkers.checker import Valid
 from reprise.harness.checkers.finding import STIMULUS, Finding
 from reprise.harness.checkers.run.cut_off import BUDGET
 from reprise.harness.checkers.stored_traits import stored_traits
-from reprise.harness.old_results import RESULT_UPGRADES, SUMMARY_UPGRADES
 from reprise.harness.typed_record import Record
+from reprise.harness.version import FORMAT
 
 
 class _Judged(Record):
@@ -36,16 +36,14 @@ class CheckerResult(_Judged):
     user_defined: bool = False
     traits: dict[str, Any] = {}
     """Read them with `harness.checkers.stored_traits.stored_traits`."""
-    same_as: str = ""
-    """The checker whose verdict this repeats, under a name that results have always had."""
 
 
-class RunResult(_Judged, upgrades=RESULT_UPGRADES):
+class RunResult(_Judged):
     """The content of a run's ``results.json``. `evidence` has the findings of all checkers, the
     first of each kind before the others.
     """
 
-    format: int = 1
+    format: int = FORMAT
     name: str = ""
     workload: str = ""
     world: str = ""
@@ -58,10 +56,8 @@ class RunResult(_Judged, upgrades=RESULT_UPGRADES):
     compat: str = ""
     environment: dict[str, str] = {}
     """The versions of the code and of what it ran on."""
-    code_version: str = ""
-    """The first of these. It has no key of its own."""
     release: str = ""
-    """The number of Reprise with its commit, if that was known; empty in 0.1.0."""
+    """The number of Reprise with its commit, if that was known."""
     notes: list[list[Any]] = []
     fingerprint: str = ""
     """A hash of everything that happened in a simulated run; empty for a real one."""
@@ -123,6 +119,11 @@ class RunResult(_Judged, upgrades=RESULT_UPGRADES):
     """How long it took to prepare all nodes and to start them."""
     crash_state: dict[str, Any] = {}
     """Read it with `harness.records.cluster_states.crash_of`."""
+
+    @property
+    def code_version(self) -> str:
+        """The version of the code that made the run."""
+        return self.environment.get("code", "an unknown version")
 
     @property
     def sightings(self) -> list[Sighting]:
@@ -200,7 +201,7 @@ class RunResult(_Judged, upgrades=RESULT_UPGRADES):
         return record
 
 
-class Summary(RunResult, upgrades=SUMMARY_UPGRADES):
+class Summary(RunResult):
     """What ``run`` and ``search`` print: a stored run with its folder, or the most interesting run
     of a search with the verdict and the totals of all seeds.
     """
@@ -309,6 +310,9 @@ class CheckResult(_Judged):
 
     file: str = ""
     format: str = ""
+    """The format of the history."""
+    stored_format: int = FORMAT
+    """The format of ``results.json`` itself."""
     model: str = ""
     words: str = ""
     """What the model demands."""

@@ -35,9 +35,9 @@ from reprise.cluster.worlds.linux.sparse_files import dig_holes
 from reprise.cluster.worlds.log_cutting import cut_logs
 from reprise.harness.errors import UserMistake
 from reprise.harness.history.journal import History, load_history
-from reprise.harness.old_traces import upgraded_event
+from reprise.harness.migration.formats import in_todays_form
+from reprise.harness.migration.runs import migrated_event, migrated_results
 from reprise.harness.run_result import RunResult
-from reprise.harness.version import FORMAT
 
 SAME_START_MAX = 1_000
 """How many runs of one test may have the same start time."""
@@ -143,7 +143,7 @@ class RunFolder:
         except msgspec.MsgspecError as error:
             try:
                 return [
-                    msgspec.convert(upgraded_event(line), prepared(Event))
+                    msgspec.convert(migrated_event(line), prepared(Event))
                     for line in _lines.decode_lines(content)
                 ]
             except msgspec.MsgspecError:
@@ -165,12 +165,13 @@ class RunFolder:
         write_atomically(self.results, encoded + b"\n")
 
     def read_results(self) -> RunResult:
-        """Read ``results.json``. Raises NotARunFolder if it is damaged, or missing because the run
-        did not finish.
+        """Read ``results.json``. Raises NewerFormat, and NotARunFolder if it is damaged, or missing
+        because the run did not finish.
         """
         try:
             found = msgspec.json.decode(self.results.read_bytes(), type=dict[str, Any])
-            about = msgspec.convert(found, prepared(_Results))
+            found = in_todays_form(found, self.path, migrated_results)
+            msgspec.convert(found, prepared(_Results))
         except FileNotFoundError:
             raise NotARunFolder(
                 f"{self.path}: the run has no results.json: "
@@ -178,10 +179,6 @@ class RunFolder:
             ) from None
         except msgspec.MsgspecError as error:
             raise NotARunFolder(f"{self.results} is damaged: {error}") from None
-        if about.format > FORMAT:
-            raise NotARunFolder(
-                f"{self.path} was stored by a newer release (format {about.format}); update Reprise"
-            )
         return RunResult.of(found)
 
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import inspect
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 from copy import copy
 from typing import Any, Self, dataclass_transform
 
@@ -12,18 +12,13 @@ from typing import Any, Self, dataclass_transform
 class Record(dict[str, Any]):
     """A dict whose keys a subclass declares as typed, read-only attributes.
 
-    It holds the keys that it was given, in their order, so the file of any release is written back
-    as it was read. An attribute whose key is missing or null has its default.
-
-    `upgrades` has a function for each attribute that was once stored in another form. It gets the
-    dict, and returns the attribute in today's form.
+    It holds the keys that it was given, in their order. An attribute whose key is missing or null
+    has its default.
     """
 
-    def __init_subclass__(cls, upgrades: Mapping[str, Callable[[Any], Any]] = {}) -> None:
+    def __init_subclass__(cls) -> None:
         for name in inspect.get_annotations(cls):
             setattr(cls, name, _attribute(name, vars(cls).get(name, ...)))
-        for name, upgrade in upgrades.items():
-            setattr(cls, name, property(upgrade))
 
     @classmethod
     def of(cls, fields: Mapping[str, Any]) -> Self:

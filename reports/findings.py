@@ -330,7 +330,7 @@ def _lost_files(
 ) -> tuple[list[str], list[str]]:
     """Return the files of the nodes in the story that lost changes, and those with zeros."""
     # The findings of earlier releases do not say which files can explain them. Only history and
-    # trace tell that, so `harness.checkers.old_findings` cannot add it.
+    # trace tell that, so `harness.migration` cannot add it.
     lost = [path for one in crashes if isinstance(one, WorkLost) for path, _, _ in one.files]
     files = found.get(UNSYNCED, [*dict.fromkeys(lost)])
     zeros = found.get(ZEROS, [])

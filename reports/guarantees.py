@@ -20,8 +20,6 @@ from reprise.reports.wording import counted, fact_amount, fact_name
 
 _USER_FACTS: Final = 3
 _FACT: Final = re.compile(r"\{(\w+)(?::([^{}]*))?\}")
-_TWICE: Final = re.compile(r"(\{\w+\}) of \1")
-"""The ticks that 0.1.0 has stored may name one counter twice."""
 
 
 def guarantees(
@@ -68,13 +66,8 @@ def guarantees(
 
 
 def checkers_of(runs: Sequence[RunResult]) -> dict[str, CheckerResult]:
-    """Return the checkers of `runs` by name, without those that only repeat another."""
-    return {
-        name: checker
-        for run in runs
-        for name, checker in run.checkers.items()
-        if not checker.same_as
-    }
+    """Return the checkers of `runs` by name."""
+    return {name: checker for run in runs for name, checker in run.checkers.items()}
 
 
 def tick_lines(
@@ -118,7 +111,7 @@ def _line(tick: Tick, totals: Counter[str], facts: Mapping[str, Any], crashes: s
     if not has_happened(tick.evidence):
         needs = ", and ".join(what for fact, what in tick.needs if totals[fact])
         return Guarantee(f"{words} (needs {needs})" if needs else words, "")
-    evidence = _filled(_TWICE.sub(r"\1", tick.evidence), totals, facts)
+    evidence = _filled(tick.evidence, totals, facts)
     evidence += f", through {crashes}" if crashes else ""
     if any(totals[fact] for fact, _ in _FACT.findall(tick.caveat)):
         evidence += f"; {_filled(tick.caveat, totals, facts)}"

@@ -54,8 +54,8 @@ def table_of(search: Summary, results: RunResult) -> Table:
         name = service_name(results, service) + space + role
         rows += [Row(name, where, faults) for where, faults in places.items()]
     headings = [one for one in _HEADINGS.values() if any(one in row.faults for row in rows)]
-    # Earlier releases did not tell the gaps from what the list shows; a single run has neither.
-    gaps = search.gaps if "gaps" in search else search.never or in_vain(search.facts)
+    # A single run has no gaps.
+    gaps = search.gaps if "gaps" in search else in_vain(search.facts)
     return Table(headings, rows, [*_first_gaps(search), *gaps])
 
 

@@ -3,14 +3,13 @@
 # ruff: noqa: RUF012 - `Record` copies a default whenever it returns it
 from typing import Any, Final
 
-from reprise.harness.checkers.old_findings import FINDING_UPGRADES
 from reprise.harness.typed_record import Record
 
 STIMULUS: Final = "stimulus"
 """The `Finding.invariant` of a run that has not tested what it was meant to."""
 
 
-class Finding(Record, upgrades=FINDING_UPGRADES):
+class Finding(Record):
     """The fields that Reprise acts on. Pages list any further ones as they are."""
 
     checker: str = ""

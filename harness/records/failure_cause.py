@@ -88,7 +88,7 @@ def _causing(results: Mapping[str, Any]) -> list[FindingKind]:
     failed = {
         name: checker.replace(evidence=checker.evidence or [{}])
         for name, checker in RunResult.of(results).checkers.items()
-        if checker.valid is False and not checker.same_as
+        if checker.valid is False
     }
     kinds = finding_kinds(failed)
     return [kind for kind in kinds if is_cause(kind.first)] or kinds[:1]

@@ -10,6 +10,8 @@ from __future__ import annotations
 import random
 from typing import Any
 
+from named_checkers import with_traits
+
 from reprise.cluster.trace import (
     Applied,
     Armed,
@@ -42,6 +44,7 @@ _FACTS: dict[str, Any] = {
     "crash_points_hit": {"eng.after_apply_before_set_applied": 1, "reg.after_set": 2},
     "kills": 3,
     "power_losses": 1,
+    "faults_struck": {"kill": 3, "power": 1},
     "acked_sync_writes": 118,
     "lost_sync_writes": 0,
     "snapshots": 9,
@@ -317,6 +320,7 @@ def _results(valid: Any) -> dict[str, Any]:
             power_losses=0,
             restarts=0,
             crash_points_hit={},
+            faults_struck={},
         )
         checkers["registry"] = {
             "valid": "unknown",
@@ -339,7 +343,7 @@ def _results(valid: Any) -> dict[str, Any]:
         "started": "2026-11-24 03:12:09",
         "bug": "B-S1" if valid is False else "",
         "facts": facts,
-        "checkers": checkers,
+        "checkers": with_traits(checkers),
         "stimuli": [
             _stimulus(facts, name) for name in ("replayed_noops", "crash_points_hit", "restarts")
         ],

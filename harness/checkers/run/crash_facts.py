@@ -86,8 +86,8 @@ def has_struck_alike(facts: Mapping[str, Any], failed: Mapping[str, Any]) -> boo
         return int(of.get("disk_crashes", 0) + sum(of.get("crash_points_hit", {}).values()))
 
     kinds = struck_kinds(facts)
-    if STRUCK not in failed and STRUCK in facts:
-        # Earlier releases also counted the correction of a clock, and disks that failed no call.
+    if failed.get("counts_idle_faults"):
+        # Its counts include the correction of a clock, and disks that failed no call.
         kinds |= {"clock", *kinds_without_effect(facts)}
     has_all_kinds = kinds >= struck_kinds(failed)
     return has_all_kinds and crash_points(facts) >= crash_points(failed)

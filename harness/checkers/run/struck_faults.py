@@ -82,11 +82,4 @@ def failed_stops(trace: Iterable[Event]) -> Iterator[Fault]:
 
 def struck_counts(facts: Mapping[str, Any]) -> Counter[str]:
     """Return how many faults of each kind a run or a search with these `facts` has had."""
-    if STRUCK in facts:
-        return Counter(facts[STRUCK])
-    # Earlier releases kept no record, but counted the same in these facts.
-    counts = Counter({name: n for name, n in facts.get("faults", {}).items() if is_fault(name)})
-    counts["kill"] = facts.get("kills", 0)
-    counts["power"] = facts.get("power_losses", 0)
-    counts[MEMBERSHIP_CHANGE] = facts.get("membership_changes", 0)
-    return +counts
+    return Counter(facts.get(STRUCK, {}))

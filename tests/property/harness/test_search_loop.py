@@ -68,7 +68,7 @@ class Run(NamedTuple):
             about = {"checker": "set", "workload": "set"}
             evidence = [{**about, "invariant": one, "what": one} for one in self.anomalies]
             valid, checkers["set"] = False, {"valid": False, "evidence": evidence}
-        facts = {"kills": 1, DISTURBED: ["set"] if self.ends == "shared" else []}
+        facts = {"faults_struck": {"kill": 1}, DISTURBED: ["set"] if self.ends == "shared" else []}
         facts |= {NEEDS_CONTROL: 1} if self.needs_control else {}
         about = {"seed": scenario.seed, "fingerprint": self.ends if scenario.simulated else ""}
         return RunResult.of(

@@ -5,6 +5,7 @@ import numpy as np
 import pytest
 from cheating_store import Store, run_store
 from memory_system import InMemory
+from named_checkers import with_traits
 
 import reprise
 from reprise.commands.campaign.systems.services import excusing_exits
@@ -155,9 +156,12 @@ def test_results_without_traits_are_read_like_those_with_them():
     )
     old = {name: {"valid": True, "facts": one.facts} for name, one in new.checkers.items()}
 
-    assert guarantees([new.replace(checkers=old)]) == guarantees([new])
+    assert guarantees([new.replace(checkers=with_traits(old))]) == guarantees([new])
     for name, checker in new.checkers.items():
-        assert stored_traits(name, {}).promise == stored_traits(name, checker).promise
+        assert (
+            stored_traits(name, with_traits(old)[name]).promise
+            == stored_traits(name, checker).promise
+        )
 
 
 def test_the_worst_workload_counts_and_each_that_fails_is_named():

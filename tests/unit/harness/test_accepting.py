@@ -173,10 +173,12 @@ def test_a_repair_is_listed_also_where_programs_may_exit(error, valid):
     assert (result.valid, result.blocks_pass) == (valid, bool(error))
 
 
-@pytest.mark.parametrize(("facts", "valid"), [({}, "unknown"), ({"kills": 1}, True)])
+@pytest.mark.parametrize(
+    ("facts", "valid"), [({}, "unknown"), ({"faults_struck": {"kill": 1}}, True)]
+)
 def test_a_search_needs_data_that_was_read_back_after_faults(facts, valid):
     """A valid seed without faults does not make up for masked ones, whose faults do not count."""
-    masked = RunRecord(1, "unknown", "", {"power_losses": 1}, 0.0, is_masked=True)
+    masked = RunRecord(1, "unknown", "", {"faults_struck": {"power": 1}}, 0.0, is_masked=True)
     records = [masked, RunRecord(2, True, "", facts, 0.0)]
 
     assert judge_attempts(Goals(), records, 1.0).valid == valid

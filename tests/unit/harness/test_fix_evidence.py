@@ -8,7 +8,7 @@ from reprise.harness.run_result import RunResult
 
 TICKS = tuple(Tick(rule, f"{{{rule}:call}}", invariant=rule) for rule in ("paid", "listed"))
 SHOP = {"shop": {"traits": as_stored(Traits(ticks=TICKS))}}
-FACTS = {"paid": 3, "listed": 9, "kills": 1, "disk_crashes": 1}
+FACTS = {"paid": 3, "listed": 9, "faults_struck": {"kill": 1}, "disk_crashes": 1}
 
 
 def run(facts, checkers=SHOP) -> RunResult:
@@ -30,7 +30,7 @@ def test_exact_faults_need_their_crash_point_and_random_ones_their_kind() -> Non
     """A kill that missed its crash point does not repeat the failure."""
     assert lack(disk_crashes=0) == NO_FAULTS
     assert lack(disk_crashes=0, exact=False) is None
-    assert lack(kills=0, faults={"pause": 1}, exact=False) == NO_FAULTS
+    assert lack(faults_struck={"pause": 1}, exact=False) == NO_FAULTS
 
 
 def test_a_removed_checker_and_an_assertion_that_was_not_reached_prove_nothing() -> None:

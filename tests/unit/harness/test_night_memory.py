@@ -12,6 +12,7 @@ from types import SimpleNamespace
 
 import msgspec
 import pytest
+from named_checkers import with_traits
 
 from reprise.commands.campaign.judge.run_record import record_of
 from reprise.commands.campaign.nightly import observer
@@ -205,11 +206,11 @@ def test_a_reproducer_gets_the_options_that_the_user_has_changed():
 
 def test_a_run_that_misses_the_crash_point_of_its_reproducer_is_not_clean():
     """A power loss at another moment does not make up for it."""
-    failed = {"power_losses": 1, "disk_crashes": 1}
+    failed = {"faults_struck": {"power": 1}, "disk_crashes": 1}
 
-    assert has_struck_alike({"power_losses": 2, "disk_crashes": 1}, failed)
-    assert not has_struck_alike({"power_losses": 2}, failed)
-    assert not has_struck_alike({"kills": 1, "disk_crashes": 1}, failed)
+    assert has_struck_alike({"faults_struck": {"power": 2}, "disk_crashes": 1}, failed)
+    assert not has_struck_alike({"faults_struck": {"power": 2}}, failed)
+    assert not has_struck_alike({"faults_struck": {"kill": 1}, "disk_crashes": 1}, failed)
 
 
 def nightly(folder, head, entry, *options):
@@ -307,7 +308,7 @@ def test_an_entry_with_exact_faults_has_a_rate_for_each_release(monkeypatch, fau
 def test_a_reproducer_shows_a_cause_that_an_earlier_finding_of_its_checker_explains(tmp_path):
     """Its rate was 0, so that no number of clean runs in a night showed the fix."""
     evidence = [{"invariant": "I6", "time_ns": 1}, {"invariant": "I25", "time_ns": 2}]
-    checkers = {"agreement": {"valid": False, "evidence": evidence}}
+    checkers = with_traits({"agreement": {"valid": False, "evidence": evidence}})
     results = {"format": 1, "valid": False, "seed": 1, "facts": {}, "checkers": checkers}
     (tmp_path / "results.json").write_text(json.dumps(results))
     record = record_of(RunResult.of(results), str(tmp_path))

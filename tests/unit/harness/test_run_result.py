@@ -11,10 +11,12 @@ import pytest
 from reprise.harness.checkers.checker import UNKNOWN, verdict_word
 from reprise.harness.run_result import RunResult, Summary
 from reprise.harness.store import RunFolder
+from reprise.harness.version import FORMAT
 
 STORED = {
+    "format": FORMAT,
     "of_a_later_release": [1],
-    "checkers": {"set": {"evidence": [{"what": "lost"}], "valid": False, "more": 1}},
+    "checkers": {"mine": {"evidence": [{"what": "lost"}], "valid": False, "more": 1}},
     "valid": False,
     "plan": None,
     "search": {"seeds": 7},
@@ -38,7 +40,7 @@ def test_fields_are_attributes_at_every_depth() -> None:
     result = pickle.loads(pickle.dumps(RunResult.of(STORED)))
 
     assert result.valid is result["valid"] is False
-    assert result.checkers["set"].evidence == [{"what": "lost"}]
+    assert result.checkers["mine"].evidence == [{"what": "lost"}]
     assert (result.search.seeds, result.search.is_search) == (7, True)
     assert not Summary.of(result).is_search
 

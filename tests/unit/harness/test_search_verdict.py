@@ -82,7 +82,7 @@ def test_one_seed_in_a_hundred_may_prove_nothing_and_no_other_run_is_outvoted(ot
     [
         (Goals(guarantees={"replays": "replays are no-ops"}), {"replays": 1}),
         (Goals(facts={"replays": 2}), {"replays": {"a": 1, "b": 1}}),
-        (Goals(kinds_of_fault=["kill", "pause"]), {"kills": 1}),
+        (Goals(kinds_of_fault=["kill", "pause"]), {"faults_struck": {"kill": 1}}),
         (Goals(kinds_of_fault=["kill"]), {"crash_points_hit": {"a": 1}}),
     ],
 )
@@ -97,7 +97,7 @@ def test_a_thin_pass_advises_at_least_twice_the_time(seeds, budget):
     """It names the faults that have not struck."""
     goals = Goals(kinds_of_fault=["kill", "pause"])
 
-    verdict = judge(goals, [seed(facts={"kills": 1})] * seeds, 60.0)
+    verdict = judge(goals, [seed(facts={"faults_struck": {"kill": 1}})] * seeds, 60.0)
 
     assert verdict.thin == {"missing": ["pause"], "budget": budget}
 
@@ -150,18 +150,20 @@ def test_a_seed_runs_again_once_and_only_if_there_is_time():
 @pytest.mark.parametrize(("state", "valid"), [(COUNTED, "unknown"), (REPLACED, True)])
 def test_runs_that_an_accepted_cause_has_stopped_weigh_only_if_they_count(state, valid):
     """The valid run has had no fault, so it cannot make up for one that has."""
-    stopped = seed("unknown", {"kills": 1}, state=state, is_masked=True)
+    stopped = seed("unknown", {"faults_struck": {"kill": 1}}, state=state, is_masked=True)
 
     assert judge(Goals(), [seed(), stopped], 1.0).valid == valid
 
 
 def test_one_valid_run_with_faults_makes_up_for_those_that_an_accepted_cause_has_stopped():
     """Runs without faults change nothing, on either side."""
-    stopped = [seed("unknown", facts, is_masked=True) for facts in ({}, {"kills": 1})]
+    stopped = [
+        seed("unknown", facts, is_masked=True) for facts in ({}, {"faults_struck": {"kill": 1}})
+    ]
     runs = [*stopped, seed()]
 
     assert judge(Goals(), runs, 1.0).valid == "unknown"
-    assert judge(Goals(), [*runs, seed(facts={"kills": 1})], 1.0).valid is True
+    assert judge(Goals(), [*runs, seed(facts={"faults_struck": {"kill": 1}})], 1.0).valid is True
 
 
 @pytest.mark.parametrize(("reasons", "waited_s"), [(["budget"], 60.0), (["budget", MASKED], 0.0)])

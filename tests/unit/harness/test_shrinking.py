@@ -9,6 +9,7 @@ from typing import Any
 
 import msgspec
 import pytest
+from named_checkers import with_traits
 
 from reprise.cluster.worlds.tape import Tape
 from reprise.commands.campaign.reference.plan import make_plan
@@ -194,6 +195,7 @@ def test_what_was_never_asked_for_is_not_lost() -> None:
     smaller run proves nothing.
     """
     found = results(**{"total-queue": (False, [{"invariant": "lost"}])})
+    found["checkers"] = with_traits(found["checkers"])
     cause = Cause("total-queue", "lost")
     put = Operation(process=0, f="enqueue", value=1)
     ask = Operation(process=1, f="dequeue")

@@ -12,6 +12,7 @@ from reprise.harness.errors import UserMistake
 from reprise.harness.history.journal import Journal
 from reprise.harness.history.operation import Operation
 from reprise.harness.store import NotARunFolder, RunFolder, Store, open_run
+from reprise.harness.version import FORMAT
 
 START = "20260102T030405.678Z"
 
@@ -156,9 +157,10 @@ class TestFiles:
     def test_results_come_back(self, tmp_path: Path) -> None:
         """Plain data, readable by people."""
         folder = finished(Store(tmp_path))
-        folder.write_results({"valid": "unknown", "facts": {"kills": 3}})
+        results = {"valid": "unknown", "facts": {"reads": 3}, "format": FORMAT}
+        folder.write_results(results)
 
-        assert folder.read_results() == {"valid": "unknown", "facts": {"kills": 3}}
+        assert folder.read_results() == results
         assert '\n  "valid": "unknown"' in folder.results.read_text()
         assert not list(folder.path.glob(".*"))
 

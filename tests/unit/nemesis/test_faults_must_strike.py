@@ -12,6 +12,7 @@ from reprise.commands.cli import main
 from reprise.commands.cli.options import known
 from reprise.harness.checkers.run import missed_faults
 from reprise.harness.checkers.run.crash_facts import has_struck_alike
+from reprise.harness.migration.runs import migrated_facts
 from reprise.harness.scenario import At, FaultEntry, Scenario, dump_scenario, load_scenario
 from reprise.nemesis.catalogue import OPERATIONS
 from reprise.nemesis.episodes.steps import VERBS
@@ -130,8 +131,8 @@ def test_a_pass_need_not_repeat_the_faults_that_an_earlier_release_only_counted(
     passed = finished(disk_fault("g0/snap"), must_strike=False).results.facts
     old = {"power_losses": 1, "faults": {"clock-rate": 3, "disk-eio": 1}}
 
-    assert has_struck_alike(passed, old)
-    assert not has_struck_alike(passed, {**old, "kills": 1})
+    assert has_struck_alike(passed, migrated_facts(old))
+    assert not has_struck_alike(passed, migrated_facts({**old, "kills": 1}))
 
 
 def test_the_tables_of_faults_name_operations_and_steps_that_exist():

@@ -129,7 +129,7 @@ def test_only_searches_of_a_shipped_system_draw_what_its_vendor_also_promises() 
 def test_a_search_says_how_to_get_the_faults_and_workloads_that_it_lacked() -> None:
     """Faults that it draws but has not come to are told apart from those that it never draws."""
     scenario = Scenario(workload="set", system="tarantool", world="local", nodes=1)
-    facts = {"kills": 1, "faults": {"pause": 1}}
+    facts = {"kills": 1, "faults": {"pause": 1}, "faults_struck": {"kill": 1, "pause": 1}}
 
     never = left_out(scenario, Tarantool(), facts, {"set"})
 
@@ -187,7 +187,12 @@ def test_a_sync_that_fails_once_leaves_its_files_without_space() -> None:
 
 def test_a_fault_that_struck_is_not_listed_as_not_drawn() -> None:
     """The nemesis ``timed`` makes partitions too."""
-    never = left_out(etcd(nemesis=["timed"]), Etcd(), {"faults": {"cut": 78}}, {"set"})
+    never = left_out(
+        etcd(nemesis=["timed"]),
+        Etcd(),
+        {"faults": {"cut": 78}, "faults_struck": {"cut": 78}},
+        {"set"},
+    )
 
     [not_drawn] = [one.words for one in never if one.words.startswith("faults not drawn")]
     assert ("partition" in not_drawn, "pause" in not_drawn) == (False, True)

@@ -6,6 +6,7 @@ from types import SimpleNamespace
 from typing import Any
 
 import pytest
+from named_checkers import with_traits
 
 from reprise.commands.campaign.reference.simulation import simulate
 from reprise.commands.cli.output import finding_lines, guarantee_lines, print_worlds
@@ -22,7 +23,7 @@ from reprise.workloads.catalogue import ON_REFERENCE
 
 def registry(*, valid: Any = True, **facts: Any) -> Summary:
     """A run of the registry with these facts."""
-    checkers = {"registry": {"valid": valid}, "durability": {"valid": True}}
+    checkers = with_traits({"registry": {"valid": valid}, "durability": {"valid": True}})
     about = {"workload": "registry", "report": "report.html", "command": "./reprise"}
     return Summary.of({"valid": valid, "checkers": checkers, "facts": facts, **about})
 
@@ -31,8 +32,8 @@ def test_the_evidence_of_several_results_is_summed() -> None:
     """What none of them exercised has no tick, and one that is unknown adds nothing."""
     lines = guarantee_lines(
         [
-            registry(replayed_noops=3000, acked_sync_writes=7, kills=1),
-            registry(replayed_noops=344, power_losses=2),
+            registry(replayed_noops=3000, acked_sync_writes=7, faults_struck={"kill": 1}),
+            registry(replayed_noops=344, faults_struck={"power": 2}),
             registry(valid="unknown", rollbacks_halted=9),
         ]
     )
@@ -68,18 +69,20 @@ def test_a_checker_of_a_user_has_a_line_with_its_numbers() -> None:
     assert guarantees([run]) == [("ids found no violation", "1,234 ids seen")]
 
 
-def test_faults_are_counted_without_what_undoes_them() -> None:
+def test_faults_are_counted_by_kind() -> None:
     """One that has no words of its own is named as the world names it."""
-    faults = {"pause": 1, "resume": 1, "heal": 3, "bit-rot": 2}
+    faults = {"pause": 1, "kill": 2, "bit-rot": 2}
 
-    assert faults_phrase([registry(kills=2, faults=faults)]) == "2 kills, 1 pause, 2 × bit-rot"
-    assert faults_phrase([registry(kills=0)]) == "no faults"
+    assert faults_phrase([registry(faults_struck=faults)]) == "2 kills, 1 pause, 2 × bit-rot"
+    assert faults_phrase([registry()]) == "no faults"
 
 
 def test_the_faults_of_a_named_nemesis_are_counted_once() -> None:
     """It stands by its own name only if nothing else tells what it did."""
-    assert faults_phrase([registry(kills=1, named_faults={"kill": 1})]) == "1 kill"
-    assert faults_phrase([registry(kills=0, named_faults={"mine": 2})]) == "2 × mine"
+    assert (
+        faults_phrase([registry(faults_struck={"kill": 1}, named_faults={"kill": 1})]) == "1 kill"
+    )
+    assert faults_phrase([registry(named_faults={"mine": 2})]) == "2 × mine"
 
 
 @pytest.mark.parametrize(

@@ -14,6 +14,7 @@ from msgspec.structs import replace
 from reprise.commands.cli import main
 from reprise.commands.cli.find_run import find_run_path
 from reprise.harness.checkers.checker import Valid
+from reprise.harness.migration.runs import with_signature
 from reprise.harness.records.night_folder import NightFolder, open_night
 from reprise.harness.records.night_plan import NightPlan, Step
 from reprise.harness.records.night_progress import Done, Ended, Outcome, RunLine, run_line
@@ -234,7 +235,7 @@ def test_a_new_cause_behind_a_known_one_is_new(tmp_path: Path) -> None:
     ]
     news = []
     for day, more in enumerate(further, 1):
-        line = run_line({"valid": False, "causes": known + more})
+        line = run_line({"valid": False, "causes": [*map(with_signature, known + more)]})
         night = night_with(tmp_path, day, *line.causes)
         news.append("[new]" in night.summary.read_text())
 

@@ -93,7 +93,7 @@ def test_two_runs_are_compared(run: RunFolder) -> None:
     other.write_scenario('workload = "set"\n')
     for folder, end_us, healed_ns in ((run, 3, 5), (other, 7, 2_000_000)):
         folder.write_results(
-            {"valid": True, "facts": {"healed_at_ns": healed_ns, "faults": {"cut": 2}}}
+            {"valid": True, "facts": {"healed_at_ns": healed_ns, "faults_struck": {"cut": 2}}}
         )
         folder.history.write_text(
             f'{{"time_ns":1000,"f":"read"}}\n{{"time_ns":{end_us}000,"type":"ok","f":"read"}}\n'

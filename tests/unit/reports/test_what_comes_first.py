@@ -10,6 +10,7 @@ from typing import Any
 
 import msgspec
 import pytest
+from named_checkers import with_traits
 
 from reprise.cluster.systems.etcd import Etcd
 from reprise.cluster.systems.weaknesses import REDIS_LOG
@@ -63,7 +64,7 @@ def billed_twice(*, is_known: bool, down: str = "broker") -> Summary:
     checkers = {name: {"valid": False, "evidence": found} for name, found in evidence.items()}
     checkers["jobs"]["traits"] = {"promise": "data"}
     accepted = [group("errors", "crash")] if is_known else []
-    return Summary.of({"valid": False, "checkers": checkers, "accepted": accepted})
+    return Summary.of({"valid": False, "checkers": with_traits(checkers), "accepted": accepted})
 
 
 def cards_of(page: str) -> list[str]:
@@ -124,7 +125,9 @@ def test_an_accepted_cause_takes_only_the_tick_of_its_rule(rule: str, ticks: int
     traits = as_stored(PromiseChecker(define(ExactlyOnce)).traits)
     checkers = {"jobs": {"valid": True, "traits": traits}}
 
-    found = guarantees([{"valid": True, "checkers": checkers, "accepted": [group("jobs", rule)]}])
+    found = guarantees(
+        [{"valid": True, "checkers": with_traits(checkers), "accepted": [group("jobs", rule)]}]
+    )
 
     assert len(found) == ticks
     assert not any("twice" in one.words for one in found)
@@ -176,7 +179,8 @@ def test_the_page_of_a_thin_pass_says_so_first() -> None:
 def test_only_a_database_is_told_of_other_workloads(workload: str, is_database: bool) -> None:
     """Both are told which faults they lack."""
     scenario = Scenario(workload=workload, system="etcd", nodes=3, nemesis=["kill"])
-    never = went_through.left_out(scenario, Etcd(), {"faults": {"disk-slow": 1}}, {workload})
+    facts = {"faults": {"disk-slow": 1}, "faults_struck": {"disk-slow": 1}}
+    never = went_through.left_out(scenario, Etcd(), facts, {workload})
     words = " ".join(one.words for one in never)
 
     assert ("workloads not run" in words) is is_database
@@ -190,7 +194,10 @@ def test_the_page_of_two_worlds_has_the_sums_of_the_terminal(
     verdicts: list[bool], word: str, tmp_path: Path, capsys
 ) -> None:
     """It is a pass only if both parts have passed."""
-    run = {"checkers": {"registry": {"valid": True}}, "facts": {"rollbacks_halted": 104}}
+    run = {
+        "checkers": with_traits({"registry": {"valid": True}}),
+        "facts": {"rollbacks_halted": 104},
+    }
     run |= {"run": str(tmp_path), "report": str(tmp_path / "report.html")}
     parts, places = [Summary.of({**run, "valid": one}) for one in verdicts], ["seeds", "processes"]
 

@@ -71,11 +71,6 @@ def test_the_short_form_says_how_much_is_done_and_what_is_not():
     ]
 
 
-def test_a_search_of_an_earlier_release_shows_all_that_never_happened():
-    """It has no field for the gaps."""
-    assert gap_phrases(Summary(never=["no node had a pause"])) == ["no node had a pause"]
-
-
 @pytest.mark.parametrize("verbose", [False, True])
 def test_the_pass_of_a_stack_of_five_takes_few_lines_and_counts_what_it_leaves_out(verbose, capsys):
     """Only --verbose prints every gap."""

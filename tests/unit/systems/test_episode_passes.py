@@ -47,5 +47,6 @@ def test_each_crash_is_one_fault():
     """Neither its crash point nor the end of a fault counts again."""
     faults = {"cut": 2, "heal": 2}
     facts = {"kills": 4, "power_losses": 5, "crash_points_hit": {"a": 3}, "faults": faults}
+    facts["faults_struck"] = {"kill": 4, "power": 5, "cut": 2}
 
     assert fault_count(RunResult.of({"facts": facts})) == 11

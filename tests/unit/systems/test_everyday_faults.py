@@ -593,7 +593,8 @@ def test_a_clean_stop_is_a_fault_for_a_thin_pass_and_a_burst_is_none():
     """A seed that ends early may have had nothing else."""
     goals = Goals(kinds_of_fault=["kill"])
 
-    stopped = judge(goals, [record_of({"faults": {"clean-stop": 1}})], 60)
+    facts = {"faults": {"clean-stop": 1}, "faults_struck": {"clean-stop": 1}}
+    stopped = judge(goals, [record_of(facts)], 60)
 
     assert (stopped.valid, stopped.thin["missing"]) == (True, ["kill"])
     assert judge(goals, [record_of(facts_of("a: burst", faults=()))], 60).valid == "unknown"

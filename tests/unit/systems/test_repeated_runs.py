@@ -79,7 +79,9 @@ def system(
 
         def execute(scenario: Scenario, _folder: RunFolder, _reach: Any) -> Finished:
             runs.append(scenario)
-            found = results(fails=fails(scenario)) | {"facts": {"kills": len(scenario.faults)}}
+            found = results(fails=fails(scenario)) | {
+                "facts": {"faults_struck": {"kill": len(scenario.faults)}}
+            }
             history = [
                 Operation(index=index, time_ns=index, process=index, type="invoke", f="read")
                 for index in range(round(scenario.rate * scenario.time_limit_s))

@@ -9,6 +9,7 @@ from typing import Any
 
 import msgspec
 import pytest
+from named_checkers import with_traits
 
 from reprise.commands.campaign.judge.run_record import RunRecord
 from reprise.commands.campaign.run.executor import idle_share
@@ -21,22 +22,29 @@ from reprise.commands.cli.output import cause_lines, print_summary
 from reprise.harness.checkers.acceptance import MASKED
 from reprise.harness.checkers.run.entry_effects import EpisodeFacts
 from reprise.harness.checkers.run.shared_data import DISTURBED
+from reprise.harness.checkers.signature import Cause
 from reprise.harness.errors import RunFailed
 from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.records.cause_groups import group_of_one
 from reprise.harness.run_result import Summary
 from reprise.harness.scenario import Scenario
 from reprise.harness.store import Store
 from reprise.nemesis.episodes.listed_faults import effect_of
 
 SCENARIO = Scenario(workload="set", system="redis", world="local", seed=5)
-ALL_FAULTS = {"kills": 1, "power_losses": 1, "faults": {"pause": 1, "cut": 1}}
+ALL_FAULTS = {
+    "kills": 1,
+    "power_losses": 1,
+    "faults": {"pause": 1, "cut": 1},
+    "faults_struck": {"kill": 1, "power": 1, "pause": 1, "cut": 1},
+}
 SHARED = {"valid": False, "facts": {DISTURBED: ["register", "set"]}}
 CALM = {"valid": True, "facts": {"faults": {"heal": 1}}}
 
 
 def cut_off(valid: Any = "unknown", waited_s: float = 0.0, **more: Any) -> dict[str, Any]:
     """The results of a run that was cut off."""
-    checkers = {"budget": {"valid": "unknown"}, "set": {"valid": valid}}
+    checkers = with_traits({"budget": {"valid": "unknown"}, "set": {"valid": valid}})
     return {"valid": valid, "checkers": checkers, "facts": {"waited_s": waited_s}, **more}
 
 
@@ -183,7 +191,7 @@ def test_a_search_is_unknown_if_no_run_with_faults_has_ended(found: Any) -> None
 
 def test_a_search_that_lacks_a_kind_of_fault_is_thin(found: Any, capsys) -> None:
     """It passes, and what more time would mend stands first."""
-    summary, _ = found({"valid": True, "facts": {"kills": 1, "faults": {"cut": 1}}})
+    summary, _ = found({"valid": True, "facts": {"faults_struck": {"kill": 1, "cut": 1}}})
 
     print_summary(summary)
 
@@ -199,7 +207,7 @@ def test_a_search_that_lacks_a_kind_of_fault_is_thin(found: Any, capsys) -> None
 @pytest.mark.parametrize("checker", ["harness", "disks"])
 def test_a_second_try_hides_no_error_of_the_client_or_the_setup(found: Any, checker: str) -> None:
     """A busy machine does not explain it."""
-    error = {"valid": "unknown", "checkers": {checker: {"valid": "unknown"}}}
+    error = {"valid": "unknown", "checkers": with_traits({checker: {"valid": "unknown"}})}
 
     summary, _ = found(error, True, seeds=1)
 
@@ -277,8 +285,9 @@ def test_a_search_is_unknown_beyond_one_seed_in_a_hundred(
 
 def test_many_failures_do_not_hide_the_causes_of_unknown_seeds() -> None:
     """Each verdict has its own limit of lines."""
-    causes = [*(f"set: lost {number}" for number in range(12)), "stimuli: unknown"]
-    groups = [{"cause": cause, "runs": 1, "seed": 0, "run": ""} for cause in causes]
+    causes = [group_of_one(Cause("set", f"lost {number}"), 0, "") for number in range(12)]
+    causes.append(group_of_one(Cause("stimuli", "unknown"), 0, "", valid="unknown"))
+    groups = [msgspec.to_builtins(group) for group in causes]
 
     lines = cause_lines(Summary(causes=groups).causes)
 
