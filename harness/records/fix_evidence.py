@@ -7,7 +7,7 @@ passes if the faults of the cause never struck, or if nothing evaluated the rule
 from __future__ import annotations
 
 import re
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from typing import Any, Final, Literal
 
 from reprise.cluster.telling_line import without_particulars
@@ -37,25 +37,27 @@ _FIRST_FACT: Final = re.compile(r"\{(\w+)")
 def missing_evidence(
     cause: Cause,
     failed: RunResult,
-    passed: RunResult,
+    facts: Mapping[str, Any],
+    user_checkers: Collection[str],
     *,
     has_exact_faults: bool,
     is_neighbour: bool = False,
 ) -> Lack | None:
-    """Return why the run that has `passed` says nothing about `cause`; None if it does.
+    """Return why a run without `cause` says nothing about it; None if it does. That run has these
+    `facts`, and was judged by these `user_checkers`.
 
     `failed` is the reproducer of `cause`. A run that repeats its exact faults needs all of them,
     with their crash points. Random faults differ from seed to seed, which the rate of the cause
     allows for, so one of the same kind is enough. A run `is_neighbour` if one crash was moved.
     """
-    if not _was_evaluated(cause, failed, passed, is_neighbour=is_neighbour):
+    if not _was_evaluated(cause, failed, facts, user_checkers, is_neighbour=is_neighbour):
         return NO_RULE
     if crash := crash_of(failed):  # a fix may prevent that state, so its whole stage must pass
-        return None if crash.stage in passed.facts.get(STAGES_PASSED, ()) else NO_FAULTS
+        return None if crash.stage in facts.get(STAGES_PASSED, ()) else NO_FAULTS
     if has_exact_faults:
-        return None if has_struck_alike(passed.facts, failed.facts) else NO_FAULTS
+        return None if has_struck_alike(facts, failed.facts) else NO_FAULTS
     kinds = struck_kinds(failed.facts)
-    return NO_FAULTS if kinds and kinds.isdisjoint(struck_kinds(passed.facts)) else None
+    return NO_FAULTS if kinds and kinds.isdisjoint(struck_kinds(facts)) else None
 
 
 def has_decided(cause: Cause, failed: RunResult, invalid: RunResult) -> bool:
@@ -75,27 +77,32 @@ def has_decided(cause: Cause, failed: RunResult, invalid: RunResult) -> bool:
 
 
 def _was_evaluated(
-    cause: Cause, failed: RunResult, passed: RunResult, *, is_neighbour: bool
+    cause: Cause,
+    failed: RunResult,
+    facts: Mapping[str, Any],
+    user_checkers: Collection[str],
+    *,
+    is_neighbour: bool,
 ) -> bool:
     """The tick of a rule names the fact that counts its evaluations. For a rule without one, the
     others of its checker stand in, but they may count what only the crash of the failure brings.
     """
-    if cause.checker == Assertions.name and _has_reached(failed, cause):
-        return _has_reached(passed, cause)
+    if cause.checker == Assertions.name and _has_reached(failed.facts, cause, failed.nodes):
+        return _has_reached(facts, cause, failed.nodes)
     checker: Mapping[str, Any] = failed.checkers.get(cause.checker, {})
     ticks = stored_traits(cause.checker, checker).ticks
     own = [tick for tick in ticks if tick.invariant == cause.anomaly]
     ticks = tuple(own) or (() if is_neighbour else ticks)
     counters = [found[1] for tick in ticks if (found := _FIRST_FACT.match(tick.evidence))]
     if counted := [name for name in counters if failed.facts.get(name)]:
-        return any(map(passed.facts.get, counted))
+        return any(map(facts.get, counted))
     if own:  # it has failed without a count, so it only has to exist
-        return all(name in passed.facts for name in counters)
-    return not checker.get("user_defined") or cause.checker in passed.checkers
+        return all(name in facts for name in counters)
+    return not checker.get("user_defined") or cause.checker in user_checkers
 
 
-def _has_reached(run: RunResult, assertion: Cause) -> bool:
+def _has_reached(facts: Mapping[str, Any], assertion: Cause, nodes: list[str]) -> bool:
     return any(
-        count and assertion.anomaly in (message, without_particulars(message, run.nodes))
-        for message, count in run.facts.get("assertions_reached", {}).items()
+        count and assertion.anomaly in (message, without_particulars(message, nodes))
+        for message, count in facts.get("assertions_reached", {}).items()
     )

@@ -23,6 +23,7 @@ from reprise.cluster.systems.secrets_around import kept_variables
 from reprise.cluster.worlds.hosts.namespaces.opened_files import SWITCH
 from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
 from reprise.commands.campaign.bisect.rules import is_rate_measured, mark_of, similar_cause
+from reprise.commands.campaign.judge.fixes import lack_of_invalid_run, other_causes
 from reprise.commands.campaign.judge.goals import Fix, Goals
 from reprise.commands.campaign.judge.run_record import record_of
 from reprise.commands.campaign.judge.verdict import judge
@@ -45,7 +46,11 @@ from reprise.commands.campaign.systems.simulation import simulate_system
 from reprise.harness.errors import HarnessError, RunStuck
 from reprise.harness.records.bisection import Runs
 from reprise.harness.records.failure_cause import Cause, causes_of, fails_for
-from reprise.harness.records.fix_evidence import UNPROVEN, Lack, has_decided, missing_evidence
+from reprise.harness.records.fix_evidence import (
+    MAY_BE_HIDDEN,
+    UNPROVEN,
+    Lack,
+)
 from reprise.harness.records.project import Project
 from reprise.harness.run_result import RunResult
 from reprise.harness.scenario import Scenario
@@ -160,22 +165,19 @@ def count_seed(runs: Runs, seed: Seed, request: Question, failed: RunResult) -> 
     cause, results = request.cause, finished.results
     shown = [one.signature for one in causes_of(results)]
     runs.other_causes += [one for one in shown if one not in (cause.signature, *runs.other_causes)]
-    beside = {one.signature for one in causes_of(failed)} - {cause.signature}
+    fix = Fix(cause, failed, bool(finished.scenario.faults), seed.is_neighbour)
     if fails_for(cause.signature, results, finished.history):
         runs.hits += 1
     elif results.valid is not False:
         runs.add(seed.lack)
         runs.at_neighbours += seed.is_neighbour and seed.lack is None
-    elif shown and {*shown} <= beside and not seed.is_neighbour:
-        # These have not hidden it in the failure either. A neighbour has kept the others untried.
-        is_exact = bool(finished.scenario.faults)
-        lack = missing_evidence(cause, failed, results, has_exact_faults=is_exact)
-        lack = lack if has_decided(cause, failed, results) else UNPROVEN
+    else:
+        lack = lack_of_invalid_run(results, fix)
         runs.add(lack)
         runs.with_other_causes += lack is None
-    else:
-        runs.masked += 1
-        runs.similar = similar_cause(cause, runs.other_causes, [*request.distinct, *beside])
+        if lack == MAY_BE_HIDDEN:
+            distinct = [*request.distinct, *other_causes(fix)]
+            runs.similar = similar_cause(cause, runs.other_causes, distinct)
 
 
 def prepare_world(scenario: Scenario, reach: SshAccess) -> None:

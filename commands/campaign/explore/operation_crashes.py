@@ -9,7 +9,7 @@ from __future__ import annotations
 import math
 import time
 from collections import Counter
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack
 from operator import length_hint
 from pathlib import Path
@@ -44,9 +44,7 @@ from reprise.commands.campaign.explore.causes import find_causes
 from reprise.commands.campaign.explore.checked_states import CheckedStates
 from reprise.commands.campaign.explore.single_node import Recorded, SingleNode
 from reprise.commands.campaign.explore.symptom import Symptom
-from reprise.commands.campaign.judge.goals import Goal, Goals
-from reprise.commands.campaign.judge.run_record import CRASH_STATE, RunRecord
-from reprise.commands.campaign.judge.verdict import judge
+from reprise.commands.campaign.judge.checked_disks import judge_disks
 from reprise.harness.checkers.checker import Valid
 from reprise.harness.checkers.run.disk_control import not_on_disks
 from reprise.harness.checkers.run.disk_differences import refusals_in_words
@@ -185,16 +183,24 @@ def explore_system(
         exploring = _Exploring(CheckedStates(disk, check), recorded, bounds, load=load)
         found = exploring.explore(end_s, folder / "findings", progress)
         refused = loop.wait_for(hosts.hosts["n1"].disk_differences())
-        if found.valid is False and refused:
-            doubt = f"{refusals_in_words({'n1': refused})}, and the findings may follow from that"
-            return msgspec.structs.replace(found, valid="unknown", unknown=[doubt, *found.unknown])
-        if is_on_disk or found.valid is False:
-            return found
-        what = not_on_disks("the node had every acknowledged write")
-        return msgspec.structs.replace(found, valid="unknown", unknown=[what, *found.unknown])
+        return _judged(found, refused, is_on_disk=is_on_disk)
 
     with masking(folder, secrets_of_system(system), (*OF_A_RUN, "findings")) as secrets:
         return BlockingWork().carry_out(work)
+
+
+def _judged(
+    found: OperationCrashes, refused: Sequence[str], *, is_on_disk: bool
+) -> OperationCrashes:
+    """Return `found` with its verdict. The disk has `refused` these calls, unlike ext4."""
+    gaps = found.unknown
+    if not (is_on_disk or found.findings):
+        gaps = [not_on_disks("the node had every acknowledged write"), *gaps]
+    doubt = ""
+    if refused:
+        doubt = f"{refusals_in_words({'n1': refused})}, and the findings may follow from that"
+    verdict = judge_disks(has_failure=bool(found.findings), gaps=gaps, disk_doubt=doubt)
+    return msgspec.structs.replace(found, valid=verdict.valid, unknown=verdict.reasons)
 
 
 class _Exploring:
@@ -213,6 +219,7 @@ class _Exploring:
         findings: Path,
         progress: Callable[[int, int, int], None],
     ) -> OperationCrashes:
+        """Return what was tried and found. It has no verdict yet."""
         checked, disk, bounds = self._checked, self._disk, self._bounds
         only = bounds.only and (bounds.only.operation, bounds.only.number)
         points = [
@@ -242,26 +249,23 @@ class _Exploring:
         done = checked.tried.total()
         late = has_budget and not complete and done != bounds.crashes_max
         what = "single losses" if bounds.power else "kills"
-        rest = Goal(what, CRASH_STATE, if_missing=f"the budget ended before all {what} were tried")
+        gaps = [f"the budget ended before all {what} were tried"] if late else []
         found = self._findings(findings)
         causes = self._causes(findings.parent)
         done = checked.tried.total()  # reducing may have met further failures
         crashes = {crash for crash, _ in self._named.values() if not crash.after}
         counts = Counter(crash.operation for crash in crashes)
-        attempts = [
-            RunRecord(0, number >= len(checked.failures), "", {}, 0.0, state=CRASH_STATE)
-            for number in range(done)
-        ]
-        verdict = judge(Goals(wanted=[rest] if late else []), attempts)
+        if not (done or gaps):
+            gaps = ["no crash state was tried"]
         return OperationCrashes(
-            valid=verdict.valid,
+            valid="unknown",
             operations={kind: counts[kind] for kind in KINDS},  # type: ignore[index]  # they are such
             crashes=done,
             struck=done,
             left_out=left_out,
             start_s=self._start_s,
             findings=found,
-            unknown=[rest.if_missing] if late else [],
+            unknown=gaps,
             tried=dict(checked.tried),
             causes=causes,
             zeros=disk.zeros,

@@ -14,7 +14,8 @@ import msgspec
 
 from reprise.cluster.worlds.time_spent import SPENT, long_wait_words
 from reprise.commands.campaign.judge.fact_sums import summed_facts
-from reprise.commands.campaign.judge.goals import Fix, Goals
+from reprise.commands.campaign.judge.fixes import lack_of_passed_run
+from reprise.commands.campaign.judge.goals import Goals
 from reprise.commands.campaign.judge.run_record import (
     CONTROL,
     COUNTED,
@@ -36,10 +37,7 @@ from reprise.harness.checkers.run.crash_facts import (
     struck_kinds,
 )
 from reprise.harness.checkers.run.cut_off import STUCK_MIN_S
-from reprise.harness.checkers.run.logged_errors import LoggedErrors
-from reprise.harness.records.cluster_states import crash_of
-from reprise.harness.records.fix_evidence import MAY_BE_HIDDEN, UNPROVEN, Lack, missing_evidence
-from reprise.harness.run_result import RunResult
+from reprise.harness.records.fix_evidence import UNPROVEN, Lack
 from reprise.harness.scenario import CRASH_REPLAY
 
 UNKNOWN_SHARE_MAX: Final = 0.01
@@ -89,7 +87,7 @@ def judge(goals: Goals, attempts: Sequence[RunRecord], wall_s: float = 0.0) -> J
     lacks = _what_seeds_lack(goals, seeds, _minutes(budget_s), is_masked=is_masked)
     if reasons := [*lacks, *_unmet(goals, attempts)]:
         return Judgement("unknown", reasons=reasons)
-    evidence = [_lack_of_evidence(one, goals.fix) for one in seeds if one.outcome == "passed"]
+    evidence = [lack_of_passed_run(seed, goals.fix) for seed in seeds if seed.outcome == "passed"]
     lack: Lack | None = None if None in evidence else evidence[0] if evidence else UNPROVEN
     return Judgement(True, thin=_thin(goals, attempts, budget_s, wall_s), lack=lack)
 
@@ -239,29 +237,6 @@ def _seconds_for_all(goals: Goals, covered: Collection[str], wall_s: float) -> f
 
 def _minutes(seconds: float) -> str:
     return f"{ceil(seconds / 60)}m"
-
-
-def _lack_of_evidence(passed: RunRecord, fix: Fix | None) -> Lack | None:
-    """Return why a seed that has passed says nothing about a fix; None if it does."""
-    if not passed.is_complete:
-        return UNPROVEN
-    if fix is None:
-        return None
-    # A line in a log hides nothing, and neither has a cause that the failure had too. An aimed run
-    # has judged that itself.
-    harmless = {one.signature for one in fix.failed.sightings}
-    hiding = {one for one in passed.accepted_causes if one.checker != LoggedErrors.name}
-    if not (hiding <= harmless or crash_of(fix.failed)):
-        return MAY_BE_HIDDEN
-    checkers = {name: {"valid": True} for name in passed.user_checkers}
-    results = RunResult.of({"facts": passed.facts, "checkers": checkers, "nodes": fix.failed.nodes})
-    return missing_evidence(
-        fix.cause,
-        fix.failed,
-        results,
-        has_exact_faults=fix.has_exact_faults,
-        is_neighbour=fix.is_neighbour,
-    )
 
 
 def _makes_up_for(masked: Sequence[RunRecord], valid: Sequence[RunRecord]) -> bool:

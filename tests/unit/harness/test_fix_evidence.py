@@ -16,8 +16,9 @@ def run(facts, checkers=SHOP) -> RunResult:
 
 
 def lack(*, exact=True, **changes):
-    passed = run(FACTS | changes)
-    return missing_evidence(Cause("shop", "paid"), run(FACTS), passed, has_exact_faults=exact)
+    return missing_evidence(
+        Cause("shop", "paid"), run(FACTS), FACTS | changes, (), has_exact_faults=exact
+    )
 
 
 def test_only_the_rule_of_the_cause_must_be_evaluated() -> None:
@@ -36,7 +37,9 @@ def test_exact_faults_need_their_crash_point_and_random_ones_their_kind() -> Non
 def test_a_removed_checker_and_an_assertion_that_was_not_reached_prove_nothing() -> None:
     """Neither has a tick of its own."""
     failed = run({"assertions_reached": {"sorted": 1}}, {"mine": {"user_defined": True}})
-    passed = run({"assertions_reached": {"sorted": 0, "other": 1}}, {})
+    facts = {"assertions_reached": {"sorted": 0, "other": 1}}
     for cause in (Cause("mine", "violation"), Cause("assertions", "sorted")):
-        assert missing_evidence(cause, failed, passed, has_exact_faults=True) == NO_RULE
-        assert missing_evidence(cause, failed, failed, has_exact_faults=True) is None
+        assert missing_evidence(cause, failed, facts, (), has_exact_faults=True) == NO_RULE
+        assert (
+            missing_evidence(cause, failed, failed.facts, ["mine"], has_exact_faults=True) is None
+        )

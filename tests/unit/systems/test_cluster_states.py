@@ -620,4 +620,6 @@ def test_a_recording_is_clean_if_its_stage_took_effect_and_was_tried(
     assert verdict.valid == (is_clean or "unknown")
     failed = RunResult(crash_state=msgspec.to_builtins(order.state.crash))
     passed = RunResult(facts=verdict.facts)
-    assert (missing_evidence(BUG, failed, passed, has_exact_faults=True) is None) == is_clean
+    assert (
+        missing_evidence(BUG, failed, passed.facts, (), has_exact_faults=True) is None
+    ) == is_clean

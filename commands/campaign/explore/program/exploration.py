@@ -47,6 +47,7 @@ from reprise.commands.campaign.explore.program.steps import Steps, words_for
 from reprise.commands.campaign.explore.program.trials import Trial, Trials
 from reprise.commands.campaign.explore.program.workers import Workers
 from reprise.commands.campaign.explore.program.workplace import new_place
+from reprise.commands.campaign.judge.checked_disks import judge_disks
 from reprise.harness.records.crash_causes import (
     FOR_LACK_OF_TIME,
     NO_RECOVERY,
@@ -492,12 +493,13 @@ class Explorer:
         request, result = self._request, self._result
         if self._missed:
             result.left_out.append(f"{self._missed:,} errors of calls that did not come again")
-        fails = not all(cause.accepted for cause in result.causes)
-        refused = [what for what in disk.recording.refused if what in UNLIKE_EXT4]
-        if fails and refused:
-            fails = False
-            doubt = f"Reprise refused {', '.join(refused)}, unlike ext4, which may be the cause"
-            result.unknown.insert(0, doubt)
+        refused = ", ".join(what for what in disk.recording.refused if what in UNLIKE_EXT4)
+        verdict = judge_disks(
+            has_failure=not all(cause.accepted for cause in result.causes),
+            gaps=result.unknown,
+            disk_doubt=refused
+            and f"Reprise refused {refused}, unlike ext4, which may be the cause",
+        )
         lines = [line for cause in result.causes for line in cause.story if line.number]
         if (tools := missing_tools()) and not all(line.source for line in lines):
             result.remarks.append(f"source lines of compiled programs need {tools}")
@@ -507,14 +509,14 @@ class Explorer:
         steps = {name: getattr(request.steps, name) for name in ("prepare", "run", "check")}
         return msgspec.structs.replace(
             result,
-            valid=False if fails else "unknown" if result.unknown else True,
+            valid=verdict.valid,
             states=self._states,
             tried=dict(self._checked.tried + self._tried),
             failures=self._failures,
             disk_rule=request.disk_rule,
             zeros=request.zeros,
             only_kills=request.only_kills,
-            unknown=[*dict.fromkeys(result.unknown)],
+            unknown=verdict.reasons,
             left_out=[*dict.fromkeys(result.left_out)],
             steps={name: masked(words_for(step)) for name, step in steps.items() if step},
             command=masked(request.command),

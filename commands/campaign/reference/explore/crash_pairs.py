@@ -26,8 +26,12 @@ from reprise.cluster.reference.raft.messages import Message
 from reprise.cluster.reference.storage.sim_disk import SimDisk
 from reprise.cluster.worlds.reference.simulator.observed_world import ObservedWorld
 from reprise.cluster.worlds.tape import Tape
+from reprise.commands.campaign.judge.goals import Goal, Goals
+from reprise.commands.campaign.judge.run_record import RunRecord, record_of
+from reprise.commands.campaign.judge.verdict import judge
 from reprise.commands.campaign.reference.plan import make_plan
 from reprise.commands.campaign.reference.simulation import simulate, simulate_plan
+from reprise.harness.checkers.checker import Valid
 from reprise.harness.scenario import At, FaultEntry, Scenario
 
 NODES = 3
@@ -43,6 +47,7 @@ CALM: dict[str, Any] = {
     "duplication_percent": 0,
 }
 """Fixed values for options that a seed would draw; snapshots are frequent."""
+_BOTH_CRASH = "two crashes in one run"
 
 
 class Step(msgspec.Struct, frozen=True):
@@ -67,7 +72,7 @@ class Schedules(msgspec.Struct, frozen=True, kw_only=True):
     tried: int
     struck: dict[int, int]
     """Number of crashes that happened (0, 1, 2) -> number of schedules."""
-    valid: Any
+    valid: Valid
     failed: Scenario | None = None
     failed_number: int = 0
     evidence: tuple[dict[str, Any], ...] = ()
@@ -125,25 +130,24 @@ def explore_crashes(
     schedules = list(_schedules(within))
     struck = {0: 0, 1: 0, 2: 0}
     about: dict[str, Any] = {}
+    records: list[RunRecord] = []
     tried = 0
-    valid: Any = True
     for tried, crashes in enumerate(schedules, 1):
         faults = _faults(crashes)
         crashing = msgspec.structs.replace(short, nemesis=[], faults=faults)
         results = simulate(crashing).results
         hit = sum(results.facts["crash_points_hit"].values())
         struck[hit] += 1
+        covered = (_goal_name(tried), _BOTH_CRASH) if hit == 2 else (_goal_name(tried),)
+        records.append(msgspec.structs.replace(record_of(results), goals=covered))
         progress(tried, len(schedules), struck[2])
         if results.valid is not True:
-            valid = results.valid
             about = {
                 "failed": crashing,
                 "failed_number": tried,
                 "evidence": tuple(results.evidence),
             }
             break
-    if not struck[2]:
-        valid = "unknown" if valid is True else valid
     points = dict.fromkeys(step.point for of_node in within.values() for step in of_node)
     return Schedules(
         nodes=NODES,
@@ -153,9 +157,20 @@ def explore_crashes(
         schedules=len(schedules),
         tried=tried,
         struck=struck,
-        valid=valid,
+        valid=judge(_goals(len(schedules)), records).valid,
         **about,
     )
+
+
+def _goals(schedules: int) -> Goals:
+    """Each schedule must pass, and one of them must have crashed both nodes."""
+    names = [*map(_goal_name, range(1, schedules + 1)), _BOTH_CRASH]
+    wanted = [Goal(name, if_missing=f"{name} has not passed") for name in names]
+    return Goals(wanted=wanted, all_operations=False)
+
+
+def _goal_name(number: int) -> str:
+    return f"schedule {number}"
 
 
 def _steps(short: Scenario, occurrences: int) -> dict[str, list[Step]]:
