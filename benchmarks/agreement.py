@@ -21,7 +21,6 @@ from typing import Any
 import numpy as np
 
 sys.path.insert(0, str(Path(__file__).resolve().parent.parent / "tests" / "support"))
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from call_histories import brute_force, drawn, joined, window_from_any_state
 

@@ -21,8 +21,6 @@ import time
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
-
 from reprise.cluster.reference.bugs.catalogue import CATALOGUE, get
 from reprise.commands.campaign.cross_world.replay import (
     FailureToReproduce,

@@ -27,7 +27,6 @@ from pathlib import Path
 from statistics import fmean, median
 
 ROOT = Path(__file__).resolve().parents[1]
-sys.path.insert(0, str(ROOT))  # so the imports of this checkout must come after it
 
 from reprise.cluster.systems.system import Node, System  # noqa: E402
 from reprise.cluster.worlds.disks.crash_images.image_files import write_image  # noqa: E402

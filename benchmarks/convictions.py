@@ -16,12 +16,9 @@ import json
 import random
 import sys
 import time
-from pathlib import Path
 from typing import Any
 
 import numpy as np
-
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Kind
 from reprise.harness.checkers.linearizable.judge import Judgement, judge

@@ -17,8 +17,6 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[1]))
-
 from reprise.cluster.telling_line import failure_told
 from reprise.harness.checkers.signature import error_and_place, signed_fields, with_place
 

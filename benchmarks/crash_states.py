@@ -78,7 +78,7 @@ def open_store(_, folder):
 COST = """
 import json, pathlib, sys
 checkout, folder, library, given = json.loads(sys.argv[1])
-sys.path[:0] = [checkout, f"{checkout}/benchmarks/crash_libraries"]
+sys.path[:0] = [f"{checkout}/src", checkout, f"{checkout}/benchmarks/crash_libraries"]
 from libraries import Library, explored
 of = (Library(*library), pathlib.Path(folder), 4)
 start_s = explored(*of, check="false {data}").cpu_s

@@ -14,13 +14,9 @@ from __future__ import annotations
 
 import argparse
 import json
-import sys
 import time
 from collections import Counter
-from pathlib import Path
 from typing import Any
-
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from reprise.cluster.reference.node.crash_points import CATALOGUE
 from reprise.commands.campaign.reference.simulation import simulate

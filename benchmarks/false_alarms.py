@@ -13,10 +13,7 @@ import argparse
 import json
 import sys
 import time
-from pathlib import Path
 from typing import Any
-
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from reprise.commands.campaign.search.many_seeds import search
 from reprise.commands.campaign.search.planner import SearchMode

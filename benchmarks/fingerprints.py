@@ -13,24 +13,25 @@ import tempfile
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
-from other_commit import ROOT, checkout_of
+from other_commit import ROOT, checkout_of, program_of, variables_for
 
 APPLICATION = ROOT / "examples/applications/beanstalkd/system.py"
 SIMULATED = ["--world", "sim", "--time-limit", "3"]
-REFERENCE = {"reference cluster": ["registry"]}
+REFERENCE = {"reference cluster": ["registry", "--world", "sim"]}
 SYSTEMS = {
     "Redis": ["set", "--system", "redis", *SIMULATED],
     "application": ["--system", str(APPLICATION), "--nemesis", "episodes", *SIMULATED],
 }
-SEEDS = 10
 
 
 def fingerprint(checkout: Path, arguments: list[str]) -> str:
     """Simulate one seed with the source in `checkout`."""
     with tempfile.TemporaryDirectory() as store:
-        command = [sys.executable, "-m", "reprise.commands.cli", "run", *arguments]
+        command = [*program_of(checkout), "run", *arguments]
         command += ["--store", store, "--json", "--quiet"]
-        run = subprocess.run(command, cwd=checkout, stdout=subprocess.PIPE, check=False)
+        run = subprocess.run(
+            command, env=variables_for(checkout), stdout=subprocess.PIPE, check=False
+        )
     return str(json.loads(run.stdout)["fingerprint"])
 
 
@@ -39,11 +40,12 @@ def main() -> int:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("commit")
     parser.add_argument("--only", default="", help="a pattern for the names of the runs")
+    parser.add_argument("--seeds", type=int, default=10, help="how many of each kind of run")
     options = parser.parse_args()
     runs = {
         f"{name}, seed {seed}": [*arguments, "--seed", str(seed)]
         for name, arguments in (REFERENCE | SYSTEMS).items()
-        for seed in range(SEEDS)
+        for seed in range(options.seeds)
     }
     runs = {name: arguments for name, arguments in runs.items() if re.search(options.only, name)}
     differing = 0

@@ -70,7 +70,7 @@ def night(clone: Path, program: str, store: Path) -> dict[str, Any]:
         store,
     ]
     with store.with_suffix(".txt").open("a") as log:
-        variables = {**os.environ, **({} if program == "store" else {"PYTHONPATH": str(clone)})}
+        variables = {**os.environ, **({} if program == "store" else {"PYTHONPATH": f"{clone}/src"})}
         code = subprocess.call(command, cwd=clone, env=variables, stdout=log, stderr=log)
     folder = max(store.glob("nights/night/2*"))
     # The rates of the new causes are the last thing that the entry measures.

@@ -4,14 +4,13 @@ The two take turns. A time is that of a whole process, with compiled modules.
 """
 
 import argparse
-import os
 import subprocess
 import sys
 from pathlib import Path
 from statistics import median
 
 from first_start import descendants_cpu_s
-from other_commit import ROOT, checkout_of
+from other_commit import ROOT, checkout_of, variables_for
 
 STATEMENTS = ("import reprise", "from reprise import System")
 TIMES = 11
@@ -19,7 +18,7 @@ TIMES = 11
 
 def cpu_s(statement: str, checkout: Path) -> float:
     """Return the processor time of a new Python that carries out `statement` in `checkout`."""
-    environment = {**os.environ, "PYTHONDONTWRITEBYTECODE": ""}
+    environment = {**variables_for(checkout), "PYTHONDONTWRITEBYTECODE": ""}
     before_s = descendants_cpu_s()
     subprocess.run([sys.executable, "-c", statement], cwd=checkout, env=environment, check=True)
     return descendants_cpu_s() - before_s

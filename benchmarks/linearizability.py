@@ -17,12 +17,9 @@ import time
 from collections import deque
 from collections.abc import Callable
 from functools import partial
-from pathlib import Path
 from typing import Any
 
 import numpy as np
-
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Kind
 from reprise.harness.checkers.linearizable.judge import Judgement, judge

@@ -27,8 +27,6 @@ from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
-
 from reprise.harness.check.models import CONVENTIONS
 from reprise.harness.formats import jepsen_edn, jsonl
 from reprise.harness.formats.catalogue import load_columns, load_operations

@@ -96,7 +96,9 @@ def checkout_with(mistake: Mistake | None) -> Iterator[Path]:
         return
     with tempfile.TemporaryDirectory() as folder:
         checkout = Path(folder, "reprise")
-        shutil.copytree(ROOT, checkout, ignore=shutil.ignore_patterns(".*", "store", "tests"))
+        shutil.copytree(
+            ROOT, checkout, symlinks=True, ignore=shutil.ignore_patterns(".*", "store", "tests")
+        )
         file = checkout / "cluster/reference" / mistake.module
         if mistake.right not in file.read_text():
             sys.exit(f"{mistake.module} no longer has the line: {mistake.right}")
@@ -121,7 +123,7 @@ def run_job(checkout: Path, options: list[str]) -> tuple[dict[str, Any], str, fl
                 *options,
             ],
             cwd=checkout,
-            env={**os.environ, "PYTHONPATH": str(checkout)},
+            env={**os.environ, "PYTHONPATH": f"{checkout}/src"},
             capture_output=True,
             text=True,
             check=False,

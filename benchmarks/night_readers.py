@@ -50,7 +50,7 @@ def night(clone: Path, store: Path) -> int:
         "--quiet",
     ]
     with store.with_suffix(".txt").open("w") as log:
-        variables = {**os.environ, "PYTHONPATH": str(clone)}
+        variables = {**os.environ, "PYTHONPATH": f"{clone}/src"}
         return subprocess.call([*command, f"--store={store}"], cwd=clone, env=variables, stdout=log)
 
 

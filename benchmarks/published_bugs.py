@@ -161,7 +161,10 @@ def search(
     release: Path, system: str, bugs: list[str], store: Path, more: list[str]
 ) -> dict[str, str]:
     """Search a release once; return when and in which run each of `bugs` showed."""
-    paths = {"PATH": f"{release / 'bin'}:{os.environ['PATH']}", "PYTHONPATH": f"{ROOT}:{release}"}
+    paths = {
+        "PATH": f"{release / 'bin'}:{os.environ['PATH']}",
+        "PYTHONPATH": f"{ROOT}/src:{release}",
+    }
     command = [
         *(sys.executable, "-P", "-m", "reprise.commands.cli"),
         "search",

@@ -54,7 +54,9 @@ STACKS = {
 
 _REPORTING = """
 import json, os, sys
-sys.path.insert(0, os.environ["CHECKOUT"])
+source = os.environ["CHECKOUT"] + "/src"
+assert os.path.isdir(source), "the commit is older than 0.3"
+sys.path.insert(0, source)
 from reprise.commands.campaign.search.recorder import Recorder
 from reprise.commands.cli.__main__ import main
 from reprise.harness.checkers.run.episode_facts import ENTRIES_DONE

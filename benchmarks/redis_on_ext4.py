@@ -20,8 +20,6 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
 
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
-
 from reprise.cluster.worlds.disks.loop_disk import LoopDisk
 
 REDIS = "redis-server --port 0 --unixsocket socket --appendonly yes --appendfsync always"

@@ -20,7 +20,6 @@ file for each card. ``--answers FILE`` only scores a table such as ``{"120": "no
 import argparse
 import html
 import json
-import os
 import re
 import subprocess
 import sys
@@ -30,7 +29,7 @@ from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 from typing import NamedTuple
 
-from other_commit import ROOT, checkout_of
+from other_commit import ROOT, checkout_of, program_of, variables_for
 from reference_mutants import REFERENCE, Fault, drawn_faults
 
 from reprise.harness.checkers.signature import Cause
@@ -77,9 +76,9 @@ def night(commit: str, faults: Sequence[Fault], file: Path, accepted: Sequence[s
             (checkout / "plan.toml").write_text(PLAN.format(budget_s=20 if accepted else 60))
             (checkout / "known.txt").write_text("".join(f"{line}\n" for line in accepted))
             done = subprocess.run(
-                [sys.executable, "-m", "reprise.commands.cli", "nightly", "plan.toml", "--quiet"],
+                [*program_of(checkout), "nightly", "plan.toml", "--quiet"],
                 cwd=checkout,
-                env={**os.environ, "PYTHONPATH": str(checkout), "PYTHONDONTWRITEBYTECODE": ""},
+                env={**variables_for(checkout), "PYTHONDONTWRITEBYTECODE": ""},
                 capture_output=True,
                 check=False,
             )

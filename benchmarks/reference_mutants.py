@@ -124,7 +124,7 @@ def failure_of(checkout: Path) -> str:
 
     Its two worlds run one by one, to spare the second if the first has failed.
     """
-    environment = {**os.environ, "PYTHONPATH": str(checkout)}
+    environment = {**os.environ, "PYTHONPATH": f"{checkout}/src"}
     run = [
         "timeout",
         str(_TIMEOUT_S),
@@ -162,7 +162,9 @@ def main() -> None:
     survivors = 0
     with tempfile.TemporaryDirectory() as folder:
         checkout = Path(folder, "reprise")
-        shutil.copytree(ROOT, checkout, ignore=shutil.ignore_patterns(".*", "store", "tests"))
+        shutil.copytree(
+            ROOT, checkout, symlinks=True, ignore=shutil.ignore_patterns(".*", "store", "tests")
+        )
         if failure := failure_of(checkout):
             sys.exit(f"the run fails without any fault: {failure}")
         for number in numbers:

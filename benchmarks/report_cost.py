@@ -20,7 +20,6 @@ from statistics import median
 import msgspec
 from other_commit import ROOT, checkout_of
 
-sys.path.insert(0, str(ROOT))
 sys.path.insert(0, str(ROOT / "tests" / "support"))
 
 from browser import Browser, Page
@@ -114,8 +113,7 @@ def write_run(run: RunFolder, name: str) -> None:
 def write_page(checkout: Path, run: Path, page: Path) -> float:
     """Let `checkout` write the report of `run` to `page`, and return its CPU seconds."""
     began_s = os.times().children_user
-    # With -E, PYTHONPATH cannot bring in the packages of another checkout.
-    subprocess.run([sys.executable, "-E", "-c", WRITE_REPORT, run], cwd=checkout, check=True)
+    subprocess.run([sys.executable, "-c", WRITE_REPORT, run], cwd=checkout / "src", check=True)
     shutil.copy(run / "report.html", page)
     return os.times().children_user - began_s
 

@@ -26,14 +26,11 @@ All can be stopped, and go on from what --store has.
 from __future__ import annotations
 
 import argparse
-import sys
 from pathlib import Path
 from statistics import median
 from typing import Any
 
 from recorded_searches import ROOT, recorded_search
-
-sys.path.insert(0, str(ROOT))
 
 from reprise.cluster.systems.catalogue import SHIPPED
 from reprise.commands.campaign.project.systems import load_system

@@ -22,7 +22,7 @@ FIRST_SEED = 901000
 
 def reprise(python: Path, *words: str) -> dict[str, Any]:
     """Run a command of this checkout, and return its results."""
-    command = [str(python), "-m", "reprise.commands.cli", *words, "--quiet", "--json"]
+    command = [str(python), "-P", f"{ROOT}/commands/cli/__main__.py", *words, "--quiet", "--json"]
     done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
     if not done.stdout.strip():
         raise SystemExit(done.stderr)

@@ -36,7 +36,6 @@ import argparse
 import json
 import signal
 import statistics
-import sys
 import time
 from collections import Counter
 from collections.abc import Callable
@@ -45,8 +44,6 @@ from types import FrameType
 from typing import Any
 
 import msgspec
-
-sys.path.insert(0, str(Path(__file__).resolve().parent.parent))
 
 from reprise.cluster.trace import Applied
 from reprise.cluster.worlds.tape import Stream, Tape

@@ -125,7 +125,7 @@ modprobe fuse
 chmod 666 /dev/fuse
 chmod u+s /bin/fusermount3
 
-echo /opt/reprise >/usr/local/lib/python3.11/dist-packages/reprise.pth
+echo /opt/reprise/src >/usr/local/lib/python3.11/dist-packages/reprise.pth
 printf '#!/bin/sh\nexec python3 -P /opt/reprise/commands/cli/__main__.py "$@"\n' >/usr/bin/reprise
 chmod +x /usr/bin/reprise
 

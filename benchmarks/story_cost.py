@@ -6,12 +6,9 @@ A worker's log has 25, 50 and 100 MB, all written between the request and the re
 element. One line in a hundred names the element.
 """
 
-import sys
 import tempfile
 import time
 from pathlib import Path
-
-sys.path.insert(0, str(Path(__file__).parents[1]))
 
 from reprise.cluster.worlds.log_times import LOG, TIMES, LogMarks
 from reprise.harness.history.operation import Operation

@@ -107,7 +107,7 @@ def mutants_of(module: str) -> list[Mutant]:
 def passes(tests: tuple[str, ...], checkout: Path) -> bool:
     """Return whether `tests` pass in `checkout`."""
     command = [sys.executable, "-B", "-m", "pytest", "-x", "--timeout", "120", *tests]
-    environment = {**os.environ, "PYTHONPATH": str(checkout)}
+    environment = {**os.environ, "PYTHONPATH": f"{checkout}/src"}
     done = subprocess.run(command, cwd=checkout, env=environment, capture_output=True, check=False)
     return done.returncode == 0
 
@@ -125,7 +125,7 @@ def main() -> None:
     survivors = 0
     with tempfile.TemporaryDirectory() as folder:
         checkout = Path(folder, "reprise")
-        shutil.copytree(ROOT, checkout, ignore=shutil.ignore_patterns(".*", "store"))
+        shutil.copytree(ROOT, checkout, symlinks=True, ignore=shutil.ignore_patterns(".*", "store"))
         if not passes((*_OF_RUNS, *_OF_SEARCHES), checkout):
             sys.exit("the tests fail without any fault")
         for number in numbers:

@@ -1,7 +1,7 @@
 """All names of ``import reprise``, loaded at once.
 
 Type checkers read this module. Processes that fork runs import it first, so that no run pays for an
-import, and no simulation depends on one. A new name also needs a row in ``reprise.py``.
+import, and no simulation depends on one. A new name also needs a row in `reprise`.
 """
 
 from reprise.child_process import Answer

@@ -24,7 +24,7 @@ from reprise.commands.campaign.run.shared_plan import node_names
 from reprise.commands.campaign.systems.fault_choice import check_faults
 from reprise.commands.campaign.systems.options import OF_RUNS
 from reprise.commands.cli import main
-from reprise.commands.cli.error_handling import COMMANDS
+from reprise.commands.cli.error_handling import COMMANDS, load_command
 from reprise.harness.fault_names import (
     fault_name,
 )
@@ -102,7 +102,7 @@ def leads_somewhere(file: Path, anchor: str) -> bool:
 
 def options_of(words: list[str]) -> set[str]:
     """The options of the command that `words` begin with."""
-    command: click.Command = importlib.import_module(f"reprise.commands.cli.{words[0]}").command
+    command: click.Command = load_command(words[0])
     if isinstance(command, click.Group):
         command = command.commands.get(words[1], command)
     options = {name for one in command.params for name in (*one.opts, *one.secondary_opts)}
@@ -270,9 +270,7 @@ def test_every_option_and_key_is_documented() -> None:
     code = " ".join(re.findall(r"(?ms)^```.*?^```|`[^`\n]+`", manual))
     names = public_keys()
     for name in COMMANDS:
-        names.update(
-            options_without_help(importlib.import_module(f"reprise.commands.cli.{name}").command)
-        )
+        names.update(options_without_help(load_command(name)))
 
     assert sorted(names - {*re.findall(r"[\w-]+", code)}) == []
 
@@ -339,7 +337,7 @@ def test_every_argument_of_a_fault_is_documented() -> None:
 @pytest.mark.parametrize("command", COMMANDS)
 def test_every_command_explains_itself(command: str) -> None:
     """Each command has a help text."""
-    assert importlib.import_module(f"reprise.commands.cli.{command}").command.help
+    assert load_command(command).help
 
 
 def lacking_nemeses(world: str, system: str) -> list[str]:

@@ -61,8 +61,8 @@ try:
         if signal.getsignal(number) is signal.SIG_DFL:
             signal.signal(number, _interrupt)
 
-    if not __package__:
-        sys.path.append(str(Path(__file__).resolve().parents[2] / "src"))
+    if not __package__:  # started by its path, perhaps by a Python that has another Reprise
+        sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "src"))
     from reprise.cluster.long_waits import LAST_RESORTS
     from reprise.cluster.python_path import restore_python_path
     from reprise.commands.cli import main as run_command_line

@@ -68,6 +68,13 @@ _DISK_FULL: Final = frozenset({errno.EDQUOT, errno.ENOSPC})
 _NOT_PERMITTED: Final = frozenset({errno.EACCES, errno.EROFS})
 
 
+def load_command(name: str) -> click.Command:
+    """Import the command `name`, which is one of `COMMANDS`."""
+    module = f"reference.{name}" if name in _OF_REFERENCE_CLUSTER else name
+    command: click.Command = importlib.import_module(f"reprise.commands.cli.{module}").command
+    return command
+
+
 class _Commands(Group):
     """The group of all commands; a command's module is imported on demand."""
 
@@ -77,13 +84,7 @@ class _Commands(Group):
     def get_command(self, ctx: click.Context, cmd_name: str) -> click.Command:
         if cmd_name not in COMMANDS:
             raise unknown_name("command", cmd_name, self.list_commands(ctx))
-        package = (
-            "reprise.commands.cli.reference"
-            if cmd_name in _OF_REFERENCE_CLUSTER
-            else "reprise.commands.cli"
-        )
-        command: click.Command = importlib.import_module(f"{package}.{cmd_name}").command
-        return command
+        return load_command(cmd_name)
 
     def format_commands(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         grouped = {*_MAIN, *_OF_REFERENCE_CLUSTER}

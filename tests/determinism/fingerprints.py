@@ -16,7 +16,7 @@ from pathlib import Path
 
 import msgspec
 
-sys.path.insert(0, str(Path(__file__).resolve().parents[2]))
+sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "src"))
 
 from reprise.commands.campaign.reference.simulation import simulate
 from reprise.harness.history.journal import Journal

@@ -9,14 +9,13 @@ import sys
 from pathlib import Path
 
 import pytest
+from checkout_copy import copy_source
 
 from reprise.harness.store import Store
 from reprise.reports.index_page import write_index
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
-ROOT = Path(__file__).parents[2]
-PACKAGES = ("cluster", "commands", "harness", "nemesis", "reports", "workloads")
 SCENARIO = """
 workload = "set"
 nodes = 3
@@ -46,7 +45,7 @@ def reprise(copy, *words):
     done = subprocess.run(
         [sys.executable, "-P", "-m", "reprise.commands.cli", *words, "--json", "--quiet"],
         cwd=copy,
-        env={**os.environ, "PYTHONPATH": str(copy)},
+        env={**os.environ, "PYTHONPATH": f"{copy}/src"},
         capture_output=True,
         text=True,
         check=False,
@@ -62,9 +61,7 @@ def git(copy, *words):
 def failure(tmp_path_factory):
     """The copy, and a run of its last commit."""
     copy, store = tmp_path_factory.mktemp("copy"), tmp_path_factory.mktemp("store")
-    for package in PACKAGES:
-        shutil.copytree(ROOT / package, copy / package)
-    shutil.copy(ROOT / "reprise", copy)
+    copy_source(copy)
     subprocess.run(["sh", "-ec", HISTORY], cwd=copy, check=True)
     (store / "restart.toml").write_text(SCENARIO)
     code, summary = reprise(copy, "run", "--scenario", store / "restart.toml", "--store", store)
@@ -111,7 +108,7 @@ def test_a_commit_of_another_harness_runs_in_that_and_a_broken_one_is_skipped(fa
 def test_a_reprise_without_its_repository_says_so(failure, tmp_path):
     """The repository around the current folder is not taken for it."""
     copy, summary = failure
-    shutil.copytree(copy, tmp_path / "copy", ignore=shutil.ignore_patterns(".git"))
+    shutil.copytree(copy, tmp_path / "copy", symlinks=True, ignore=shutil.ignore_patterns(".git"))
     git(tmp_path, "init", "-q")
 
     code, line = reprise(tmp_path / "copy", "bisect", summary["run"], "--good", "HEAD~1")

@@ -12,15 +12,15 @@ import time
 from pathlib import Path
 
 import pytest
-from reprise_pytest import Chaos
 
 import reprise
+from reprise.pytest_plugin import Chaos
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 ROOT = Path(__file__).parents[2]
 WITHOUT_ROOT = [] if os.geteuid() else ["unshare", "--user", "--map-user=1000", "--map-group=1000"]
-PYTEST = [sys.executable, "-m", "pytest", "-p", "reprise_pytest"]
+PYTEST = [sys.executable, "-m", "pytest", "-p", "reprise"]
 
 TESTS = """
 import sys
@@ -29,7 +29,7 @@ import cluster, commands, harness, reports
 def test_my_database(chaos):
     result = chaos.run("register", system="mydb.py", nemesis=["none"], time_limit_s=1)
     assert result.data["seed"] == 5 and result.report.exists()
-    assert [name for name in sys.modules if name.startswith(("workloads", "harness."))] == []
+    assert "reprise.harness" not in sys.modules
 """
 
 SLOW_SETUP = """[system]

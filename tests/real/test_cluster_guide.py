@@ -12,19 +12,18 @@ from pathlib import Path
 
 import page_commands
 import pytest
+from checkout_copy import copy_source
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("pages")]
 
 ROOT = Path(__file__).parents[2]
 GUIDE = ROOT / "docs" / "work-on-the-cluster.md"
-PACKAGES = ("cluster", "commands", "harness", "nemesis", "reports", "workloads")
 AUTHOR = {"NAME": "team", "EMAIL": "team@localhost"}
 
 
 def test_the_guide_goes_from_the_planted_commit_to_its_fix(tmp_path):
     """Only the script is another: it starts this Python, and installs nothing."""
-    for package in PACKAGES:
-        shutil.copytree(ROOT / package, tmp_path / package)
+    source = copy_source(tmp_path)
     shutil.copy(ROOT / ".gitignore", tmp_path)
     (tmp_path / "reprise").write_text(
         f'#!/bin/sh\nexec "{sys.executable}" -m reprise.commands.cli "$@"\n'
@@ -37,7 +36,7 @@ def test_the_guide_goes_from_the_planted_commit_to_its_fix(tmp_path):
         return subprocess.run(
             ["sh", "-c", command],
             cwd=tmp_path,
-            env={**os.environ, **people, "PYTHONPATH": str(tmp_path)},
+            env={**os.environ, **people, "PYTHONPATH": str(source)},
             input="quit\n",
             capture_output=True,
             text=True,

@@ -71,7 +71,7 @@ class Clone(UserFolder):
         names = output_of("git", "-C", ROOT, "ls-files", "-co", "--exclude-standard").splitlines()
         for name in filter(lambda name: (ROOT / name).exists(), names):
             (folder / name).parent.mkdir(parents=True, exist_ok=True)
-            shutil.copy(ROOT / name, folder / name)
+            shutil.copy(ROOT / name, folder / name, follow_symlinks=False)
         services = {name: {"image": image} for name, image in IMAGES.items()}
         (folder / "docker-compose.override.yml").write_text(json.dumps({"services": services}))
         (folder / ".env").write_text(f"REPRISE_BASE_IMAGE={base()}\nCOMPOSE_PROJECT_NAME={PROJECT}")

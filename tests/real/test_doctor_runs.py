@@ -52,7 +52,7 @@ def start_doctor(folder: Path) -> subprocess.Popen[bytes]:
     return subprocess.Popen(
         [sys.executable, "-m", "reprise.commands.cli", "doctor", "--json"],
         cwd=folder,
-        env={**os.environ, **folders, "PYTHONPATH": str(ROOT)},
+        env={**os.environ, **folders, "PYTHONPATH": f"{ROOT}/src"},
         stdout=subprocess.PIPE,
     )
 

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import importlib
 import mmap
 import os
 import re
@@ -359,10 +358,7 @@ def test_a_check_that_hangs_has_failed(explore, monkeypatch):
 
 
 def test_without_namespaces_one_core_does_the_work(explore, monkeypatch):
-    """The verdict is the same, and says so. A module under an old name is one of ours, so the
-    exploration keeps those that are loaded, with this patch.
-    """
-    importlib.import_module("harness.judges")
+    """The verdict is the same, and says so."""
     monkeypatch.setattr(workers, "_can_be_private", lambda _: False)
 
     found = explore(*log_program())
@@ -498,7 +494,7 @@ def test_a_worker_that_is_ended_while_it_starts_a_step_kills_that_step(tmp_path,
 
 USERS_TEST = """
 import os
-from reprise.commands import WORD
+from commands import WORD
 
 def run(data):
     (data / "db").write_text(WORD)

@@ -345,7 +345,7 @@ def test_what_a_killed_harness_left_is_repaired(lab: NamespaceLab, tmp_path: Pat
     killed = subprocess.run(
         [sys.executable, "-c", KILLED, str(tmp_path), lab.hub, *words],
         check=False,
-        env={**os.environ, "PYTHONPATH": str(ROOT)},
+        env={**os.environ, "PYTHONPATH": f"{ROOT}/src"},
     )
     assert killed.returncode == -9
     assert rules_of(lab) != before

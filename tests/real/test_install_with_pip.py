@@ -25,7 +25,9 @@ def test_pip_installs_the_package_from_a_repository(tmp_path: Path) -> None:
     """
     [typed] = re.findall(r"`(pip install .*?)`", (ROOT / "docs" / "install.md").read_text())
     source = tmp_path / "source"
-    shutil.copytree(ROOT, source, ignore=shutil.ignore_patterns(".*", "__pycache__", "store"))
+    shutil.copytree(
+        ROOT, source, symlinks=True, ignore=shutil.ignore_patterns(".*", "__pycache__", "store")
+    )
     git = ["git", "-c", "user.name=test", "-c", "user.email=test@localhost"]
     for words in (["init"], ["add", "."], ["commit", "-m", "all"]):
         subprocess.run([*git, *words], cwd=source, check=True, capture_output=True)

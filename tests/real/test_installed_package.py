@@ -9,6 +9,7 @@ import subprocess
 import sys
 import sysconfig
 import venv
+import zipfile
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -19,14 +20,6 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]
 ROOT = Path(__file__).parents[2]
 PIP = [sys.executable, "-m", "pip", "--disable-pip-version-check", "--quiet"]
 NAMES = ("cluster", "commands", "harness", "nemesis", "reports", "workloads")
-BOTH = """
-import cluster
-assert cluster.STRANGER
-try:
-    import reprise
-except ImportError as error:
-    print(error)
-"""
 
 
 def run(*command: object, folder: Path) -> str:
@@ -131,8 +124,7 @@ import harness
 
 def test_passes(chaos):
     assert chaos.run("set", seed=1)
-    ours = ("cluster", "commands", "harness.")
-    assert [name for name in sys.modules if name.startswith(ours)] == []
+    assert "reprise.harness" not in sys.modules
 
 def test_fails(chaos):
     chaos.search("registry", compat="original", seeds=20, jobs=1)
@@ -169,7 +161,7 @@ def test_the_examples_come_with_the_package(installation: Path, tmp_path: Path) 
 
 
 def test_the_api_is_imported_from_the_package(installation: Path) -> None:
-    """``import reprise`` works where nothing else named `cluster` was imported."""
+    """It needs no checkout."""
     python = installation / "venv" / "bin" / "python"
 
     assert "'read'" in run(
@@ -180,12 +172,14 @@ def test_the_api_is_imported_from_the_package(installation: Path) -> None:
     )
 
 
-def test_two_packages_named_cluster_in_one_process_are_explained(installation: Path) -> None:
-    """The error names the other package and says what to do."""
-    output = run(installation / "venv" / "bin" / "python", "-c", BOTH, folder=installation)
+def test_the_wheel_has_one_import_name(installation: Path) -> None:
+    """It has no ``.pth`` file, and all modules that stand beside the links in the checkout."""
+    [wheel] = installation.glob("*.whl")
+    with zipfile.ZipFile(wheel) as archive:
+        files = {name for name in archive.namelist() if ".dist-info/" not in name}
 
-    assert "this process has imported" in output
-    assert "use separate processes" in output
+    assert {name.partition("/")[0] for name in files} == {"reprise"}
+    assert {f"reprise/{file.name}" for file in ROOT.glob("src/reprise/*.py")} < files
 
 
 @pytest.fixture
@@ -199,85 +193,38 @@ def python(installation: Path) -> Iterator[Path]:
 
 @pytest.fixture
 def project(tmp_path: Path) -> Path:
-    """A project with a folder of each of our names, none with ``__init__.py``."""
+    """A project with a folder of each of the names of our subpackages."""
     for name in NAMES:
-        (tmp_path / name / "store").mkdir(parents=True)
+        (tmp_path / name).mkdir()
+        (tmp_path / name / "__init__.py").touch()
         (tmp_path / name / "monthly.py").write_text("TOTAL = 7\n")
     return tmp_path
 
 
 THEIRS = "; ".join(f"import {name}.monthly; assert {name}.monthly.TOTAL == 7" for name in NAMES)
-OLD = "from reprise.harness.store import Store; import cluster.raft.core, reports.page"
+API = "import reprise; reprise.Result, reprise.System, reprise.load_nights"
 
 
-@pytest.mark.parametrize(
-    "code",
-    [
-        f"{THEIRS}; assert len(commands.__path__) == 1 and commands.__file__ is None",
-        f"{THEIRS}; import reprise; {THEIRS}",
-        f"import reprise; {THEIRS}",
-        f"{OLD}; {THEIRS}",
-        "import cluster.raft.core",
-    ],
-    ids=["alone", "before reprise", "after reprise", "after old imports", "a moved package"],
-)
-def test_folders_without_init_stay_importable(python: Path, project: Path, code: str) -> None:
-    """A program that does not ask for Reprise sees nothing of it; one that does gets both."""
+@pytest.mark.parametrize("code", [f"{THEIRS}; {API}", f"{API}; {THEIRS}"], ids=["first", "later"])
+def test_a_project_imports_its_own_packages_beside_reprise(python, project, code) -> None:
+    """They have the names of our subpackages."""
     run(python, "-c", code, folder=project)
 
 
-@pytest.mark.parametrize(
-    ("file", "statement"),
-    [
-        ("reports/__init__.py", "import reports"),
-        ("reports/__init__.py", "from reprise.reports import TOTAL"),
-        ("reports/__init__.py", "from reports.monthly import TOTAL"),
-        ("reports/__init__.py", "from reprise.reports import page"),
-        ("commands.py", "import commands"),
-        ("src/nemesis.py", "import sys; sys.path.append('src'); import nemesis"),
-    ],
-)
-def test_a_package_of_the_project_is_not_hidden_in_silence(python, tmp_path, file, statement):
-    """The error comes only when the program asks for it. Reprise and old imports go on working."""
-    (tmp_path / file).parent.mkdir(exist_ok=True)
-    for name in (file, Path(file).with_name("monthly.py")):
-        (tmp_path / name).write_text("TOTAL = page = 7\n")
-    code = f"import reprise; reprise.Result; {OLD}\ntry: {statement}\n"
+def test_the_import_system_is_left_alone(python: Path, project: Path) -> None:
+    """Neither the installation nor the import adds a hook."""
+    hooks = "print(builtins.__import__, len(sys.meta_path), len(sys.path_hooks))"
+    plain = run(python, "-S", "-c", f"import builtins, sys; {hooks}", folder=project)
 
-    output = run(python, "-c", code + "except ImportError as error: print(error)", folder=tmp_path)
-
-    assert f"cannot import both that and {tmp_path / file}; use the fixture" in output
+    assert run(python, "-c", f"import builtins, sys; {API}; {hooks}", folder=project) == plain
 
 
-def test_the_warning_of_a_module_still_names_its_importer(python: Path, tmp_path: Path) -> None:
-    """Otherwise Python would hide it, and filters by module would miss it."""
-    (tmp_path / "old.py").write_text("import warnings; warnings.warn('old', stacklevel=2)")
-    code = "import reprise, warnings; warnings.showwarning = lambda *a: print(a[2]); import old"
+@pytest.mark.long("installations")
+def test_the_main_job_passes_in_such_a_project(python: Path, project: Path) -> None:
+    """Its packages are in the current folder and on the PYTHONPATH."""
+    words = ["env", f"PYTHONPATH={project}", python.with_name("reprise"), "run", "--quiet"]
 
-    assert run(python, "-c", code, folder=tmp_path) == "<string>\n"
-
-
-def test_old_imports_work_beside_folders_of_data(python: Path, tmp_path: Path) -> None:
-    """They need no ``import reprise`` before them."""
-    for name in ("reports/results", "cluster"):
-        (tmp_path / name).mkdir(parents=True)
-
-    run(python, "-c", f"{OLD}; import reprise", folder=tmp_path)
-
-
-def test_a_package_later_on_the_path_is_not_hidden(python: Path, project: Path) -> None:
-    """That is where a project is that was installed for editing."""
-    (project / "reports" / "__init__.py").touch()
-
-    run(python, "-P", "-c", f"import sys; sys.path.append('.'); {THEIRS}", folder=project)
-
-
-def test_a_module_with_the_name_of_one_of_ours_is_the_projects(python: Path, project: Path) -> None:
-    """Reprise then refuses to be imported, and names the file."""
-    (project / "reports" / "page.py").write_text("STRANGER = True\n")
-    output = run(python, "-c", BOTH.replace("cluster", "reprise.reports.page"), folder=project)
-
-    assert f"has imported {project}/reports/page.py" in output
+    assert run(*words, folder=project).count("✓") == 5
 
 
 @pytest.mark.long("installations")
@@ -295,7 +242,7 @@ def test_a_simulated_node_imports_its_own_folders(python: Path, project: Path) -
 
 @pytest.mark.long("installations")
 def test_a_type_checker_sees_our_types_and_the_projects(python: Path, project: Path) -> None:
-    """It runs no import hook, and finds the packages by the path alone."""
+    """The package is marked as typed."""
     code = "from reprise.cluster.node_names import service_of; from reports.monthly import TOTAL; "
     code += "reveal_type((service_of('n1'), TOTAL))"
     output = run(python, "-m", "mypy", "-c", code, folder=project)

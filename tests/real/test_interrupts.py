@@ -158,7 +158,7 @@ def test_one_ctrl_c_ends_a_run_and_leaves_nothing(tmp_path, require, processes, 
             stderr=file,
             env={
                 **os.environ,
-                "PYTHONPATH": str(ROOT),
+                "PYTHONPATH": f"{ROOT}/src",
                 "TMPDIR": str(tmp_path / "tmp"),
                 "REPRISE_RUNTIME_DIR": str(tmp_path / "runtime"),
             },

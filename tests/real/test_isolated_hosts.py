@@ -463,7 +463,7 @@ def test_nothing_outlives_a_killed_harness(tmp_path: Path, prefix: list[str]) ->
     """
     killed = subprocess.run(
         [*prefix, sys.executable, "-c", KILLED, str(tmp_path)],
-        env={**os.environ, "PYTHONPATH": ROOT},
+        env={**os.environ, "PYTHONPATH": f"{ROOT}/src"},
         stdout=subprocess.PIPE,
         text=True,
         check=False,

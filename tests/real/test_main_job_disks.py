@@ -1,18 +1,14 @@
 """Real nodes of the main job are observed by mounted disks, or the ticks say that they were not."""
 
 import os
-import shutil
 import subprocess
 import sys
-from pathlib import Path
 
 import pytest
-
-from reprise import cluster
+from checkout_copy import copy_source
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
-ROOT = Path(cluster.__file__).parents[1]
 SCENARIO = """
 workload = "registry"
 world = "local"
@@ -43,10 +39,10 @@ if "reprise.cluster.worlds.disks.mounted" in sys.orig_argv:
 
 
 def run(folder, **variables):
-    """Run `SCENARIO` with the package `cluster` of `folder`, if it has one."""
+    """Run `SCENARIO` with the copy of Reprise in `folder`, if it has one."""
     (folder / "replay.toml").write_text(SCENARIO)
     command = [sys.executable, "-m", "reprise.commands.cli", "run", "--scenario", "replay.toml"]
-    environment = {**os.environ, **variables, "PYTHONPATH": f"{folder}:{ROOT}"}
+    environment = {**os.environ, **variables, "PYTHONPATH": f"{folder}:{folder}/src"}
     done = subprocess.run(
         command, cwd=folder, env=environment, capture_output=True, text=True, check=False
     )
@@ -80,7 +76,8 @@ def test_with_mounted_disks_nothing_is_taken_on_trust(tmp_path, require):
 def test_a_node_that_reports_wrongly_is_caught(*, module, right, wrong, finding, tmp_path, require):
     """The fault is planted in a copy of the source, below all that the node counts."""
     require("fuse", "observes the nodes")
-    file = shutil.copytree(ROOT / "cluster", tmp_path / "cluster") / "reference" / module
+    copy_source(tmp_path)
+    file = tmp_path / "cluster/reference" / module
     file.write_text(file.read_text().replace(right, wrong))
 
     code, output = run(tmp_path)

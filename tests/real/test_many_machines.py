@@ -22,6 +22,7 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from checkout_copy import copy_source
 
 from reprise.commands.campaign.search.dask_pool import dask_pool
 from reprise.commands.cli import main
@@ -31,7 +32,6 @@ from reprise.harness.scenario import Scenario
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 ROOT = Path(__file__).parents[2]
-PACKAGES = ("cluster", "commands", "harness", "nemesis", "reports", "workloads")
 TIMEOUT_S = 120.0
 """How long anything may take on a busy machine."""
 
@@ -76,7 +76,7 @@ class Machines:
                     "127.0.0.1",
                 ],
                 cwd=self._folder,
-                env={**os.environ, "PYTHONPATH": str(code), "TMPDIR": str(self._folder)},
+                env={**os.environ, "PYTHONPATH": f"{code}/src", "TMPDIR": str(self._folder)},
                 stderr=file,
             )
         self._stack.callback(process.wait)
@@ -92,8 +92,7 @@ class Machines:
 @pytest.fixture(scope="module")
 def _scheduler(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Machines]:
     folder = tmp_path_factory.mktemp("machines")
-    for package in PACKAGES:
-        shutil.copytree(ROOT / package, folder / "other" / package)
+    copy_source(folder / "other")
     with (folder / "other" / "harness" / "version.py").open("a") as file:
         file.write("# changed\n")
     with ExitStack() as stack:
@@ -118,7 +117,7 @@ def reprise(folder: Path, *arguments: str) -> subprocess.Popen[str]:
     return subprocess.Popen(
         [sys.executable, "-P", "-m", "reprise.commands.cli", *arguments],
         cwd=folder,
-        env={**os.environ, "PYTHONPATH": str(ROOT)},
+        env={**os.environ, "PYTHONPATH": f"{ROOT}/src"},
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         text=True,

@@ -11,11 +11,10 @@ from urllib.parse import unquote, urlparse
 
 import pytest
 from browser import Browser
+from checkout_copy import copy_source
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
-ROOT = Path(__file__).parents[2]
-PACKAGES = ("cluster", "commands", "harness", "nemesis", "reports", "workloads")
 PLAN = """
 name = "cluster"
 shrink = "0s"
@@ -38,7 +37,7 @@ CHANGES = """
 
 
 def reprise(copy, *words, **more):
-    variables = {**os.environ, "PYTHONPATH": str(copy), "DB_PASSWORD": "hunter2hunter2"}
+    variables = {**os.environ, "PYTHONPATH": f"{copy}/src", "DB_PASSWORD": "hunter2hunter2"}
     command = [sys.executable, "-P", "-m", "reprise.commands.cli", *words]
     return subprocess.run(command, cwd=copy, env=variables, text=True, check=False, **more)
 
@@ -50,9 +49,7 @@ def night(copy, store):
 def test_a_night_names_the_guarantee_the_commits_and_the_line_that_ran(tmp_path, require):
     """A rule of Raft breaks first. The pages are read in a copy, after the code is gone."""
     copy, store = tmp_path / "copy", tmp_path / "store"
-    for package in PACKAGES:
-        shutil.copytree(ROOT / package, copy / package)
-    shutil.copy(ROOT / "reprise", copy)
+    copy_source(copy)
     (copy / "plan.toml").write_text(PLAN)
     (copy / ".gitignore").write_text("__pycache__\n")
     subprocess.run(["sh", "-ec", f"{COMMIT} git init -q; commit Good"], cwd=copy, check=True)

@@ -35,7 +35,7 @@ from tests.real.test_tutorial import is_printed
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("pages")]
 
 REPRISE = [sys.executable, "-P", str(ROOT / "commands" / "cli" / "__main__.py")]
-PYTEST = [sys.executable, "-m", "pytest", "-p", "reprise_pytest"]
+PYTEST = [sys.executable, "-m", "pytest", "-p", "reprise"]
 HISTORIES = {
     "history.edn": "elle/write-skew.edn",
     "a.edn": "elle/in-order.edn",

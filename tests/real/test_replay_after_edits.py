@@ -218,7 +218,7 @@ def test_a_simulated_system_imports_what_pytest_can(project) -> None:
         "chaos.run('set', system='chaos/lossy.py', world='sim', nemesis=['none'], time_limit_s=1)"
     )
     (project / "test_it.py").write_text(f"def test_it(chaos):\n    {call}\n")
-    words = [sys.executable, "-m", "pytest", "-p", "reprise_pytest", "test_it.py"]
+    words = [sys.executable, "-m", "pytest", "-p", "reprise", "test_it.py"]
 
     done = subprocess.run(words, cwd=project, capture_output=True, text=True, check=False)
 

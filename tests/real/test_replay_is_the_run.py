@@ -11,11 +11,12 @@ from pathlib import Path
 
 import pytest
 from beside_linux import TOOLS, check_on_both, printed
+from checkout_copy import copy_source
 from lossy_project import OPTIONS, write_project
 from simulator_lab import output, python, simulated, start
 
+from reprise.cluster.python_path import ROOT
 from reprise.cluster.worlds.hosts.simulator.moved_folders import Move, renamed
-from reprise.commands.campaign.project.files import OUR_PARTS, REPRISE
 from reprise.commands.campaign.systems.simulation import simulate_system
 from reprise.harness.scenario import Scenario
 
@@ -26,9 +27,9 @@ def installed(folder: Path) -> list[Path | str]:
     """Make a checkout with a virtual environment, and return its command."""
     venv.create(folder / "env", symlinks=True)
     [packages] = folder.glob("env/lib/*/site-packages")
-    (packages / "all.pth").write_text("\n".join([str(folder), *site.getsitepackages()]))
-    for name in OUR_PARTS:
-        subprocess.run(["cp", "-a", REPRISE / name, folder], check=True)
+    (packages / "all.pth").write_text(
+        "\n".join([str(copy_source(folder)), *site.getsitepackages()])
+    )
     return [folder / "env/bin/python", "-P", folder / "commands/cli/__main__.py"]
 
 
@@ -47,7 +48,7 @@ def test_a_run_replays_from_another_folder_checkout_and_environment(tmp_path: Pa
     copy = shutil.copytree(old / "project", tmp_path / "a longer name")
 
     def replay(*words: Path | str) -> str:
-        command = [sys.executable, "-P", REPRISE / "commands/cli/__main__.py", "replay", *words]
+        command = [sys.executable, "-P", ROOT / "commands/cli/__main__.py", "replay", *words]
         return subprocess.run(command, stdout=subprocess.PIPE, text=True, check=False).stdout
 
     server.write_text("raise SystemExit(3)")

@@ -46,7 +46,7 @@ class Agent:
             stdout=subprocess.PIPE,
             env={
                 **os.environ,
-                "PYTHONPATH": str(ROOT),
+                "PYTHONPATH": f"{ROOT}/src",
                 "HOME": str(home),
                 "TMPDIR": str(home),
                 "REPRISE_RUNTIME_DIR": str(home),

@@ -199,7 +199,7 @@ def test_a_harness_that_ends_in_the_middle_leaves_no_fault(
         [sys.executable, "-c", HARNESS, str(tmp_path / "run"), reach],
         stdout=subprocess.PIPE,
         stderr=subprocess.DEVNULL,
-        env={**os.environ, "PYTHONPATH": str(ROOT)},
+        env={**os.environ, "PYTHONPATH": f"{ROOT}/src"},
         start_new_session=True,
     )
     assert harness.stdout is not None

@@ -38,8 +38,8 @@ def test_the_plug_in_leaves_out_the_stores_of_earlier_releases(project):
     (test,) = project.glob("runs-620d250/set-redis/*/shrunk/test_shrunk.py")
     Store(project / "runs-620d250").point_latest_at(test.parents[1])
 
-    assert collected("-p", "reprise_pytest") == ["test_own.py"]
-    assert collected("-p", "reprise_pytest", test) == ["test_shrunk.py"]
+    assert collected("-p", "reprise") == ["test_own.py"]
+    assert collected("-p", "reprise", test) == ["test_shrunk.py"]
 
 
 def test_new_runs_are_left_out_without_the_plug_in(project):

@@ -32,7 +32,7 @@ def run(folder: Path, words: list[str], exit_code: int = 0) -> str:
         text=True,
         timeout=120,
         check=False,
-        env={**os.environ, "PYTHONPATH": str(ROOT)},
+        env={**os.environ, "PYTHONPATH": f"{ROOT}/src"},
     )
     assert done.returncode == exit_code, done.stdout
     assert TRACEBACK not in done.stdout
@@ -92,5 +92,5 @@ def test_each_chapter_of_the_tutorial_does_what_it_says(
     carry_out(tmp_path, CHAPTERS[number], runs=True)
 
     for program in re.findall(r"^```python (test_\w+\.py)$", CHAPTERS[number], re.MULTILINE):
-        words = [sys.executable, "-m", "pytest", "-p", "reprise_pytest", program]
+        words = [sys.executable, "-m", "pytest", "-p", "reprise", program]
         assert " 1 passed in " in run(tmp_path, words)

@@ -84,7 +84,7 @@ class User:
                 *(sys.executable, "-P", *map(str, words)),
             ],
             cwd=folder or self.project,
-            env={"PATH": os.defpath, "HOME": str(self.home), "PYTHONPATH": str(ROOT)},
+            env={"PATH": os.defpath, "HOME": str(self.home), "PYTHONPATH": f"{ROOT}/src"},
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,
             text=True,

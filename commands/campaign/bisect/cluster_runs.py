@@ -180,8 +180,7 @@ def _in_own_harness(
     main = Path(request.root, "commands/cli/__main__.py")
     if not main.is_file():
         raise RunFailed("it has no commands/cli")
-    # Before this release's own, wherever the commit has its packages.
-    python_path = os.pathsep.join([f"{request.root}/src", request.root])
+    python_path = os.pathsep.join([f"{request.root}/src", request.root])  # since and before 0.3
     with tempfile.TemporaryDirectory(dir=folder) as store:
         file = Path(store, "scenario.toml")
         file.write_text(dump_scenario(scenario), encoding="utf-8")

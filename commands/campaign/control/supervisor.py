@@ -36,7 +36,7 @@ from reprise.commands.campaign.control.request import (
 )
 from reprise.commands.campaign.run.cleanup import clean_up_killed_runs
 
-_REPRISE: Final = "import sys, reprise_command; sys.exit(reprise_command.main())"
+_REPRISE: Final = "import sys; from reprise.commands.cli.__main__ import main; sys.exit(main())"
 _ABANDONED_S: Final = 60
 """How long a command may take to end after the one outside was killed."""
 _INTERRUPTED, _INTERNAL = 130, 255

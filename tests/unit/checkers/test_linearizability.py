@@ -2,7 +2,6 @@
 
 import pytest
 from checker_traces import history, invariants, only
-from reprise.harness.check.first_release import MODELS, calls_by_key, search
 
 from reprise.harness.check.run_checker import Linearizability
 
@@ -291,17 +290,6 @@ def test_a_list_that_appends_do_not_explain_is_invalid(read):
         f"2 ok read [1,{read}]",
     )
     assert judged(*lines, model="append").valid is False
-
-
-def test_the_search_of_the_first_release_still_answers():
-    """Its names judge the calls of a key as before."""
-    for name, lines, valid in (
-        ("register", VALID["the same value twice"], True),
-        ("register", INVALID["a lost write"], False),
-        ("append", ("0 invoke append [1,2]", "0 ok append [1,2]"), True),
-    ):
-        (calls,) = calls_by_key(history(*lines)).values()
-        assert search(MODELS[name](calls), 1000).valid is valid
 
 
 def sequential(count):

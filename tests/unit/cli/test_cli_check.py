@@ -268,8 +268,8 @@ def test_documentation_names_every_model(model: str) -> None:
 def test_simulation_needs_no_columns() -> None:
     """Everything that a simulated run loads does without numpy."""
     script = (
-        "import sys\nimport commands.campaign.search.job, commands.campaign.reference.simulation, "
-        "reprise.workloads.catalogue\n"
+        "import sys\nimport reprise.commands.campaign.search.job, "
+        "reprise.commands.campaign.reference.simulation, reprise.workloads.catalogue\n"
         "assert 'numpy' not in sys.modules"
     )
 

@@ -203,9 +203,7 @@ def test_a_stored_command_starts_the_control_container_again(monkeypatch) -> Non
 @pytest.mark.slow
 def test_the_image_gets_the_checkout_as_a_package() -> None:
     """A dependency of an extra keeps its own condition."""
-    assert {"reprise.pth", "reprise/api.py", "reprise/packages/cluster/image/Dockerfile"} < {
-        *program_files()
-    }
+    assert {"reprise/__init__.py", "reprise/cluster/image/Dockerfile"} < {*program_files()}
     assert b"!= 'x86_64')) and extra == 'systems'\n" in b"".join(library_files().values())
 
 

@@ -12,7 +12,6 @@ from pathlib import Path
 import pytest
 
 import reprise
-from reprise import reports
 from reprise.commands.campaign import extras
 from reprise.commands.campaign.nightly.plan import PlanContext, load_plan
 from reprise.commands.campaign.project import extensions
@@ -167,7 +166,6 @@ def test_a_stored_run_brings_the_folders_of_its_project(tmp_path, monkeypatch) -
     run = RunFolder(tmp_path)
     run.write_scenario('workload = "set"\n')
     monkeypatch.setattr(sys, "path", sys.path[:])
-    monkeypatch.setattr(reports, "__path__", reports.__path__[:])
     monkeypatch.setattr(extensions, "_PROJECT", [str(tmp_path)])
     extensions.keep_files(run)
     extensions._PROJECT.clear()

@@ -1,18 +1,17 @@
 """What the help shows first, and how `run` and `search` point to each other."""
 
 import shlex
-from importlib import import_module
 
 import pytest
 
 from reprise.commands.cli import main, run
-from reprise.commands.cli.error_handling import COMMANDS
+from reprise.commands.cli.error_handling import COMMANDS, load_command
 
 
 @pytest.mark.parametrize("name", COMMANDS)
 def test_each_help_opens_with_an_example_that_has_its_options(name, capsys):
     """Subcommands have their own."""
-    top = import_module(f"reprise.commands.cli.{name}").command
+    top = load_command(name)
     below = getattr(top, "commands", {})
     for path in ([name], *([name, one] for one in below)):
         assert main([*path, "--help"]) == 0

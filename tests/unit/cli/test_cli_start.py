@@ -16,7 +16,7 @@ HEAVY = ("apsw", "asyncio", "jinja2", "matplotlib", "numpy", "pandas", "rich")
 def test_heavy_modules_stay_out(arguments: list[str]) -> None:
     """Help, version and refusals load neither engine, template, table nor plot."""
     script = (
-        "import sys\nfrom commands.cli import main\nmain(sys.argv[1:])\n"
+        "import sys\nfrom reprise.commands.cli import main\nmain(sys.argv[1:])\n"
         f"print('LOADED', [name for name in {HEAVY!r} if name in sys.modules])"
     )
     command = [sys.executable, "-c", script, *arguments]
@@ -29,7 +29,7 @@ def test_heavy_modules_stay_out(arguments: list[str]) -> None:
 def test_a_simulated_run_loads_no_frames_and_no_plots(tmp_path: Path) -> None:
     """Reports are made without the extra ``analysis``."""
     script = (
-        "import sys\nfrom commands.cli import main\nstatus = main(sys.argv[1:])\n"
+        "import sys\nfrom reprise.commands.cli import main\nstatus = main(sys.argv[1:])\n"
         "heavy = ('dask', 'flask', 'matplotlib', 'pandas', 'pyarrow')\n"
         "print('LOADED', status, [name for name in heavy if name in sys.modules])"
     )
@@ -43,7 +43,7 @@ def test_a_simulated_run_loads_no_frames_and_no_plots(tmp_path: Path) -> None:
 def test_the_help_of_small_commands_loads_neither_scenarios_nor_the_store() -> None:
     """These two would nearly double its time."""
     script = (
-        "import sys\nfrom commands.cli import main\n"
+        "import sys\nfrom reprise.commands.cli import main\n"
         "for name in 'inspect lint replay report serve shrink'.split(): main([name, '--help'])\n"
         "print('LOADED', {'reprise.harness.scenario', 'reprise.harness.store'} & set(sys.modules))"
     )

@@ -32,7 +32,7 @@ def start(then: str, **options: object) -> subprocess.Popen[str]:
     """Start a program that leaves a process behind, then runs the code `then`."""
     running: subprocess.Popen[str] = subprocess.Popen(
         [sys.executable, "-c", RUN, LEAVE.format(then=then)],
-        env={**os.environ, "PYTHONPATH": str(ROOT)},
+        env={**os.environ, "PYTHONPATH": f"{ROOT}/src"},
         stdin=subprocess.DEVNULL,
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,

@@ -56,7 +56,7 @@ def test_the_first_command_runs_the_simulated_part_on_macos(tmp_path: Path) -> N
             str(tmp_path / "s"),
         ],
         cwd=ROOT,
-        env={"PYTHONPATH": str(ROOT), "PATH": "/usr/bin:/bin", "HOME": str(tmp_path)},
+        env={"PYTHONPATH": f"{ROOT}/src", "PATH": "/usr/bin:/bin", "HOME": str(tmp_path)},
         capture_output=True,
         text=True,
         check=False,

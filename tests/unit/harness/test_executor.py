@@ -9,12 +9,11 @@ from concurrent.futures import Future
 from concurrent.futures.process import BrokenProcessPool
 from contextlib import closing
 from functools import partial
-from itertools import count
 from types import SimpleNamespace
 
 import pytest
-from reprise.commands.campaign.search.first_release import carried_out
 
+from reprise.commands.campaign.reference.simulation import simulate
 from reprise.commands.campaign.run.cutting_off import OutOfTime, give_up_at
 from reprise.commands.campaign.run.executor import Inline, Processes, Remote, Threads
 from reprise.commands.campaign.run.interrupts import (
@@ -23,7 +22,6 @@ from reprise.commands.campaign.run.interrupts import (
     is_interrupted,
 )
 from reprise.commands.campaign.run.worker_process import WorkerDied, is_safe_to_fork
-from reprise.commands.campaign.search.attempt import Attempt
 from reprise.harness.scenario import Scenario
 
 
@@ -73,12 +71,12 @@ def test_remote_calls_that_still_wait_for_a_worker_have_not_begun() -> None:
 @pytest.mark.slow
 def test_a_search_that_ends_does_not_wait_for_its_other_seeds() -> None:
     """They would take hours; the timeout of the test ends a wait for them."""
-    short, endless = (Scenario(workload="register", time_limit_s=one) for one in (0.2, 100_000.0))
-    attempts = (Attempt(number, endless if number else short) for number in count())
-    results = carried_out(lambda: next(attempts), 2, lambda _: False)
+    short, endless = (Scenario(workload="register", time_limit_s=limit) for limit in (0.2, 1e5))
+    with closing(Processes(2)) as executor:
+        results = executor.map(simulate, [short, endless, endless])
 
-    assert next(results).record.seed == 0
-    results.close()
+        assert next(results).results.valid is not False
+        results.close()
 
 
 def test_a_signal_is_only_noted_until_work_may_be_thrown_away() -> None:

@@ -2,16 +2,12 @@
 
 import json
 import os
-import shutil
 import subprocess
 import sys
 from pathlib import Path
 
 import pytest
-
-from reprise import nemesis
-
-PACKAGE = Path(nemesis.__file__).parent
+from checkout_copy import copy_source
 
 HICCUP = """
 from reprise.nemesis.fault_arguments import Drawn, Duration, FaultKind
@@ -56,16 +52,16 @@ print(json.dumps([hit(nemesis=["hiccup"]), hit(faults=exact()), hit(faults=exact
 @pytest.mark.slow
 def test_one_file_and_one_row_make_a_nemesis(tmp_path: Path) -> None:
     """It strikes at random and as an exact fault, and its arguments are checked."""
-    copy = Path(shutil.copytree(PACKAGE, tmp_path / "nemesis"))
+    source, copy = copy_source(tmp_path), tmp_path / "nemesis"
     (copy / "hiccup.py").write_text(HICCUP)
-    row = "from nemesis.hiccup import *\nCATALOGUE = (Row(HiccupNemesis, 'hiccup', hiccup),"
+    row = "from reprise.nemesis.hiccup import *\nCATALOGUE = (Row(HiccupNemesis, 'hiccup', hiccup),"
     catalogue = copy / "catalogue.py"
     catalogue.write_text(catalogue.read_text().replace("CATALOGUE = (", row))
 
     output = subprocess.check_output(
         [sys.executable, "-c", USE],
         cwd=tmp_path,
-        env={**os.environ, "PYTHONPATH": str(PACKAGE.parent)},
+        env={**os.environ, "PYTHONPATH": str(source)},
     )
 
     at_random, exact, refused = json.loads(output)

@@ -46,7 +46,7 @@ def test_a_file_imports_what_is_beside_it(tmp_path, statement, files, form):
 
 def test_a_module_beside_a_file_hides_nothing(tmp_path):
     """Python's, our and installed modules come first, and Reprise itself never looks there."""
-    hiding = dict.fromkeys(("json", "colorsys", "nemesis", "iniconfig", "optional9"), "1 / 0")
+    hiding = dict.fromkeys(("json", "colorsys", "reprise", "iniconfig", "optional9"), "1 / 0")
     module = load_module(
         project(tmp_path, db="import json, colorsys, nemesis, iniconfig", **hiding)
     )
