@@ -78,11 +78,16 @@ class AcknowledgedQueue(DrainedQueue):
     traits = msgspec.structs.replace(
         TotalQueue.traits,
         ticks=(
-            Tick("acknowledged messages arrived", "{queue_arrived:message}, none lost"),
+            Tick(
+                "acknowledged messages arrived",
+                "{queue_arrived:message}, none lost",
+                counter="queue_arrived",
+            ),
             Tick(
                 "dequeues without a reply can explain the rest",
                 "{queue_excused:message}",
                 is_optional=True,
+                counter="queue_excused",
             ),
         ),
     )

@@ -24,7 +24,13 @@ class DurableRegisters:
     name = "registers"
     traits = Traits(
         judges_part=True,
-        ticks=(Tick("no write was lost; reads may be stale", "{registers_read_in_the_end:key}"),),
+        ticks=(
+            Tick(
+                "no write was lost; reads may be stale",
+                "{registers_read_in_the_end:key}",
+                counter="registers_read_in_the_end",
+            ),
+        ),
     )
 
     def check(self, run: Run) -> Verdict:

@@ -25,7 +25,13 @@ class LinearizableObject:
     name = "linearizable"
     traits = Traits(
         judges_part=True,
-        ticks=(Tick("the history was linearizable", "{operations_judged:operation}"),),
+        ticks=(
+            Tick(
+                "the history was linearizable",
+                "{operations_judged:operation}",
+                counter="operations_judged",
+            ),
+        ),
     )
 
     def __init__(

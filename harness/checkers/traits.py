@@ -39,6 +39,10 @@ class Tick(NamedTuple):
     """A fact, and what a guarantee that was not exercised lacks unless that fact is zero."""
     doubts: tuple[str, ...] = ()
     """Each takes the place of tick and evidence, unless its first fact is zero."""
+    counter: str = ""
+    """The fact that counts how often it was checked. A repeat of a failure is evidence of a fix
+    only if that is above zero.
+    """
 
 
 class Traits(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):

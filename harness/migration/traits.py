@@ -10,6 +10,9 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 _COUNTER_NAMED_TWICE: Final = re.compile(r"(\{\w+\}) of \1")
+_FIRST_FACT: Final = re.compile(r"\{(\w+)")
+_LATER_FIELDS: Final[tuple[Any, ...]] = (False, "", "", [], [])
+"""The defaults of the fields of a tick between its evidence and its counter."""
 
 _BY_NAME: Final[Mapping[str, Mapping[str, Any]]] = {
     "agreement": {"promise": "nodes", "first_explains_rest": True},
@@ -123,8 +126,12 @@ def migrated_traits(name: str, checker: Mapping[str, Any]) -> dict[str, Any]:
         traits = None  # its stored tick called each start a rollback
     if not isinstance(traits, Mapping):
         traits = {} if checker.get("user_defined") else _BY_NAME.get(name, {})
-    ticks = [
-        [words, _COUNTER_NAMED_TWICE.sub(r"\1", evidence), *rest]
-        for words, evidence, *rest in traits.get("ticks", ())
-    ]
+    ticks = [_tick(*stored) for stored in traits.get("ticks", ())]
     return {**traits, "ticks": ticks} if ticks else dict(traits)
+
+
+def _tick(words: str, evidence: str, *later: Any) -> list[Any]:
+    """A tick did not name its counter. That was the fact with which its evidence begins."""
+    first = _FIRST_FACT.match(evidence)
+    fields = (*later, *_LATER_FIELDS[len(later) :])[: len(_LATER_FIELDS)]
+    return [words, _COUNTER_NAMED_TWICE.sub(r"\1", evidence), *fields, first[1] if first else ""]

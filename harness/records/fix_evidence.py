@@ -6,7 +6,6 @@ passes if the faults of the cause never struck, or if nothing evaluated the rule
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection, Mapping
 from typing import Any, Final, Literal
 
@@ -31,7 +30,6 @@ MAY_BE_HIDDEN: Final = "an accepted cause may hide it"
 NO_RULE: Final = "the check that had failed was not reached"
 NO_FAULTS: Final = "its faults did not strike"
 NOT_ON_DISKS: Final = "the data is not on the disks that its faults reach"
-_FIRST_FACT: Final = re.compile(r"\{(\w+)")
 
 
 def missing_evidence(
@@ -93,7 +91,7 @@ def _was_evaluated(
     ticks = stored_traits(cause.checker, checker).ticks
     own = [tick for tick in ticks if tick.invariant == cause.anomaly]
     ticks = tuple(own) or (() if is_neighbour else ticks)
-    counters = [found[1] for tick in ticks if (found := _FIRST_FACT.match(tick.evidence))]
+    counters = [tick.counter for tick in ticks if tick.counter]
     if counted := [name for name in counters if failed.facts.get(name)]:
         return any(map(facts.get, counted))
     if own:  # it has failed without a count, so it only has to exist

@@ -50,7 +50,12 @@ class PromiseChecker:
         self.traits = Traits(judges_part=True, ticks=tuple(ticks.values()))
 
     def _tick(self, check: str, words: str, noun: str) -> Tick:
-        return Tick(f"{self.name}: {words}", f"{{{self._fact(check)}:{noun}}}", invariant=check)
+        return Tick(
+            f"{self.name}: {words}",
+            f"{{{self._fact(check)}:{noun}}}",
+            invariant=check,
+            counter=self._fact(check),
+        )
 
     def _tick_of_rule(self, rule: Rule) -> Tick:
         tick = self._tick(rule.name, _words(rule), "call" if rule.action else "operation")

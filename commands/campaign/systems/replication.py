@@ -25,7 +25,10 @@ class NotTested:
     name = "not tested"
 
     def __init__(self, needs: Mapping[str, str]) -> None:
-        ticks = tuple(Tick(f"{words} (needs {what})", "{nothing}") for words, what in needs.items())
+        ticks = tuple(
+            Tick(f"{words} (needs {what})", "{nothing}", counter="nothing")
+            for words, what in needs.items()
+        )
         self.traits = Traits(promise="none", scope="the run", is_main=True, ticks=ticks)
 
     def check(self, _run: Run) -> Verdict:

@@ -38,7 +38,13 @@ class CausalConsistency:
 
     name = "causal"
     traits = Traits(
-        ticks=(Tick("the history was causally consistent", "{causal_accesses:operation}"),)
+        ticks=(
+            Tick(
+                "the history was causally consistent",
+                "{causal_accesses:operation}",
+                counter="causal_accesses",
+            ),
+        )
     )
 
     def __init__(

@@ -53,7 +53,15 @@ class SessionGuarantees:
     """Checks session guarantees; see the module."""
 
     name = "session"
-    traits = Traits(ticks=(Tick("sessions kept their guarantees", "{session_accesses:operation}"),))
+    traits = Traits(
+        ticks=(
+            Tick(
+                "sessions kept their guarantees",
+                "{session_accesses:operation}",
+                counter="session_accesses",
+            ),
+        )
+    )
 
     def __init__(
         self, guarantees: Sequence[Guarantee] = GUARANTEES, *, keyed: bool = False

@@ -35,7 +35,15 @@ class SessionVersions:
     """Checks session guarantees by version numbers; see the module."""
 
     name = "session"
-    traits = Traits(ticks=(Tick("sessions kept their guarantees", "{session_accesses:operation}"),))
+    traits = Traits(
+        ticks=(
+            Tick(
+                "sessions kept their guarantees",
+                "{session_accesses:operation}",
+                counter="session_accesses",
+            ),
+        )
+    )
 
     def __init__(self, *, keyed: bool = False) -> None:
         """`keyed`: values are [key, version]."""

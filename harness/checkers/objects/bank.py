@@ -50,11 +50,16 @@ class Bank:
     traits = Traits(
         judges_part=True,
         ticks=(
-            Tick("the total of all accounts stayed the same", "{bank_reads:read}"),
+            Tick(
+                "the total of all accounts stayed the same",
+                "{bank_reads:read}",
+                counter="bank_reads",
+            ),
             Tick(
                 "the last balances followed from the transfers",
                 "{bank_transfers_kept:transfer}",
                 is_optional=True,
+                counter="bank_transfers_kept",
             ),
         ),
     )

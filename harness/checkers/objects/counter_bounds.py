@@ -39,7 +39,13 @@ class CounterBounds:
     name = "counter"
     traits = Traits(
         judges_part=True,
-        ticks=(Tick("reads of the counter matched its additions", "{counter_reads:read}"),),
+        ticks=(
+            Tick(
+                "reads of the counter matched its additions",
+                "{counter_reads:read}",
+                counter="counter_reads",
+            ),
+        ),
     )
 
     def __init__(self, *, any_initial: bool = False) -> None:

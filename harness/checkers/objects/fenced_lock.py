@@ -39,11 +39,12 @@ class FencedLock:
         judges_part=True,
         after_restore="begins anew",
         ticks=(
-            Tick("fencing tokens only grew", "{lock_grants:grant}"),
+            Tick("fencing tokens only grew", "{lock_grants:grant}", counter="lock_grants"),
             Tick(
                 "writes with old tokens were refused",
                 "{lock_writes_refused:write}",
                 is_optional=True,
+                counter="lock_writes_refused",
             ),
         ),
     )

@@ -41,7 +41,9 @@ class LastValues:
     name = "last values"
     traits = Traits(
         scope="the run",
-        ticks=(Tick("overwrites and deletes lasted", "{keys_read_back:key}"),),
+        ticks=(
+            Tick("overwrites and deletes lasted", "{keys_read_back:key}", counter="keys_read_back"),
+        ),
     )
 
     def check(self, run: Run) -> Verdict:

@@ -38,7 +38,11 @@ class LongFork:
     name = "long-fork"
     traits = Traits(
         judges_part=True,
-        ticks=(Tick("readers agreed on the order of writes", "{fork_reads:read}"),),
+        ticks=(
+            Tick(
+                "readers agreed on the order of writes", "{fork_reads:read}", counter="fork_reads"
+            ),
+        ),
     )
 
     def __init__(self, group_size: int = 0) -> None:

@@ -27,7 +27,13 @@ class Monotonic:
     name = "monotonic"
     traits = Traits(
         judges_part=True,
-        ticks=(Tick("values never went back", "{monotonic_operations:operation}"),),
+        ticks=(
+            Tick(
+                "values never went back",
+                "{monotonic_operations:operation}",
+                counter="monotonic_operations",
+            ),
+        ),
     )
 
     def check(self, run: Run) -> Verdict:

@@ -19,7 +19,13 @@ class Revisions:
         judges_part=True,
         scope="the run",
         after_restore="begins anew",
-        ticks=(Tick("revisions were unique and rose", "{revisions_seen:revision}"),),
+        ticks=(
+            Tick(
+                "revisions were unique and rose",
+                "{revisions_seen:revision}",
+                counter="revisions_seen",
+            ),
+        ),
     )
 
     def check(self, run: Run) -> Verdict:

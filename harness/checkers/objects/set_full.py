@@ -157,7 +157,11 @@ class SetFull:
     traits = Traits(
         judges_part=True,
         ticks=(
-            Tick("acknowledged elements survived", "{elements_acknowledged:element}, none lost"),
+            Tick(
+                "acknowledged elements survived",
+                "{elements_acknowledged:element}, none lost",
+                counter="elements_acknowledged",
+            ),
         ),
         is_about_crashes=True,
     )

@@ -81,7 +81,13 @@ class TotalQueue:
     traits = Traits(
         judges_part=True,
         presumes="total-queue",
-        ticks=(Tick("acknowledged messages arrived", "{queue_acknowledged:message}, none lost"),),
+        ticks=(
+            Tick(
+                "acknowledged messages arrived",
+                "{queue_acknowledged:message}, none lost",
+                counter="queue_acknowledged",
+            ),
+        ),
         is_about_crashes=True,
         kept_by_restore=("dequeue", "drain"),
     )

@@ -17,7 +17,13 @@ class UniqueIds:
 
     name = "unique-ids"
     traits = Traits(
-        ticks=(Tick("no identifier was returned twice", "{ids_acknowledged:identifier}"),)
+        ticks=(
+            Tick(
+                "no identifier was returned twice",
+                "{ids_acknowledged:identifier}",
+                counter="ids_acknowledged",
+            ),
+        )
     )
 
     def check(self, run: Run) -> Verdict:

@@ -53,7 +53,13 @@ class Watch:
     traits = Traits(
         judges_part=True,
         after_restore="begins anew",
-        ticks=(Tick("watchers got every change once and in order", "{watch_events:event}"),),
+        ticks=(
+            Tick(
+                "watchers got every change once and in order",
+                "{watch_events:event}",
+                counter="watch_events",
+            ),
+        ),
     )
 
     def __init__(

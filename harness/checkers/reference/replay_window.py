@@ -47,6 +47,7 @@ class ReplayWindow:
                 "nodes were killed between apply and snapshot",
                 f"{{{KILLS_IN_WINDOW}:kill}}, and {{{REPLAYED_AFTER_KILLS}:entry/entries}} "
                 "replayed after that",
+                counter=KILLS_IN_WINDOW,
             ),
         ),
     )

@@ -29,7 +29,10 @@ class Assertions:
         scope="the run",
         ticks=(
             Tick(
-                "the program's assertions held", "{assertions_checked:assertion}", is_optional=True
+                "the program's assertions held",
+                "{assertions_checked:assertion}",
+                is_optional=True,
+                counter="assertions_checked",
             ),
         ),
     )

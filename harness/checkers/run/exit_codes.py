@@ -46,6 +46,7 @@ class ExitCodes:
             Tick(
                 "test commands succeeded",
                 "{commands_ended:command}, {commands_under_faults} under faults",
+                counter="commands_ended",
             ),
         ),
     )

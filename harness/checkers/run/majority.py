@@ -28,9 +28,17 @@ _REMARKABLE_NS: Final = 10 * _SECOND_NS
 """Without the promise a pass reports an outage of this length, which few elections have."""
 _IDLE_NS: Final = 20 * _SECOND_NS
 """A load that has tried no write for so long has stopped offering them."""
-_PROMISED: Final = Tick(_SERVED, "{restarts_without_minority:restart} with a minority down")
+_PROMISED: Final = Tick(
+    _SERVED,
+    "{restarts_without_minority:restart} with a minority down",
+    counter="restarts_without_minority",
+)
 _NOT_PROMISED: Final = Tick(
-    _SERVED, "{outages_of_majorities}", is_optional=True, doubts=("{outages_of_majorities:*}",)
+    _SERVED,
+    "{outages_of_majorities}",
+    is_optional=True,
+    doubts=("{outages_of_majorities:*}",),
+    counter="outages_of_majorities",
 )
 _STATE_THE_LIMIT: Final = "set recovery_timeout_s to the time that this may take"
 _OWN_OPERATIONS: Final = (

@@ -140,6 +140,7 @@ class NodeAgreement:
                 "{comparisons:comparison}",
                 caveat="{comparisons_after_a_write} after a write",
                 needs=(_CHANGING_STATE,),
+                counter="comparisons",
             ),
             Tick(
                 REPLAYS,
@@ -151,6 +152,7 @@ class NodeAgreement:
                     ("replays_without_hint", "snapshot_received"),
                     ("replays_hidden_by_installs", "a restart without an install"),
                 ),
+                counter="replays_compared",
             ),
         ),
     )

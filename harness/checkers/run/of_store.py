@@ -41,6 +41,7 @@ class OfStore:
             caveat=with_own_facts(tick.caveat),
             needs=tuple((fact_of(self._store.name, fact), what) for fact, what in tick.needs),
             doubts=tuple(map(with_own_facts, tick.doubts)),
+            counter=fact_of(self._store.name, tick.counter),
         )
 
     def check(self, run: Run) -> Verdict:

@@ -63,7 +63,13 @@ class ReadBack:
     traits = Traits(
         promise="progress",
         scope="the run",
-        ticks=(Tick("the data was read back after the faults", "{final_reads:read}"),),
+        ticks=(
+            Tick(
+                "the data was read back after the faults",
+                "{final_reads:read}",
+                counter="final_reads",
+            ),
+        ),
     )
 
     def __init__(self, limit_ns: int) -> None:

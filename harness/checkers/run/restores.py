@@ -106,6 +106,7 @@ class Restores:
                     ("restores_of_unknown_data", "local_state, or a backup at the leader"),
                     ("restores_without_restart", "writes before and after a later restart of all"),
                 ),
+                counter="restores_proven",
             ),
         ),
     )

@@ -58,12 +58,17 @@ WIPED: Final = Disk(
 )
 _OLD_ENDINGS: Final = OLD.fact("endings")
 _WITHOUT_A_DEMAND: Final = (
-    Tick("rollbacks halted the node (needs on_old_disk)", "{rollbacks_demanded}"),
+    Tick(
+        "rollbacks halted the node (needs on_old_disk)",
+        "{rollbacks_demanded}",
+        counter="rollbacks_demanded",
+    ),
     Tick(
         "a node ended on its old files",
         f"{{{_OLD_ENDINGS}}}",
         is_optional=True,
         doubts=(f"{{{_OLD_ENDINGS}:time}}: {{{_OLD_ENDINGS}:*}}",),
+        counter=_OLD_ENDINGS,
     ),
 )
 _SECOND_NS: Final = 1_000_000_000
@@ -86,11 +91,12 @@ def _ticks(disk: Disk, demand: str) -> tuple[Tick, ...]:
     if demand == MUST_CATCH_UP:
         article = "an" if disk is OLD else "a"
         words = f"nodes came back from {article} {disk.adjective} disk"
-        return (Tick(words, f"{{{starts}:{disk.fault}}}"),)
+        return (Tick(words, f"{{{starts}:{disk.fault}}}", counter=starts),)
     halted = Tick(
         f"{disk.fault}s halted the node",
         f"{{{disk.fault}s_refused}} of {{{starts}}}",
         doubts=(f'it ended with "{{{endings}:*}}"; set {disk.message} if that is right',),
+        counter=f"{disk.fault}s_refused",
     )
     return (halted,) if demand else _WITHOUT_A_DEMAND
 

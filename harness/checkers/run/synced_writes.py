@@ -42,6 +42,7 @@ class SyncedWrites:
                 SURVIVED,
                 "{writes_before_power_losses} read back after "
                 "{power_losses_of_majorities:power loss/power losses} of a majority",
+                counter="writes_before_power_losses",
             ),
         ),
     )

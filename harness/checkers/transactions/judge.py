@@ -320,6 +320,7 @@ class Isolation:
             Tick(
                 "transactions were {isolation_models}",
                 "{isolation_transactions_judged:transaction}",
+                counter="isolation_transactions_judged",
             ),
         ),
     )

@@ -110,7 +110,13 @@ class StagePassed:
     name = "crash states"
     traits = Traits(
         promise="none",
-        ticks=(Tick("crash states recovered", "{crash_states:state} of {crash_kinds:kind}"),),
+        ticks=(
+            Tick(
+                "crash states recovered",
+                "{crash_states:state} of {crash_kinds:kind}",
+                counter="crash_states",
+            ),
+        ),
     )
 
     def __init__(self, stage: str, verdict: Judgement, counts: StateCounts) -> None:

@@ -95,6 +95,7 @@ class Durability:
                 "{acked_before_majority_power_loss} before a majority lost power",
                 caveat="the fsyncs of {acked_on_trust:write} taken on trust from the nodes "
                 "(no mounted disks here)",
+                counter="acked_before_crash",
             ),
         ),
     )

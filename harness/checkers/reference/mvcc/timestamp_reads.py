@@ -35,7 +35,13 @@ class TimestampReads:
 
     name = "timestamp reads"
     traits = Traits(
-        ticks=(Tick("reads saw the version of their timestamp", "{reads_at_timestamps:read}"),)
+        ticks=(
+            Tick(
+                "reads saw the version of their timestamp",
+                "{reads_at_timestamps:read}",
+                counter="reads_at_timestamps",
+            ),
+        )
     )
     needs_trace = True
 

@@ -19,16 +19,19 @@ EQUAL_REPLAYS: Final = Tick(
     "{replayed_equal_epochs:replay}",
     caveat="{noops_on_trust:replay} of any epoch taken on trust from the nodes "
     "(no mounted disks here)",
+    counter="replayed_equal_epochs",
 )
 OLDER_REPLAYS: Final = Tick(
     "replays of an older epoch changed nothing",
     "{replayed_older_epochs:replay}",
+    counter="replayed_older_epochs",
 )
 ROLLBACKS: Final = Tick(
     "rollbacks halted the replica",
     "{rollbacks_by_kind} of {rollbacks_committed}, at {rollback_replicas:replica}; "
     "{rollback_replicas_again} again on restart",
     caveat="for {rollback_replicas_once} the run ended before that",
+    counter="rollbacks_by_kind",
 )
 
 _NOOPS: Final = ("noop", "noop_older")

@@ -78,6 +78,7 @@ class KeyLifecycle:
                 "no epoch of a data key was used twice",
                 "{epochs_begun:epoch}",
                 invariant=CODES["epochs-never-repeat"],
+                counter="epochs_begun",
             ),
         )
     )
