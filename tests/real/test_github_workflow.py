@@ -178,8 +178,10 @@ def github():
         if WITHOUT_ROOT:
             os.chown(top, 65534, 65534)
         (top / "bin").mkdir()
+        start = (
             f"#!/bin/sh\nPYTHONPATH={ROOT}/src "
             f'exec {sys.executable} -P -m reprise.commands.cli "$@"\n'
+        )
         (top / "bin" / "reprise").write_text(start)
         (top / "bin" / "reprise").chmod(0o755)
         github = GitHub(top)
