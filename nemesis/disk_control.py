@@ -44,7 +44,7 @@ class DiskControlNemesis(IdleNemesis):
         """See `Nemesis`."""
         if operation.f == KEEP_FILES:
             await at_once(world, world.pause, world.nodes)
-            await cast("Any", world).use_control_copies(lambda _, copies: copies.keep())
+            await cast("Any", world).node_disks.use_control_copies(lambda _, copies: copies.keep())
             await at_once(world, world.resume, world.nodes)
         elif operation.f == RESTART:
             await at_once(world, world.kill, world.nodes)
@@ -68,7 +68,7 @@ class DiskControlNemesis(IdleNemesis):
 
 async def _restart_after(world: World, change_files: Callable[[str, Copies], None]) -> None:
     await at_once(world, world.kill, world.nodes)
-    await cast("Any", world).use_control_copies(change_files)
+    await cast("Any", world).node_disks.use_control_copies(change_files)
     # As after a restore, clients connect anew, and wait for none of their earlier writes.
     signals = signals_of(world)
     signals.restores += 1

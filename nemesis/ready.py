@@ -36,8 +36,9 @@ recovery timeout for that message. Otherwise each later seed would cost the whol
 class ReadyChecks(Protocol):
     """Additional members of worlds for other systems."""
 
-    first_start_ns: int
-    """How long it took to prepare all nodes and to start them."""
+    @property
+    def first_start_ns(self) -> int:
+        """How long it took to prepare all nodes and to start them."""
 
     def serves(self) -> bool:
         """Return whether a request to a running node succeeded."""

@@ -264,8 +264,11 @@ class World(Timeline, LinkFaults, ClientFaults, Protocol):
     """
 
     name: str
-    nodes: tuple[str, ...]
     capabilities: frozenset[str]
+
+    @property
+    def nodes(self) -> tuple[str, ...]:
+        """The names of the nodes."""
 
     async def up(self) -> None:
         """Start every node and wait until each replies.

@@ -44,9 +44,10 @@ class FirstPower:
         if not await self._await_writes("1"):
             self._course.done["is_cut_short"] = True  # so the list of faults tries it again
             return
-        at_stake = self._world.untrusted.difference(self._world.first_files)
+        first_files = self._world.power_losses.first_files
+        at_stake = self._world.startup.untrusted.difference(first_files)
         await self._faults.power(nodes)
         for node in nodes:
-            if node in at_stake and (files := self._world.first_files.get(node)):
+            if node in at_stake and (files := first_files.get(node)):
                 words = f"{node} loses files of its first start: {len(files):,}, such as {files[0]}"
                 self._course.saw(words, FIRST_FILES_LOST)

@@ -58,7 +58,7 @@ async def exit_after_kill(hosts, delay_s, may_excuse=lambda *_, was_struck: was_
             return True
 
     world = SimulatedWorld(Follower(), ["n1"], hosts=hosts, folder=Path(RUN), name="sim")
-    world.exit_rules = SimpleNamespace(needs={}, may_excuse=may_excuse)
+    world._progress.exit_rules = SimpleNamespace(needs={}, may_excuse=may_excuse)
 
     async def main():
         await world.up()

@@ -362,8 +362,8 @@ async def struck_at_second_send(hosts, then):
     await start(n2, python(RECEIVER))
     await asyncio.sleep(1)
     await start(n1, python(SENDER, "abc"))
-    world._slots["n1"].running = True
-    world._slots["n1"].incarnations.append(Incarnation(1, 0))
+    world.slots["n1"].running = True
+    world.slots["n1"].incarnations.append(Incarnation(1, 0))
     struck = await world.strike_at(NODES, Moment("send", then, 2, 3 * 10**9), 10**9)
     if await n1.wait(0.001) is not None:
         await start(n1, python(SENDER, "xy"))

@@ -4,8 +4,7 @@ Checkers excuse what a fault may have caused, so `Fault.at_ns` spans all the tim
 of it was in force. Pages show when all of it was, see `cluster.trace.effective_ns`.
 """
 
-from abc import abstractmethod
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 
 from msgspec.structs import force_setattr
@@ -14,26 +13,26 @@ from reprise.cluster.trace import Fault
 from reprise.cluster.worlds.real_time.timeline import WallTimeline
 
 
-class FaultTimeline(WallTimeline):
+class FaultTimes:
     """A simulation takes no second time: each reading of its clock would change the run."""
 
-    @abstractmethod
-    def _fault(self, action: str, target: str) -> Fault:
-        """Add a fault to the trace, with the present time."""
+    def __init__(self, record_fault: Callable[[str, str], Fault], timeline: WallTimeline) -> None:
+        """`record_fault` adds an action and its target to the trace, with the present time."""
+        self._record_fault, self._timeline = record_fault, timeline
 
     @contextmanager
-    def _applying(self, action: str, target: str) -> Iterator[Fault]:
+    def applying(self, action: str, target: str) -> Iterator[Fault]:
         """Record a fault before the block that applies it. Without a target it only ends one."""
-        fault = self._fault(action, target)
+        fault = self._record_fault(action, target)
         yield fault
-        if target and self.name != "sim":
-            force_setattr(fault, "amount", self.now_ns() - fault.at_ns)
+        if target and self._timeline.name != "sim":
+            force_setattr(fault, "amount", self._timeline.now_ns() - fault.at_ns)
 
     @contextmanager
-    def _undoing(self, action: str, target: str) -> Iterator[None]:
+    def undoing(self, action: str, target: str) -> Iterator[None]:
         """Record the end of a fault after the block that undoes it."""
-        began_ns = None if self.name == "sim" else self.now_ns()
+        began_ns = None if self._timeline.name == "sim" else self._timeline.now_ns()
         yield
-        end = self._fault(action, target)
+        end = self._record_fault(action, target)
         if began_ns is not None:
             force_setattr(end, "amount", began_ns - end.at_ns)

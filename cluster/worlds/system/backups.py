@@ -8,27 +8,53 @@ from __future__ import annotations
 import asyncio
 import os
 import shutil
-from abc import abstractmethod
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
 
 from reprise.cluster.node_names import OWN
+from reprise.cluster.systems.system import System
 from reprise.cluster.trace import Restored
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.file_tree import files_below
+from reprise.cluster.worlds.real_time.timeline import WallTimeline
+from reprise.cluster.worlds.system.calls import CallThread
+from reprise.cluster.worlds.system.data_damage import DataDamage
 from reprise.cluster.worlds.system.hooks import hook_timeout_s, start_timeout_s, try_hook
+from reprise.cluster.worlds.system.leadership import Leadership
 from reprise.cluster.worlds.system.node import NodeSlot
+from reprise.cluster.worlds.system.node_slots import NodeSlots
 from reprise.cluster.worlds.system.preparation import prepare
-from reprise.cluster.worlds.system.recovery import Recovery
+from reprise.cluster.worlds.system.startup import Startup
+from reprise.cluster.worlds.system.trace_recorder import TraceRecorder
 
 _AGAIN_S = 0.5
 
 
-class Backups(Recovery):
-    """The part of `cluster.worlds.system.world.SystemWorld` that has the capability ``backups``."""
+class Backups:
+    """The capability ``backups`` of a world."""
 
-    async def save_backup(self, node: str, limit_ns: int) -> str:
+    def __init__(  # noqa: PLR0917 - their types differ, so mypy checks the order
+        self,
+        system: System,
+        slots: NodeSlots,
+        timeline: WallTimeline,
+        trace: TraceRecorder,
+        thread: CallThread,
+        leaderships: Mapping[str, Leadership],
+        damage: DataDamage,
+        startup: Startup,
+    ) -> None:
+        self._system = system
+        self._slots = slots
+        self._timeline = timeline
+        self._trace = trace
+        self._thread = thread
+        self._leaderships = leaderships
+        self._damage = damage
+        self._startup = startup
+
+    async def save(self, node: str, limit_ns: int) -> str:
         """Try to save a backup at `node` for `limit_ns`; return what went wrong, or ``""``."""
         slot, path = self._slots[node], _path(self._slots[node])
 
@@ -45,20 +71,20 @@ class Backups(Recovery):
             )
         return ""
 
-    async def restore_backup(self, saved_at: str, applied_ns: int) -> None:
+    async def restore(self, saved_at: str, applied_ns: int) -> None:
         """Wipe the system's own nodes, which were just killed, and give them the backup of
         `saved_at`. They may still have to be started. Raises WorldFailed.
         """
-        slots, began_ns = self._slots_of(OWN), self.now_ns()
+        slots, began_ns = self._slots.of_service(OWN), self._timeline.now_ns()
         for slot in slots:
-            await self._empty_disk(slot.node.name)
+            await self._damage.empty_disk(slot.node.name)
             slot.node.rejoined = False
             if slot.node.name != saved_at:
                 await asyncio.to_thread(self._clear, slot)
                 await asyncio.to_thread(_copy, _path(self._slots[saved_at]), _path(slot))
-        if self.system.restores_online:
-            await self._start_as_new()
-            error = await self._until_it_works(self._restore_online, start_timeout_s(self.system))
+        if self._system.restores_online:
+            await self._startup.start_as_new()
+            error = await self._until_it_works(self._restore_online, start_timeout_s(self._system))
         else:
             error = await self._restore_offline()
         if error:
@@ -71,11 +97,7 @@ class Backups(Recovery):
                 saved_at=saved_at,
                 applied_ns=applied_ns,
             )
-            self._record(restored)
-
-    @abstractmethod
-    async def _start_as_new(self) -> None:
-        """Prepare, start and set up the wiped nodes, which only the whole world can do."""
+            self._trace.record(restored)
 
     def _clear(self, slot: NodeSlot) -> None:
         """Leave an empty folder for the backup, into which the user of the node can write."""
@@ -84,7 +106,7 @@ class Backups(Recovery):
         folder.mkdir(parents=True)
         folder.parent.chmod(0o755)
         folder.chmod(0o755)
-        if self.name == "docker":  # only an image knows its user, who owns the data
+        if self._timeline.name == "docker":  # only an image knows its user, who owns the data
             owner = slot.host.data.stat()
             shutil.chown(folder, owner.st_uid, owner.st_gid)
         elif slot.service.user:
@@ -93,26 +115,26 @@ class Backups(Recovery):
 
     async def _restore_online(self) -> str:
         leaders = await self._leaderships[OWN].leaders()
-        slot = self._slots[leaders[0]] if leaders else self._slots_of(OWN)[0]
+        slot = self._slots[leaders[0]] if leaders else self._slots.of_service(OWN)[0]
         return await self._try("restore_backup", slot)
 
     async def _restore_offline(self) -> str:
         """There is no second try: it would meet the files of the first."""
-        for slot in self._slots_of(OWN):
-            await prepare(self.system, slot, self._thread)
+        for slot in self._slots.of_service(OWN):
+            await prepare(self._system, slot, self._thread)
             if error := await self._try("restore_backup", slot):
                 return error
             await slot.host.settle()  # an operator is slower than the kernel's writeback
         return ""
 
     async def _try(self, name: str, slot: NodeSlot) -> str:
-        hook, limit_s = getattr(self.system, name), hook_timeout_s(self.system)
-        error = await try_hook(self.system, name, hook, slot.node, _path(slot), limit_s=limit_s)
+        hook, limit_s = getattr(self._system, name), hook_timeout_s(self._system)
+        error = await try_hook(self._system, name, hook, slot.node, _path(slot), limit_s=limit_s)
         return error and f"{name} fails at {slot.node.name}: {error}"
 
     async def _until_it_works(self, attempt: Callable[[], Awaitable[str]], limit_s: float) -> str:
-        end_ns = self.now_ns() + limit_s * 1e9
-        while (error := await attempt()) and self.now_ns() < end_ns:  # noqa: ASYNC110 - no event tells
+        end_ns = self._timeline.now_ns() + limit_s * 1e9
+        while (error := await attempt()) and self._timeline.now_ns() < end_ns:  # noqa: ASYNC110 - no event tells
             await asyncio.sleep(_AGAIN_S)
         return error
 
@@ -140,5 +162,5 @@ def _copy(source: Path, target: Path) -> None:
     shutil.copytree(source.parent, target.parent, symlinks=True, dirs_exist_ok=True)
     owner = source.stat()
     if target.stat().st_uid != owner.st_uid:
-        for one in (target, *target.rglob("*")):
-            os.chown(one, owner.st_uid, owner.st_gid, follow_symlinks=False)
+        for path in (target, *target.rglob("*")):
+            os.chown(path, owner.st_uid, owner.st_gid, follow_symlinks=False)

@@ -18,9 +18,9 @@ from reprise.cluster.worlds.linux.machine_speed import slowness
 from reprise.cluster.worlds.log_excerpt import quoted_log
 from reprise.cluster.worlds.platforms import CONTROL_INSTEAD
 from reprise.cluster.worlds.system import readiness
+from reprise.cluster.worlds.system.exits import RESTART_DELAY_S
 from reprise.cluster.worlds.system.hooks import start_timeout_s
 from reprise.cluster.worlds.system.node import NodeSlot
-from reprise.cluster.worlds.system.processes import RESTART_DELAY_S
 
 FIRST_START_S = 120.0
 """The least time for each wait, unless the system states one: entrypoints create databases."""

@@ -109,6 +109,8 @@ class NodeSlot:
         self.starting = self.changing = ""
         """Why it cannot be ready yet: `System.after_start`, or a change of members, is not done."""
         self.is_leaving = self.is_out = False
+        self.wanted_back: asyncio.Event | None = None
+        """While it leaves, is out or joins: set once somebody wants to start it."""
         self.is_joining = False
         """Whether it was added to its cluster and has not been ready since. It may end meanwhile,
         for instance at a member that has not heard of it yet.

@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from functools import partial
+from pathlib import Path
 from typing import Protocol, runtime_checkable
 
 from reprise.cluster.masking.mask import Secrets
-from reprise.cluster.node_names import by_service
+from reprise.cluster.node_names import OWN, by_service
 from reprise.cluster.systems.compose.deployment import containers_of
 from reprise.cluster.systems.secrets_around import secrets_of_start
-from reprise.cluster.systems.services import make_services, variables_for_commands
+from reprise.cluster.systems.services import make_services, services_of, variables_for_commands
 from reprise.cluster.systems.system import Node, System
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.linux.machine_speed import slowness
@@ -78,6 +79,25 @@ def make_slots(
     for slot in slots.values():
         slot.node.nodes, slot.node.services = nodes[slot.node.service], nodes
     return slots
+
+
+def note_program(slot: NodeSlot, program: str, hosts: SystemHosts, folder: Path) -> None:
+    """Make the `folder` of a node, with what its `program` has said about its version.
+
+    Raises WorldMissing if the program is not installed.
+    """
+    service = slot.service
+    if service.install and service.version and not program:
+        # Tells that the program is missing, also if a shell would start it.
+        hosts.command(service.version, service.install)
+    folder.mkdir(parents=True, exist_ok=True)
+    if program:
+        (folder / "version.txt").write_text(program + "\n", encoding="utf-8")
+
+
+def start_order(system: System) -> list[str]:
+    """Return the services of a system in the order of their starts: its own nodes come last."""
+    return [*services_of(system), OWN]
 
 
 async def prepare(system: System, slot: NodeSlot, thread: CallThread) -> None:

@@ -88,10 +88,10 @@ class RecordedWorld(SystemWorld):
         self.writeback.begin()
         self._note_setup()
 
-    async def launch(self, nodes: Sequence[str], **changes: Any) -> None:
-        if self.setups and any(self._slots[node].is_joining for node in nodes):
+    def _before_launch(self, nodes: Sequence[str]) -> Sequence[str]:
+        if self.setups and any(self.slots[node].is_joining for node in nodes):
             self._note_setup()  # it was prepared again
-        await super().launch(nodes, **changes)
+        return nodes
 
     async def remove_member(self, node: str, timeout_ns: int) -> bool:
         host = self._hosts.hosts[node]

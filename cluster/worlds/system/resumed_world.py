@@ -24,10 +24,9 @@ from reprise.cluster.worlds.file_tree import entries_below
 from reprise.cluster.worlds.images.node_files import FILLED, NodeFiles
 from reprise.cluster.worlds.masked_folder import RunSecrets
 from reprise.cluster.worlds.run_settings import RunSettings
-from reprise.cluster.worlds.system.client_programs import keep_assertions, keep_errors
 from reprise.cluster.worlds.system.effect_watch import EffectWatch
 from reprise.cluster.worlds.system.node import Incarnation, NodeSlot
-from reprise.cluster.worlds.system.recovery import ExitRules
+from reprise.cluster.worlds.system.progress import ExitRules
 from reprise.cluster.worlds.system.world import SystemWorld
 
 Membership = Literal["member", "changing", "out"]
@@ -89,8 +88,7 @@ class ResumedWorld(SystemWorld):
     def __init__(self, crashed: CrashedCluster, *arguments: Any, **more: Any) -> None:
         super().__init__(*arguments, **more)
         self._crashed = crashed
-        self.effects = EffectWatch({}, self._hosts)  # it makes no faults
-        self.program, self.first_start_ns = crashed.program, crashed.first_start_ns
+        self.program, self._progress.first_start_ns = crashed.program, crashed.first_start_ns
         self.secrets = Secrets()
         """Most such runs are thrown away. Whoever keeps one must mask its folder with these."""
         self._secrets = RunSecrets(self._folder, is_guarded=False, places=())
@@ -101,26 +99,27 @@ class ResumedWorld(SystemWorld):
         await self._hosts.open()
         vars(self.system).update(self._crashed.attributes)
         self._make_nodes()
-        keep_errors(self.system, self._folder / "clients.log")
-        keep_assertions(self.system, self._file_for_client)
         for name, node in self._crashed.nodes.items():
-            self._restore(self._slots[name], node)
-        self.nodes = self.client_nodes = self._crashed.members
-        self._is_up = True
+            self._restore(self.slots[name], node)
+        self.slots.members = self.client_nodes = self._crashed.members
+        self._progress.is_up = True
 
     async def client_methods(self) -> frozenset[str]:
         return frozenset(self._crashed.methods)
 
     def begin(self, settings: RunSettings, exit_rules: ExitRules) -> None:
         super().begin(settings, exit_rules)
-        self.start_ns -= self._crashed.at_ns
-        self._trace[:0] = self._crashed.trace
+        self._timeline.start_ns -= self._crashed.at_ns
+        self._trace.events[:0] = self._crashed.trace
 
-    async def launch(self, nodes: Sequence[str], **changes: Any) -> None:
+    def _watch_effects(self) -> EffectWatch:
+        return EffectWatch({}, self._hosts)  # it makes no faults
+
+    def _before_launch(self, nodes: Sequence[str]) -> Sequence[str]:
         changing = [
-            name for name, one in self._slots.items() if one.is_leaving and not one.began_ns
+            name for name, slot in self.slots.items() if slot.is_leaving and not slot.began_ns
         ]
-        await super().launch([*nodes, *changing], **changes)
+        return [*nodes, *changing]
 
     def restarted_without_install(self, _nodes: Sequence[str]) -> None:
         """Its disks keep no ledger."""

@@ -60,7 +60,7 @@ def acceptance_of(run: ResolvedRun) -> Acceptance:
 
 
 class RulesOfRun:
-    """Implements `cluster.worlds.system.recovery.ExitRules`."""
+    """Implements `cluster.worlds.system.progress.ExitRules`."""
 
     def __init__(self, run: ResolvedRun) -> None:
         self._nodes = run.nodes

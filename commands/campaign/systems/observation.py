@@ -62,7 +62,10 @@ def limits_of_faults(world: SystemWorld) -> list[str]:
     had_bad_links = any(
         isinstance(event, Fault) and event.action == "degrade" for event in world.trace()
     )
-    return [*filter(None, [world.why_not_silent]), *(REPORTED_GAPS if had_bad_links else ())]
+    return [
+        *filter(None, [world.network.why_not_silent]),
+        *(REPORTED_GAPS if had_bad_links else ()),
+    ]
 
 
 def overdue_work(world: SystemWorld) -> str:
@@ -76,25 +79,29 @@ def final_state_of(world: SystemWorld, folder: RunFolder) -> dict[str, Any]:
     """Return node -> Raft group -> facts about its end. A system has only the group ``"0"``."""
     disks = {name: folder.path / "nodes" / name / "data" for name in world.nodes}
     state: dict[str, Any] = {name: {"0": {FILES: _has_files(disks[name])}} for name in disks}
-    for name, files in world.out_of_reach.items():
+    for name, files in world.power_losses.out_of_reach.items():
         state[name]["0"][OUT_OF_REACH] = files
     for name in world.writers_beside_disks:
         state[name]["0"][WRITES_BESIDE_DISK] = True
-    for name, files in world.first_files.items():
-        if files and name not in world.untrusted and not is_of_dependency(world.system, name):
+    for name, files in world.power_losses.first_files.items():
+        if (
+            files
+            and name not in world.startup.untrusted
+            and not is_of_dependency(world.system, name)
+        ):
             state[name]["0"][TRUSTED_FILES] = files
     for name, effects in world.effects.complete.items():
         state[name]["0"][EFFECTS] = effects
-    for name, calls in world.disk_differences.items():
+    for name, calls in world.node_disks.differences.items():
         state[name]["0"][DISK_DIFFERENCES] = calls
-    for name in world.late_jobs:
+    for name in world.exits.late_jobs:
         state[name]["0"][ENDED_LATE] = True
-    for name in world.unchecked():
-        state[name]["0"][UNCHECKED] = True
-    for name, history in world.port_histories().items():
-        if ports := history.closed():
+    for name, slot in world.slots.items():
+        if slot.is_unchecked():
+            state[name]["0"][UNCHECKED] = True
+        if ports := slot.ports.closed():
             state[name]["0"][CLOSED_PORTS] = ports
-        if ports := history.of_restarts():
+        if ports := slot.ports.of_restarts():
             state[name]["0"][RESTART_PORTS] = ports
     return state
 

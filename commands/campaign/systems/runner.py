@@ -100,7 +100,7 @@ def _observe(task: Task) -> Observed:
         first_versions=first_versions(system, scenario),
     )
     world.given_secrets = task.secrets
-    world.image_roots = task.image_roots
+    world.last_output.image_roots = task.image_roots
 
     methods: list[str] = []
 

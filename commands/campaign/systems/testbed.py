@@ -92,7 +92,7 @@ class SystemTestbed(Testbed[Result_co]):
         with self.folder.open_history() as file, _refusals(self.run.scenario.system, self.folder):
             self.journal = Journal(file, time.monotonic_ns)
             self.world = self.make_world()
-            self.world.untrusted = untrusted_nodes(self.run)
+            self.world.startup.untrusted = untrusted_nodes(self.run)
             try:
                 yield self.world
             except OutOfTime:
@@ -127,7 +127,9 @@ class SystemTestbed(Testbed[Result_co]):
         goes_on = not has_commands or await antithesis.begin(plan.test, world, self.journal)
         await world.effects.begin()
         if has_control(scenario):
-            self._files_beside_disks = world.files_beside_disks()
+            self._files_beside_disks = world.slots.files_beside_disks(
+                is_local=world.name == "local"
+            )
         self.folder.begin()
         world.begin(plan.settings, RulesOfRun(self.run))
         if not goes_on:
@@ -152,7 +154,7 @@ class SystemTestbed(Testbed[Result_co]):
             _wait_of(world) if self._is_up else Wait("the first start", world.now_ns())
         )
         try:
-            await world.ask_disks()
+            await world.node_disks.ask_for_differences()
         finally:
             await world.down()
 
@@ -186,10 +188,10 @@ async def _start(world: SystemWorld) -> None:
     try:
         await world.up()
     except WorldFailed as failure:
-        await world.ask_disks()
-        if world.disk_differences:
+        await world.node_disks.ask_for_differences()
+        if world.node_disks.differences:
             raise WorldFailed(
-                f"{failure}\n{refusals_in_words(world.disk_differences)}"
+                f"{failure}\n{refusals_in_words(world.node_disks.differences)}"
             ) from failure
         raise
 

@@ -7,31 +7,33 @@ import pytest
 from cheating_store import Described
 
 from reprise.cluster.trace import effective_ns
-from reprise.cluster.worlds.system.faults import HostFaults
+from reprise.cluster.worlds.system.world import SystemWorld
 from reprise.cluster.worlds.world import DiskFault, LinkFault
 from reprise.reports.fault_spans import collect_fault_spans
 
 MS = 1_000_000
 
 
-class SlowWorld(HostFaults):
+class SlowWorld(SystemWorld):
     """Each change of its network or of its node takes 100 ms."""
 
     time_ns = 0
 
     def __init__(self, name, folder):
-        super().__init__(Described(), ["n1", "n2"], None, folder)
-        self.name = name
-        changes = dict.fromkeys(("disk_fault", "disk_heal", "pause", "resume"), self._network)
-        self._slots["n1"] = SimpleNamespace(
-            host=SimpleNamespace(**changes), turn=asyncio.Lock(), running=True, paused=False
+        of_network = dict.fromkeys(("cut", "cut_clients", "degrade", "heal"), self._change)
+        hosts = SimpleNamespace(network=SimpleNamespace(**of_network))
+        super().__init__(Described(), ["n1", "n2"], hosts=hosts, folder=folder, name=name)
+        self._timeline.now_ns = lambda: self.time_ns
+        of_node = dict.fromkeys(("disk_fault", "disk_heal", "pause", "resume"), self._change_node)
+        self.slots["n1"] = SimpleNamespace(
+            host=SimpleNamespace(**of_node), turn=asyncio.Lock(), running=True, paused=False
         )
 
-    def now_ns(self):
-        return self.time_ns
-
-    async def _network(self, *_):
+    def _change(self, *_):
         self.time_ns += 100 * MS
+
+    async def _change_node(self, *_):
+        self._change()
 
     def trace_of(self, *changes):
         for method, *arguments in changes:

@@ -82,7 +82,7 @@ class ContainerHost(ProgramHost):
         return "sync or syncfs (use --world local)" if self._syncs.calls else ""
 
     async def await_past_exit(self) -> None:
-        """See `cluster.worlds.system.processes.TellsExitsLate`."""
+        """See `cluster.worlds.system.exits.TellsExitsLate`."""
         if isinstance(self._program, ContainerProgram) and self._program.has_ended():
             await self.wait(DAEMON_S)
 

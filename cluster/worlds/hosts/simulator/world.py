@@ -34,7 +34,7 @@ from reprise.cluster.worlds.real_time.event_loop import RunLoop, is_set_within
 from reprise.cluster.worlds.run_settings import RunSettings
 from reprise.cluster.worlds.system.hooks import hook_timeout_s
 from reprise.cluster.worlds.system.node import NodeSlot
-from reprise.cluster.worlds.system.recovery import ExitRules
+from reprise.cluster.worlds.system.progress import ExitRules
 from reprise.cluster.worlds.system.world import SystemWorld
 from reprise.cluster.worlds.world import Moment
 
@@ -86,15 +86,26 @@ class _WholeLog(io.RawIOBase):
         return len(data)
 
 
+def _tell_supervisor(event: Event) -> None:
+    """Tell the supervisor what excuses assertions: a node that spins stops the runner too."""
+    is_disk_fault = isinstance(event, Fault) and event.action.startswith("disk-")
+    if is_disk_fault or isinstance(event, Started):
+        SUPERVISOR.assertions.note(event)
+
+
 class SimulatedWorld(SystemWorld):
     """Its hosts are `SimulatedHosts`."""
 
-    _new_loop = _CollectingLoop
+    _loop_type = _CollectingLoop
     given_secrets = Secrets()
     _no_leader: tuple[list[str], int, int] = ([], 0, 0)
     """The nodes that last had no leader, the messages until then, and how long that holds."""
     _client_writes: Sequence[Write] = ()
     """Those until `down`; what comes later differs from run to run."""
+
+    def __init__(self, *arguments: Any, **more: Any) -> None:
+        super().__init__(*arguments, **more)
+        self._trace.listeners.insert(0, _tell_supervisor)
 
     async def leaders(self, among: Sequence[str]) -> list[str]:
         """See `Programs`. An election is mostly silence, and each question costs connections. So
@@ -155,14 +166,6 @@ class SimulatedWorld(SystemWorld):
     def _writes_of_clients(self) -> Sequence[Write]:
         return self._client_writes
 
-    def _record(self, event: Event) -> None:
-        """Tell the supervisor what excuses assertions: a node that spins stops the runner too."""
-        super()._record(event)
-        if isinstance(event, Started) or (
-            isinstance(event, Fault) and event.action.startswith("disk-")
-        ):
-            SUPERVISOR.assertions.note(event)
-
     def _open_log(self, slot: NodeSlot) -> BinaryIO:
         name = str(slot.host.log.relative_to(RUN))
         if SUPERVISOR.logs.has_hole(name):
@@ -187,12 +190,12 @@ class SimulatedWorld(SystemWorld):
         """See `ClockFaults`."""
         SUPERVISOR.set_clock(node, "set_rate", drift_ppm)
         if drift_ppm:
-            self._fault("clock-rate", node)
+            self._trace.record_fault("clock-rate", node)
 
     def hold_message(self, nodes: Sequence[str]) -> None:
         """See `Moments`."""
         for node in SUPERVISOR.network.hold_message(nodes):
-            self._fault("hold", node)
+            self._trace.record_fault("hold", node)
 
     async def sample_messages(self, nodes: Sequence[str], time_ns: int) -> list[Message]:
         """See `MessageCrashes`."""
@@ -219,7 +222,7 @@ class SimulatedWorld(SystemWorld):
             node = os.read(report, 256).decode()
             os.close(report)
         if node and moment.then in ("kill", "power", "hold"):
-            await self._crash_at(node, moment)
+            await self._messages.crash_at(node, moment)
         if node and moment.then in ("hold", "stall"):
-            self._fault(moment.then, node)
+            self._trace.record_fault(moment.then, node)
         return node

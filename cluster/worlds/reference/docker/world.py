@@ -80,7 +80,7 @@ class DockerWorld(SameHostWorld):
     async def heal(self) -> None:
         """See `World`. Also records how many packets were dropped since the last time."""
         self._cut = ()
-        with self._undoing("heal", ""):
+        with self._fault_times.undoing("heal", ""):
             async with self._network_lock:
                 await asyncio.to_thread(self._network.heal)
                 dropped = await asyncio.to_thread(self._network.swallowed)
@@ -89,7 +89,9 @@ class DockerWorld(SameHostWorld):
                     self._fault("dropped", kind, count)
 
     async def degrade(self, links: Sequence[tuple[str, str]], fault: LinkFault) -> None:
-        with self._applying("degrade", " ".join(f"{source}>{target}" for source, target in links)):
+        with self._fault_times.applying(
+            "degrade", " ".join(f"{source}>{target}" for source, target in links)
+        ):
             slowed = msgspec.structs.replace(
                 fault,
                 delay_ns=fault.delay_ns * self.slowdown,
@@ -100,7 +102,7 @@ class DockerWorld(SameHostWorld):
                 await asyncio.to_thread(self._network.degrade, links, slowed)
 
     async def cut_clients(self, nodes: Sequence[str]) -> None:
-        with self._applying("cut-clients", " ".join(nodes)):
+        with self._fault_times.applying("cut-clients", " ".join(nodes)):
             async with self._network_lock:
                 await asyncio.to_thread(self._network.cut_clients, nodes)
 

@@ -40,7 +40,8 @@ from reprise.cluster.worlds.errors import (
 from reprise.cluster.worlds.linux.machine_speed import slowness
 from reprise.cluster.worlds.log_excerpt import log_excerpt
 from reprise.cluster.worlds.real_time.event_loop import ending_nodes
-from reprise.cluster.worlds.real_time.fault_times import FaultTimeline
+from reprise.cluster.worlds.real_time.fault_times import FaultTimes
+from reprise.cluster.worlds.real_time.timeline import WallTimeline
 from reprise.cluster.worlds.reference.processes.host import Host, ProcessHandle, Site
 from reprise.cluster.worlds.reference.processes.node import NodeRecord, exit_cause
 from reprise.cluster.worlds.reference.processes.trace_reader import TraceReader
@@ -77,7 +78,7 @@ class ProcessOptions(msgspec.Struct, frozen=True, kw_only=True):
     """
 
 
-class ProcessWorld(FaultTimeline):
+class ProcessWorld(WallTimeline):
     """Implements `cluster.worlds.world.World`."""
 
     def __init__(
@@ -95,6 +96,7 @@ class ProcessWorld(FaultTimeline):
         WorldFailed if the folder was used before.
         """
         super().__init__()
+        self._fault_times = FaultTimes(self._fault, self)
         self.slowdown = options.slowdown
         self.nodes = tuple(nodes)
         self.members = config.peers or self.nodes
@@ -237,7 +239,7 @@ class ProcessWorld(FaultTimeline):
         real = self._nodes[node]
         process = await real.alive()
         if process is not None and real.paused:
-            with self._undoing("resume", node):
+            with self._fault_times.undoing("resume", node):
                 await process.signal(signal.SIGCONT)
                 real.paused = False
 
@@ -330,7 +332,9 @@ class ProcessWorld(FaultTimeline):
     # -- faults of links, clocks, disks and code ---------------------------------------------------
 
     async def cut(self, links: Sequence[tuple[str, str]]) -> None:
-        with self._applying("cut", " ".join(f"{source}>{target}" for source, target in links)):
+        with self._fault_times.applying(
+            "cut", " ".join(f"{source}>{target}" for source, target in links)
+        ):
             self._cut = tuple(links)
             await self._carry_out_cuts()
 

@@ -99,7 +99,7 @@ class SshWorld(ProcessWorld):
         if not self._kernel_cuts:
             await super().heal()
             return
-        with self._undoing("heal", ""):
+        with self._fault_times.undoing("heal", ""):
             self._cut, self._bad_links = (), {}
             await self._carry_out_links()
             if self._cut_off:
@@ -112,7 +112,7 @@ class SshWorld(ProcessWorld):
 
     async def cut_clients(self, nodes: Sequence[str]) -> None:
         """See `ClientFaults`. Drops only packets of the nodes' ports, so that SSH still works."""
-        with self._applying("cut-clients", " ".join(nodes)) if nodes else nullcontext():
+        with self._fault_times.applying("cut-clients", " ".join(nodes)) if nodes else nullcontext():
             await self._carry_out_client_cuts(nodes)
 
     async def _carry_out_client_cuts(self, nodes: Sequence[str]) -> None:
@@ -131,7 +131,9 @@ class SshWorld(ProcessWorld):
             )
 
     async def degrade(self, links: Sequence[tuple[str, str]], fault: LinkFault) -> None:
-        with self._applying("degrade", " ".join(f"{source}>{target}" for source, target in links)):
+        with self._fault_times.applying(
+            "degrade", " ".join(f"{source}>{target}" for source, target in links)
+        ):
             if "link-faults" not in self._ssh.able:
                 raise WorldFailed(
                     "links cannot be made bad: this user may not delay packets on the hosts"
@@ -162,7 +164,7 @@ class SshWorld(ProcessWorld):
         self._fault(f"disk-{fault.kind}", node)
 
     async def disk_heal(self, node: str) -> None:
-        with self._undoing("disk-heal", node):
+        with self._fault_times.undoing("disk-heal", node):
             await self._host(node).ask("disk_heal")
 
     async def limit_files(self, node: str, open_files: int) -> None:

@@ -82,7 +82,7 @@ def _life_of(scenario: Scenario, world: RecordedWorld, observed: Observed, nodes
         operations = disk.recording.operations
         operations[:] = [replace(one, at_ns=one.at_ns - began_ns) for one in operations]
     cut_ns = min(disk.cut.at_ns for disk in world.disks.values()) - began_ns
-    refused = world.disk_differences
+    refused = world.node_disks.differences
     return Life(
         scenario=scenario,
         disks=world.disks,
