@@ -10,8 +10,6 @@ run; a node leaves -1, and the world sets it when it stores the event), `node` (
 group; 0 is the default group).
 """
 
-from collections.abc import Iterable
-
 import msgspec
 
 
@@ -496,15 +494,3 @@ def effective_ns(event: Event) -> int:
     if type(event) is Fault and event.action != "dropped":
         return event.at_ns + event.amount
     return event.at_ns
-
-
-def with_first_words(trace: Iterable[Event]) -> list[Event]:
-    """Return `trace` as earlier releases recorded it: they called the end of a drift ``clock-rate``
-    too. Fingerprints are taken of this form, so that those of stored runs stay true.
-    """
-    return [
-        msgspec.structs.replace(event, action="clock-rate")
-        if type(event) is Fault and event.action == DRIFT_ENDED
-        else event
-        for event in trace
-    ]

@@ -11,8 +11,6 @@ SERVING, STARTING, CATCHING_UP = "serving", "starting", "catching up"
 STARTING_CLEANLY: Final = "starting after a stop"
 INSTALLING: Final = "installing a snapshot"
 """All that a follower does from its return until it agrees, if it gets a snapshot meanwhile."""
-RECEIVING: Final = "receiving a snapshot"
-"""The same, in entries that earlier releases have stored."""
 RUNNING: Final = "running "
 """The phases of a node. This one is followed by the name of a maintenance operation."""
 AFTER_FIRST_START: Final = "power loss after the first start"
@@ -83,7 +81,7 @@ def place_from(words: str) -> Place | None:
 
 def is_in_install(place: Place | None) -> bool:
     """Return whether `place` is a step in the install of a snapshot."""
-    return isinstance(place, FilePlace) and place.phase in (RECEIVING, INSTALLING)
+    return isinstance(place, FilePlace) and place.phase == INSTALLING
 
 
 def target_name(service: str, role: str = "") -> str:

@@ -35,6 +35,7 @@ from reprise.harness.fault_names import (
 )
 from reprise.harness.history.joint import JOINABLE, may_join
 from reprise.harness.history.operation import Kind
+from reprise.harness.migration.scenarios import migrated_scenario
 from reprise.harness.toml_reader import NotToml, parse_toml
 from reprise.harness.toml_writer import dumps
 from reprise.harness.triggers import EVENTS, Trigger, chain_of, conditions_of
@@ -261,7 +262,6 @@ class Known(msgspec.Struct, frozen=True, kw_only=True):
     """The environment, which may have the passwords that a stored scenario lacks."""
 
 
-_DROPPED_OPTIONS = ("workload_rules", "episodes_end_s", "episodes_writes_max", "episodes_turn")
 _ALWAYS_DUMPED = ("name", "nemesis", "bug", "compat", "options", "stimuli", "faults")
 """`dump_scenario` of every release writes these keys, also where they are empty."""
 
@@ -276,9 +276,7 @@ def load_scenario(text: str, known: Known) -> Scenario:
     if isinstance(spelled, str) and isinstance(raw.get("nodes", 5), int):
         raw["concurrency"] = parse_concurrency(spelled, raw.get("nodes", 5))
     if _is_dumped(raw):
-        raw.setdefault("zeros", False)  # the releases without this key left none
-        for name in _DROPPED_OPTIONS if isinstance(raw["options"], dict) else ():
-            raw["options"].pop(name, None)
+        raw = migrated_scenario(raw)
     elif raw.get("faults"):
         raw.setdefault("must_strike", True)  # a person has asked for each of them
     scenario = with_stored_words(_converted(raw), known)

@@ -35,7 +35,8 @@ from reprise.cluster.worlds.linux.sparse_files import dig_holes
 from reprise.cluster.worlds.log_cutting import cut_logs
 from reprise.harness.errors import UserMistake
 from reprise.harness.history.journal import History, load_history
-from reprise.harness.migration.formats import in_todays_form
+from reprise.harness.migration.explorations import migrated_check_or_exploration
+from reprise.harness.migration.formats import in_todays_form, refuse_newer
 from reprise.harness.migration.runs import migrated_event, migrated_results
 from reprise.harness.run_result import RunResult
 
@@ -186,7 +187,7 @@ class _Results(msgspec.Struct):
     """The fields of ``results.json`` whose types are checked when it is read."""
 
     valid: bool | Literal["unknown"]
-    format: int = 1
+    format: int
     facts: dict[str, Any] = {}
     checkers: dict[str, dict[str, Any]] = {}
     stimuli: list[dict[str, Any]] = []
@@ -365,13 +366,40 @@ def _remove_tree(folder: Path) -> None:
 
 
 def open_run(path: Path) -> RunFolder:
-    """Return the run at `path`; links are followed. Raises NotARunFolder with the reason."""
+    """Return the run at `path`; links are followed. Raises NotARunFolder with the reason, and
+    NewerFormat.
+    """
     resolved = path.resolve()
     if not resolved.exists():
         raise NotARunFolder(f"{path}: there is no such folder")
+    refuse_newer_folder(resolved)
     if not (resolved / "scenario.toml").is_file():
         raise NotARunFolder(f"{path} is not a run folder: it has no scenario.toml")
     return RunFolder(resolved)
+
+
+def refuse_newer_folder(folder: Path) -> None:
+    """Raise NewerFormat if a newer release has stored `folder`; its results have the number."""
+    with suppress(OSError, msgspec.MsgspecError):  # their reader says what is wrong with them
+        numbers = msgspec.json.decode(
+            (folder / "results.json").read_bytes(), type=prepared(_Formats)
+        )
+        refuse_newer(msgspec.structs.asdict(numbers), folder)
+
+
+class _Formats(msgspec.Struct):
+    format: int | str | None = None
+    stored_format: int | None = None
+
+
+def read_check_or_exploration(folder: Path) -> dict[str, Any]:
+    """Read the ``results.json`` of either. Raises NotARunFolder and NewerFormat."""
+    file = folder / "results.json"
+    try:
+        stored = msgspec.json.decode(file.read_bytes(), type=dict[str, Any])
+        return in_todays_form(stored, folder, migrated_check_or_exploration)
+    except (OSError, msgspec.MsgspecError) as error:
+        raise NotARunFolder(f"{file} is damaged: {error}") from None
 
 
 def _is_link(folder: Path) -> bool:

@@ -6,5 +6,7 @@ one (tests/test_tidy.py).
 
 VERSION = "0.2.0"
 
-FORMAT = 1
-"""The format of stored runs and nights. A folder without a number has format 1."""
+FORMAT = 2
+"""The format of all that is stored. Raise it when a stored file changes in a way that a default
+cannot make up for, and add the step to `harness.migration`.
+"""

@@ -109,7 +109,6 @@ _SHOWN_FIELDS: Final = frozenset(
         "is_stuck",
         "advice",
         "logged",
-        "former_message",
         "blocks_pass",
         "hides",
         "unchecked",
@@ -329,8 +328,7 @@ def _lost_files(
     trace: Sequence[Event],
 ) -> tuple[list[str], list[str]]:
     """Return the files of the nodes in the story that lost changes, and those with zeros."""
-    # The findings of earlier releases do not say which files can explain them. Only history and
-    # trace tell that, so `harness.migration` cannot add it.
+    # Unless the finding says which files can explain it, all that lost changes may.
     lost = [path for one in crashes if isinstance(one, WorkLost) for path, _, _ in one.files]
     files = found.get(UNSYNCED, [*dict.fromkeys(lost)])
     zeros = found.get(ZEROS, [])

@@ -20,10 +20,17 @@ from reprise.harness.checkers.checker import verdict_word
 from reprise.harness.checkers.finding_order import finding_kinds, summary
 from reprise.harness.errors import UserMistake
 from reprise.harness.fault_names import fault_name
+from reprise.harness.migration.formats import NewerFormat
 from reprise.harness.records.job import JOB_PAGE, Job, JobPart, stored_job
 from reprise.harness.records.night_evidence import Commit
 from reprise.harness.run_result import CheckResult, RunResult
-from reprise.harness.store import NotARunFolder, RunFolder, Store
+from reprise.harness.store import (
+    NotARunFolder,
+    RunFolder,
+    Store,
+    read_check_or_exploration,
+    refuse_newer_folder,
+)
 from reprise.reports.page import render_template
 from reprise.reports.verdicts import planted_bug
 from reprise.reports.wording import counted, options_phrase, start_phrase, time_phrase
@@ -123,11 +130,21 @@ class StoreIndex:
             may_leave = is_night or file.is_symlink()  # `_folders_in` follows no link
             if may_leave and not Path(os.path.realpath(file)).is_relative_to(self._root):
                 return None
-        if folder.scenario.exists():
-            return _row(self._store, folder)
-        if not folder.results.exists():
-            return None
-        return (_night if is_night else _check)(self._store, folder.results)
+        try:
+            if folder.scenario.exists():
+                return _row(self._store, folder)
+            if not folder.results.exists():
+                return None
+            return (_night if is_night else _check)(self._store, folder.results)
+        except NewerFormat as refusal:
+            return IndexRow(
+                kind="night" if is_night else "run",
+                verdict="unknown",
+                name=folder.test_name,
+                started=folder.start_time,
+                remark=str(refusal),
+                link="",
+            )
 
 
 def _folders_in(parent: str) -> list[str]:
@@ -249,6 +266,7 @@ class _NightResults(msgspec.Struct):
 
 def _night(store: Store, path: Path) -> IndexRow:
     """Return the row of a nightly run; its verdict is that of its worst entry."""
+    refuse_newer_folder(path.parent)
     try:
         results = msgspec.json.decode(path.read_bytes(), type=prepared(_NightResults))
     except (OSError, msgspec.MsgspecError):
@@ -283,8 +301,8 @@ def _verdict(results: RunResult | CheckResult) -> str:
 def _read(path: Path) -> dict[str, Any]:
     """Return the results of a check; nothing if they are damaged."""
     try:
-        return msgspec.json.decode(path.read_bytes(), type=dict[str, Any])
-    except (OSError, msgspec.MsgspecError):
+        return read_check_or_exploration(path.parent)
+    except NotARunFolder:
         return {}
 
 

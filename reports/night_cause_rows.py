@@ -105,8 +105,6 @@ class CauseRow(msgspec.Struct, frozen=True, kw_only=True):
     good_commit: str = ""
     """The last commit that its entry tested before it came, or came back."""
     changes: Changes | None = None
-    is_in_doubt: bool = False
-    """Always false. Programs may still read this field of the JSON."""
     planted: str = ""
     accept_lines: tuple[str, ...] = ()
     accept_file: str = ""
@@ -126,8 +124,8 @@ class CauseRow(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def leads_card(self) -> bool:
-        """Whether it is the first cause of its bug. Earlier releases stored no cards."""
-        return self.card in ("", self.id)
+        """Whether it is the first cause of its bug."""
+        return self.card == self.id
 
     @property
     def why_no_commit(self) -> str:

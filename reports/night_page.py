@@ -319,7 +319,7 @@ def _past(plan: NightPlan, night: NightFolder) -> list[Past]:
             break
         if other.path.name < night.path.name and other.results.exists():
             try:
-                past = past_of(msgspec.json.decode(other.results.read_bytes()))
+                past = past_of(other.read_results())
             except (msgspec.MsgspecError, KeyError) as error:
                 raise UserMistake(f"{other.results} is damaged: {error}; remove it") from None
             # The store may have been moved since.

@@ -125,7 +125,7 @@ def past_of(results: Mapping[str, Any]) -> Past:
         counts=results["counts"],
         grades={entry["name"]: entry["grade"] for entry in results["entries"]},
         index=results["index"],
-        code=results.get("code", ""),
+        code=results["code"],
     )
 
 

@@ -15,7 +15,6 @@ from reprise.harness.checkers.run.synced_writes import SURVIVED
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.checkers.stored_traits import stored_traits
 from reprise.harness.checkers.traits import Tick, Traits
-from reprise.harness.records.cause_groups import signature_of
 from reprise.harness.run_result import (
     BrokenGuarantee,
     Guarantee,
@@ -76,10 +75,6 @@ def breaches_of_search(shown: RunResult, link: Callable[[str], str]) -> Iterator
     search = shown.search or Summary()
     for one in search.violations:
         yield Breach(Finding.of(one), link(one["run"]), f"with seed {one['seed']}")
-    for group in () if search.violations else search.causes:  # earlier releases stored only these
-        if group.get("valid", False) is False and group["seed"] != shown.seed:
-            found = finding_of(signature_of(group))
-            yield Breach(found, link(group.get("run", "")), f"with seed {group['seed']}")
 
 
 def standing_of(runs: Sequence[RunResult], breaches: Sequence[Breach]) -> Standing:

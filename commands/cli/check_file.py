@@ -41,6 +41,7 @@ from reprise.harness.history.text import in_words
 from reprise.harness.history.values import Keyword, plain
 from reprise.harness.run_result import CheckResult
 from reprise.harness.store import write_atomically
+from reprise.harness.version import FORMAT
 
 if TYPE_CHECKING:
     from reprise.reports.check_page import FindingOperations
@@ -118,6 +119,7 @@ def _check(path: Path, options: CheckOptions) -> CheckedFile:
     except MemoryError:
         raise RunFailed(f"not enough memory to check {path}") from None
     results = CheckResult(
+        stored_format=FORMAT,
         valid=verdict.valid,
         file=str(path),
         format=question.format_name,

@@ -38,7 +38,7 @@ def replay_cause(folder: Path, *, json: bool, quiet: bool) -> int:
     require_machine()
     ending, copy = check_again(folder, stored)
     lines = ["not reproduced: the check accepts this image now"]
-    again = fails_alike(folder, stored.cause, ending)
+    again = fails_alike(stored.cause, ending)
     symptom = ending.symptom.words if ending.symptom else ""
     if again:
         cause = msgspec.structs.replace(stored.cause, symptom=symptom, before_first_output=False)

@@ -49,6 +49,7 @@ from reprise.harness.errors import RunFailed, UserMistake
 from reprise.harness.records.crash_causes import Exploration
 from reprise.harness.scenario import Scenario
 from reprise.harness.store import RunFolder, Store, folder_name, open_run
+from reprise.harness.version import FORMAT
 from reprise.reports.crash_page import render_crash_page, tried_phrase
 from reprise.reports.loading import write_report
 from reprise.reports.wording import counted
@@ -118,7 +119,8 @@ def explore_one_system(
     result = _print(found, name_of(kind), blocks, json=json, quiet=quiet)
     shutil.rmtree(folder / "nodes")
     (folder / "hosts").unlink()
-    (folder / "results.json").write_bytes(msgspec.json.format(msgspec.json.encode(result)) + b"\n")
+    stored = msgspec.json.encode({**result, "format": FORMAT})
+    (folder / "results.json").write_bytes(msgspec.json.format(stored) + b"\n")
     return exit_for(found.valid)
 
 

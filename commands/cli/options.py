@@ -98,8 +98,11 @@ def _scenario_in(path: Path, names: Known, system: str | None) -> Scenario:
     """Read the scenario file `path` for ``--system``, if given. Raise UserMistake with its name."""
     from reprise.commands.campaign.subjects.catalogue import scenario_from_file
     from reprise.harness.scenario import ScenarioError, load_scenario
+    from reprise.harness.store import refuse_newer_folder
     from reprise.harness.toml_places import located
 
+    if path.name == "scenario.toml":  # perhaps that of a stored run
+        refuse_newer_folder(path.parent)
     text = read_text(path)
     try:
         return scenario_from_file(load_scenario(text, names), path, system)

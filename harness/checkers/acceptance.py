@@ -10,7 +10,6 @@ from collections.abc import Mapping, Sequence
 from typing import Final
 
 import msgspec
-from msgspec.structs import force_setattr
 
 from reprise.cluster.trace import Event, Repaired, Stopped
 from reprise.cluster.weakness import Weakness, known_as
@@ -20,13 +19,12 @@ from reprise.harness.checkers.evidence import finding, obstructed, untested
 from reprise.harness.checkers.exits import ExitSigner
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.finding_order import is_cause, signed_causes
-from reprise.harness.checkers.old_causes import cause_from_stored
 from reprise.harness.checkers.run.circumstances import REPAIR, FaultsBefore
 from reprise.harness.checkers.run.logged_errors import LoggedErrors
 from reprise.harness.checkers.run.read_back import end_of_faults
 from reprise.harness.checkers.run.shared_data import DISTURBED
 from reprise.harness.checkers.run.wrong_answers import WrongAnswers
-from reprise.harness.checkers.signature import NOT_STORED, Cause, cause_in, earlier_causes_in
+from reprise.harness.checkers.signature import Cause, cause_in, rough_cause_in
 from reprise.harness.checkers.traits import Traits
 
 __all__ = ["EVERY_CAUSE", "MASKED", "Acceptance", "Sighting", "is_covered"]
@@ -36,7 +34,7 @@ MASKED: Final = "accepted causes"
 MASKED_TRAITS: Final = Traits(promise="none", explains_unknown=True)
 
 
-class Sighting(msgspec.Struct, frozen=True, omit_defaults=True):
+class Sighting(msgspec.Struct, frozen=True, omit_defaults=True, kw_only=True):
     """A cause in one run: its stored signature, and the narrowest `entry` that accepts it."""
 
     cause: str
@@ -47,16 +45,12 @@ class Sighting(msgspec.Struct, frozen=True, omit_defaults=True):
     checker: str = ""
     of_dependency: bool = False
     """Whether it is a weakness of a dependency, which needs no entry."""
-    signature: Cause = NOT_STORED
+    signature: Cause
     """What `cause` is the text of."""
-    rough: Cause | None = None
-    """Its rough signature, if that is another."""
     rough_entry: str = ""
-    """The user's entry that accepts it by that signature, and so may accept other bugs too."""
-
-    def __post_init__(self) -> None:
-        if self.signature == NOT_STORED:
-            force_setattr(self, "signature", cause_from_stored(self.cause))
+    """The user's entry that accepts it without naming its function or its assert, and so may accept
+    other bugs too.
+    """
 
 
 class Acceptance(msgspec.Struct, frozen=True):
@@ -100,8 +94,10 @@ class Acceptance(msgspec.Struct, frozen=True):
     def _sighting(self, found: Finding, faults: FaultsBefore | None) -> Sighting:
         before, to_blame = faults.of(found) if faults else (frozenset[str](), frozenset[str]())
         signature = cause_in(found).signature
-        earlier = [one.signature for one in earlier_causes_in(found)]
-        rough = next((one for one in earlier if self._covering(one, before)), earlier[0])
+        by_line = rough_cause_in(found).signature
+        # An entry may leave out the function, and the assert of a rule that gives no message.
+        message = signature.message if by_line.message else ""
+        rough = msgspec.structs.replace(signature, message=message, place="")
         if found.is_stuck:
             # What a look has seen must not change the verdict, so an entry need not name it.
             plain = self._sighting(found.replace(is_stuck=False, signed_place=""), faults)
@@ -110,7 +106,7 @@ class Acceptance(msgspec.Struct, frozen=True):
             to_blame &= {REPAIR}  # its place tells more than the faults before it
         weaknesses = self.weaknesses.get(found.node or found.store, ())
         known = max(
-            known_as(str(_entry(one, to_blame)), weaknesses) for one in (signature, *earlier)
+            known_as(str(_entry(one, to_blame)), weaknesses) for one in (signature, by_line)
         )
         of_dependency = bool(known) and not faults and found.node in self.dependencies
         precise = self._covering(signature, before)
@@ -126,7 +122,6 @@ class Acceptance(msgspec.Struct, frozen=True):
             checker=signature.checker,
             of_dependency=of_dependency,
             signature=signature,
-            rough=None if rough == signature else rough,
             rough_entry=next(iter(wider), ""),
         )
 

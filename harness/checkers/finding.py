@@ -41,8 +41,6 @@ class Finding(Record):
     """What the signature has in place of `message`: the root of a chain of errors without random
     tokens, or the assert of a rule.
     """
-    former_message: str = ""
-    """Of a long message: what the signatures of 0.1.0 had of it, unless that is the rough one."""
     signed_place: str = ""
     """The function of the program in which that error arose, or in which a node `is_stuck`."""
 
@@ -67,7 +65,7 @@ class Finding(Record):
     is unknown for this reason, and `blocks_pass` applies.
     """
     hides: str = ""
-    """Why other causes with its rough signature could not show. This forbids a pass if it is
+    """Why other causes of its rule could not show. This forbids a pass if it is
     accepted and they are not.
     """
 

@@ -1,6 +1,6 @@
 """The names of invariants. docs/reference-cluster.md#invariants states their rules.
 
-Checkers, output and pages use the names; stored findings keep the short codes of earlier releases.
+Checkers, output and pages use the names; stored findings have the short codes.
 An invariant without a code, such as ``G1c``, is stored and shown as it is, and needs no row here.
 """
 

@@ -4,8 +4,8 @@ It is the checker, the rule that was broken, and a message that tells two violat
 apart; for a crash also its place. It has nothing that differs between two seeds of one bug: no
 number, node or fault.
 
-A finding also has a *rough* signature, with the telling line and no place. Entries, memories and
-runs of earlier releases have that one, and it stands for every cause that shares it.
+A stored signature may lack its place or its message. It then stands for every cause that agrees in
+the parts which it has.
 """
 
 from __future__ import annotations
@@ -69,18 +69,14 @@ class Cause(msgspec.Struct, frozen=True):
     def is_shown_by(self, found: Finding) -> bool:
         """Return whether a finding has this cause.
 
-        A cause without a message stands for any. A replay needs this rule to match the failure of
-        an earlier release, which stored no messages.
+        A message or a place that this cause lacks stands for any.
         """
         other = cause_in(found)
-        alike = [
-            ("", ""),
-            *((one.message, one.place) for one in (other, *earlier_causes_in(found))),
-        ]
         return (
             self.checker == other.checker
             and self.anomaly in (other.anomaly, found.invariant)
-            and any(self.place == place and reads_as(self.message, text) for text, place in alike)
+            and (not self.message or reads_as(self.message, other.message))
+            and self.place in ("", other.place)
             and self.code_point in ("", found.crash_point)
         )
 
@@ -95,10 +91,6 @@ class Cause(msgspec.Struct, frozen=True):
         message = f" ({error})" if self.message else ""
         after = f", after {crash}" if crash else ""
         return f"{self.checker}: {anomaly}{message}{after}"
-
-
-NOT_STORED: Final = Cause("", "")
-"""The default in a record that earlier releases stored with a text only; see `old_causes`."""
 
 
 def with_place(message: str, place: str) -> str:
@@ -116,11 +108,9 @@ def signed_fields(line: str, crash: Crash | None, nodes: Collection[str]) -> dic
     """Return the fields that sign a finding with a program's `line`, and the `crash` behind it."""
     error, place = crash or (line, "")
     fields = {"message": without_particulars(rough_line(line, crash), nodes)}
-    former, message = signed_message(error, nodes), signed_error(error, nodes)
+    message = signed_error(error, nodes)
     if message != fields["message"]:
         fields["signed_message"] = message
-    if message != former and (place or former != fields["message"]):
-        fields["former_message"] = former
     return {**fields, "signed_place": place} if place else fields
 
 
@@ -138,15 +128,8 @@ def cause_in(fields: Mapping[str, Any]) -> Cause:
     return msgspec.structs.replace(rough, message=message, place=found.signed_place)
 
 
-def earlier_causes_in(fields: Mapping[str, Any]) -> list[Cause]:
-    """Return the cause of one finding as earlier releases have signed it, the latest first."""
-    former = Finding.of(fields).former_message
-    later = [msgspec.structs.replace(cause_in(fields), message=former)] if former else []
-    return [*later, rough_cause_in(fields)]
-
-
 def rough_cause_in(fields: Mapping[str, Any]) -> Cause:
-    """Return the cause of one finding with its rough signature."""
+    """Return the cause of one finding with the line that the program printed, and no place."""
     found = Finding.of(fields)
     anomaly, message = found.signed_as or found.invariant, found.message
     if not anomaly:

@@ -8,6 +8,8 @@ name, the parts may be divided otherwise than in the signature that its checker 
 import re
 from typing import Final
 
+from reprise.harness.checkers.invariant_names import CODES
+
 _TEXT: Final = re.compile(r"(.*?): (.*?)(?: \((.+)\))?(?:, after ([^\s()]+))?", re.DOTALL)
 
 
@@ -17,6 +19,12 @@ def signature_from_text(text: str) -> dict[str, str]:
         return signature_from_entry(text)
     checker, anomaly, message, code_point = parts.groups("")
     return _signature(checker, anomaly, code_point, message)
+
+
+def signature_from_words(text: str) -> dict[str, str]:
+    """Return the same for the text that output shows, which names the rule instead of its code."""
+    signature = signature_from_text(text)
+    return {**signature, "anomaly": CODES.get(signature["anomaly"], signature["anomaly"])}
 
 
 def signature_from_entry(text: str) -> dict[str, str]:

@@ -1,14 +1,16 @@
 """The number of a stored file's format, and the refusal of one that is too new. Pure."""
 
 from collections.abc import Callable, Mapping
-from typing import Any
+from typing import Any, TypeVar
 
 import msgspec
 
+from reprise.cluster.decoding import prepared
 from reprise.harness.errors import UserMistake
 from reprise.harness.version import FORMAT, VERSION
 
 Json = dict[str, Any]
+Decoded = TypeVar("Decoded")
 
 
 class NewerFormat(UserMistake):
@@ -50,3 +52,12 @@ def in_todays_form(stored: Json, source: object, migrate: Callable[[Json], Json]
         raise msgspec.ValidationError(
             f"a field is missing or has the wrong type: {error}"
         ) from None
+
+
+def decode_stored(
+    content: bytes, kind: type[Decoded], source: object, migrate: Callable[[Json], Json]
+) -> Decoded:
+    """Decode a JSON file of any format as `kind`. Raise NewerFormat and msgspec.MsgspecError."""
+    stored = in_todays_form(msgspec.json.decode(content, type=Json), source, migrate)
+    decoded: Decoded = msgspec.convert(stored, prepared(kind), str_keys=True)
+    return decoded

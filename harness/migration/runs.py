@@ -1,13 +1,14 @@
-"""Migrate the files of a run: ``results.json`` and the events of ``trace.jsonl``. Pure.
+"""Migrate the files of a run: its results, trace, coverage and list of project files. Pure.
 
 A field that was only added needs no code here, since it has its default. So an old run has no
 ``sightings`` even if it has causes.
 """
 
 from collections import Counter
-from collections.abc import Mapping
+from collections.abc import Callable, Mapping
 from typing import Any, Final
 
+from reprise.harness.checkers.invariant_names import name_of
 from reprise.harness.migration.causes import signature_from_text
 from reprise.harness.migration.traits import migrated_traits
 from reprise.harness.version import FORMAT
@@ -56,6 +57,22 @@ def migrated_event(event: list[Any]) -> list[Any]:
         position, values = added
         return [*event[:position], *values, *event[position:]]
     return event
+
+
+def migrated_coverage(stored: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the ``coverage.json`` of a search in today's form."""
+    return {**stored, "causes": [*map(_cause_group, stored["causes"])]}
+
+
+def migrated_project(stored: Mapping[str, Any], head_of: Callable[[str], bytes]) -> dict[str, Any]:
+    """Return ``project.json`` with its executable files, which were once not recorded.
+
+    `head_of` returns the first bytes of a file's copy.
+    """
+    if stored.get("executable") is not None:
+        return dict(stored)
+    programs = [name for name in stored["files"] if head_of(name).startswith((b"#!", b"\x7fELF"))]
+    return {**stored, "executable": programs}
 
 
 def with_signature(record: Mapping[str, Any]) -> dict[str, Any]:
@@ -107,16 +124,32 @@ def _checker(name: str, stored: Mapping[str, Any]) -> dict[str, Any]:
 def _finding(stored: Mapping[str, Any]) -> dict[str, Any]:
     """The findings of users were stored unchecked, so a field of a signature may be no text."""
     texts = {field: str(stored[field]) for field in _TEXT_FIELDS if stored.get(field) is not None}
-    return {**stored, **texts}
+    return {field: value for field, value in stored.items() if field != "former_message"} | texts
 
 
 def _search(stored: Mapping[str, Any]) -> dict[str, Any]:
     search = _with_causes_and_facts(stored)
     if stored.get("causes"):
         search["causes"] = [*map(_cause_group, stored["causes"])]
+        search.setdefault("violations", _violations(search["causes"]))
     if stored.get("never"):
         search.setdefault("gaps", stored["never"])
     return search
+
+
+def _violations(causes: list[dict[str, Any]]) -> list[dict[str, Any]]:
+    """A search stored only its causes, and not each rule that it had broken."""
+    violations = []
+    for group in causes:
+        if group["valid"] is False:
+            checker, rule = group["signature"]["checker"], group["signature"]["anomaly"]
+            broken = {
+                "checker": checker,
+                "invariant": rule,
+                "meaning": f"{checker}: {name_of(rule)}",
+            }
+            violations.append({**broken, "seed": group["seed"], "run": group.get("run", "")})
+    return violations
 
 
 def _cause_group(stored: Mapping[str, Any]) -> dict[str, Any]:

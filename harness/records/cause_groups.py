@@ -10,13 +10,11 @@ from collections.abc import Collection, Iterable, Mapping
 from typing import Any
 
 import msgspec
-from msgspec.structs import force_setattr
 
 from reprise.harness.checkers.acceptance import MASKED, Sighting
 from reprise.harness.checkers.checker import Valid, verdict_word
 from reprise.harness.checkers.entries import without_covered
-from reprise.harness.checkers.old_causes import cause_from_stored
-from reprise.harness.checkers.signature import NOT_STORED, Cause
+from reprise.harness.checkers.signature import Cause
 from reprise.harness.records.failure_cause import causes_of, main_cause
 from reprise.harness.run_result import RunResult
 
@@ -26,7 +24,7 @@ are reported.
 """
 
 
-class Group(msgspec.Struct, frozen=True):
+class Group(msgspec.Struct, frozen=True, kw_only=True):
     """One cause: its number of runs, and the seed and folder of the first (empty if it was not
     stored).
     """
@@ -43,12 +41,8 @@ class Group(msgspec.Struct, frozen=True):
     checker: str = ""
     rough_entry: str = ""
     """See `Sighting`."""
-    signature: Cause = NOT_STORED
+    signature: Cause
     """What `cause` is the text of."""
-
-    def __post_init__(self) -> None:
-        if self.signature == NOT_STORED:
-            force_setattr(self, "signature", cause_from_stored(self.cause))
 
 
 def signature_of(group: Mapping[str, Any]) -> Cause:
@@ -77,7 +71,9 @@ def _undecided(run: RunResult) -> Cause:
 
 def group_of_one(signature: Cause, seed: int, run: str, *, valid: Valid = False) -> Group:
     """Return the group of a single run."""
-    return Group(signature.stored, 1, seed, run, valid, signature=signature)
+    return Group(
+        cause=signature.stored, runs=1, seed=seed, run=run, valid=valid, signature=signature
+    )
 
 
 def merged(groups: Iterable[Group]) -> list[Group]:

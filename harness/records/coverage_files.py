@@ -4,7 +4,8 @@ from pathlib import Path
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
+from reprise.harness.migration.formats import decode_stored
+from reprise.harness.migration.runs import migrated_coverage
 from reprise.harness.records.cause_groups import Group
 from reprise.harness.records.coverage import Cell
 from reprise.harness.store import NotARunFolder, RunFolder
@@ -20,9 +21,6 @@ class Coverage(msgspec.Struct, frozen=True, kw_only=True):
     opened: list[int]
     """Number of new cells, by run."""
     causes: list[Group]
-
-
-_decoder: msgspec.json.Decoder[Coverage] = msgspec.json.Decoder(prepared(Coverage))
 
 
 def coverage_file(folder: RunFolder) -> Path:
@@ -43,6 +41,6 @@ def read_coverage(folder: RunFolder) -> Coverage | None:
     if not file.exists():
         return None
     try:
-        return _decoder.decode(file.read_bytes())
+        return decode_stored(file.read_bytes(), Coverage, folder.path, migrated_coverage)
     except msgspec.MsgspecError as error:
         raise NotARunFolder(f"{file} is damaged: {error}") from None

@@ -17,11 +17,10 @@ from typing import Final, Literal
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.harness.checkers.checker import Valid
-from reprise.harness.checkers.old_causes import cause_from_entry
-from reprise.harness.checkers.signature import NOT_STORED, Cause
-from reprise.harness.records.old_crash_causes import hang_s_in
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.migration.explorations import migrated_cause_file
+from reprise.harness.migration.formats import decode_stored
 from reprise.harness.store import NotARunFolder, write_atomically
 from reprise.harness.version import FORMAT
 
@@ -81,8 +80,6 @@ class CrashCause(msgspec.Struct, kw_only=True):
     """The symptom without its particulars. All of its failures have this one."""
     rough_message: str = ""
     """See `commands.campaign.explore.symptom.Symptom`."""
-    former_error: str = ""
-    """See there too."""
     hang_s: float = 0.0
     """If the check did not end: how long it was waited for."""
     failures: int = 1
@@ -104,21 +101,15 @@ class CrashCause(msgspec.Struct, kw_only=True):
     """The named lines of the operations that are to blame."""
     entry: str = ""
     """What stands for it in the file of ``--accept``. It has no line numbers."""
-    signature: Cause = NOT_STORED
+    signature: Cause
     """What `entry` is the text of."""
     rough: Cause | None = None
     """The same with `rough_message`, if that differs. It covers this cause too."""
-    former: Cause | None = None
-    """Likewise with `former_error`."""
     rough_entries: dict[str, list[str]] = {}
     """The entries without a message that cover it, each with its `lines`. One that names no kind
     stands for all of `KINDS_OF_A_CRASH`.
     """
     accepted: bool = False
-
-    def __post_init__(self) -> None:
-        if self.signature == NOT_STORED:
-            self.signature = cause_from_entry(self.entry)
 
 
 class Exploration(msgspec.Struct, kw_only=True):
@@ -179,13 +170,9 @@ def cause_folder(path: Path) -> Path | None:
 
 
 def read_cause(folder: Path) -> StoredCause:
-    """Read ``cause.json``. Raises NotARunFolder."""
+    """Read ``cause.json``. Raises NotARunFolder and NewerFormat."""
     try:
-        stored = msgspec.json.decode(
-            (folder / _CAUSE_FILE).read_bytes(), type=prepared(StoredCause)
-        )
+        content = (folder / _CAUSE_FILE).read_bytes()
+        return decode_stored(content, StoredCause, folder, migrated_cause_file)
     except msgspec.MsgspecError as error:
         raise NotARunFolder(f"{folder / _CAUSE_FILE} is damaged: {error}") from None
-    if not stored.cause.message:
-        stored.cause.hang_s = hang_s_in(stored.cause.symptom) or stored.cause.hang_s
-    return stored

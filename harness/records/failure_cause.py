@@ -51,8 +51,7 @@ def main_cause(results: Mapping[str, Any]) -> Cause | None:
 def findings_of(cause: Cause, results: Mapping[str, Any]) -> list[Finding]:
     """Return the findings of a run that have `cause`.
 
-    Those that follow from another cause count: their bug may be there too, and an earlier release
-    has stored them as causes.
+    Those that follow from another cause count, since their bug may be there too.
     """
     kinds = [*_causing(results), *_following(results)]
     findings = [found for kind in kinds for found in (kind.first, *kind.others)]

@@ -6,12 +6,13 @@ from pathlib import Path
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
+from reprise.harness.migration.formats import decode_stored
 from reprise.harness.records.bisection import Bisection, Runs
 from reprise.harness.records.night_causes import KnownCause
 from reprise.harness.records.night_evidence import digest
 from reprise.harness.records.night_memory import memory_folder
 from reprise.harness.store import write_atomically
+from reprise.harness.version import FORMAT
 
 
 class KeptBisection(msgspec.Struct, kw_only=True):
@@ -26,13 +27,14 @@ class KeptBisection(msgspec.Struct, kw_only=True):
     reason: str = ""
     turns: int = 0
     """How many nights have made runs for it."""
+    format: int = FORMAT
 
 
 def read_bisection(store: Path, plan: str, cause: KnownCause) -> KeptBisection:
     """Return that of `cause`. One that is missing or damaged is empty, and so is made again."""
     try:
-        content = _file(store, plan, cause).read_bytes()
-        return msgspec.json.decode(content, type=prepared(KeptBisection))
+        file = _file(store, plan, cause)
+        return decode_stored(file.read_bytes(), KeptBisection, file, migrate=dict)
     except (FileNotFoundError, msgspec.MsgspecError):
         return KeptBisection()
 

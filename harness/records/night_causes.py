@@ -25,16 +25,17 @@ from msgspec.structs import replace
 
 from reprise.harness.checkers.entries import is_covered
 from reprise.harness.checkers.signature import Cause
+from reprise.harness.records.cause_matching import (
+    has_lines,
+    is_less_precise,
+    is_unmasked_name,
+    lines_without_place,
+    stands_for,
+)
 from reprise.harness.records.confidence import clean_runs_needed
 from reprise.harness.records.night_contents import some_names
 from reprise.harness.records.night_evidence import Commit, Observation, Program, Sample, SeenCause
-from reprise.harness.records.old_signatures import (
-    has_lines,
-    is_earlier_name,
-    is_unmasked_name,
-    rough_lines,
-    stands_for,
-)
+from reprise.harness.version import FORMAT
 
 State = Literal["new", "back", "open", "accepted", "fixed"]
 STATES: Final[tuple[State, ...]] = ("new", "back", "open", "accepted", "fixed")
@@ -93,8 +94,6 @@ class KnownCause(msgspec.Struct, frozen=True, kw_only=True):
     """Why the reproducer gave no result in the last night."""
     marks: tuple[Mark, ...] = ()
     """One for each of the last nights, the newest last."""
-    former: Cause | None = None
-    """The rough signature under which it was known before it got a precise one."""
 
     @property
     def signature(self) -> str:
@@ -121,9 +120,9 @@ class KnownCause(msgspec.Struct, frozen=True, kw_only=True):
         if accept is None or not lines:
             return self.state == "accepted"
         if not self.example.world:  # the lines of an exploration have another form
-            return {*lines} <= {*accept} or {*rough_lines(self.example)} <= {*accept}
-        both = zip(lines, rough_lines(self.example), strict=True)
-        return all(is_covered(line, accept) or is_covered(rough, accept) for line, rough in both)
+            return {*lines} <= {*accept} or {*lines_without_place(self.example)} <= {*accept}
+        both = zip(lines, lines_without_place(self.example), strict=True)
+        return all(is_covered(line, accept) or is_covered(wider, accept) for line, wider in both)
 
     def is_shown_by(self, seen: SeenCause, accept: Sequence[str] | None) -> bool:
         """Return whether `seen` is this cause. An accepted loss after a power loss is not the open
@@ -145,6 +144,7 @@ class Memory(msgspec.Struct, frozen=True, kw_only=True):
     """The entries of the last night, with the verdicts that they expect."""
     commits: dict[str, tuple[str, ...]] = {}
     """Entry -> the last two commits that it has tested."""
+    format: int = FORMAT
 
     def of_entry(self, entry: str) -> list[KnownCause]:
         """Return the causes of one entry."""
@@ -171,7 +171,9 @@ def after_night(
         tonight = _EntryNight(night, own, commits.get(entry, ()), earlier)
         known: dict[Cause, KnownCause] = {}
         for cause in map(tonight.updated, earlier):
-            known.setdefault(cause.example.cause, cause)  # two rough ones may turn out to be one
+            known.setdefault(
+                cause.example.cause, cause
+            )  # two imprecise ones may turn out to be one
         explained = _only_consequences([seen for part in own for seen in part.seen])
         for observation in own:
             for seen in observation.seen:
@@ -241,11 +243,8 @@ class _EntryNight:
             program=observation.program,
             release=observation.release,
         )
-        hashes = {observation.program.hash, observation.program.hash_of_parts}
         for whole in self._earlier:
-            # In a program that had the whole cause, a further precise signature is no new bug.
-            was_part = seen.rough and seen.rough == whole.former and hashes & {*whole.bad_programs}
-            if was_part or is_earlier_name(whole.example, seen):
+            if is_less_precise(whole.example, seen):
                 state: State = "fixed" if whole.state == "fixed" else "open"
                 return replace(cause, state=state, first_seen=whole.first_seen, fixed=whole.fixed)
         return cause
@@ -262,7 +261,7 @@ class _EntryNight:
         ]
         sightings = [pair for pair in sightings if cause.example.has(pair[0].cause)] or sightings
         sightings = [pair for pair in sightings if not pair[0].is_accepted] or sightings
-        # A rough signature becomes the first precise one. Any other is a cause of its own.
+        # An imprecise signature becomes the first precise one. Any other is a cause of its own.
         sightings = [pair for pair in sightings if pair[0].cause == sightings[0][0].cause]
         problems = [part.problems.get(cause.signature, "") for part in self._observations]
         mark: Mark
@@ -289,9 +288,7 @@ class _EntryNight:
     ) -> KnownCause:
         state = self._state_when_seen(cause, sightings[0][0])
         lines = [line for seen, _ in sightings for line in seen.accept_lines]
-        is_renamed = is_earlier_name(cause.example, sightings[0][0])
-        if is_renamed:
-            cause = replace(cause, former=sightings[0][0].rough)
+        is_renamed = is_less_precise(cause.example, sightings[0][0])
         if state in ("new", "back"):
             cause = replace(cause, search=Sample(), good_commit=self.good_commit)
         elif cause.state != "fixed" and not is_renamed:
@@ -317,10 +314,7 @@ class _EntryNight:
             example=replace(
                 cause.example,
                 cause=seen.cause,
-                signature=seen.signature,
-                is_from_text=seen.is_from_text,
-                is_rough=seen.is_rough,
-                rough=seen.rough,
+                is_partial=seen.is_partial,
                 accept_lines=_distinct(lines),
                 consequences=tuple(dict.fromkeys(consequences)),
             ),
@@ -347,7 +341,7 @@ class _EntryNight:
 
     def _needs_another_example(self, cause: KnownCause, state: State) -> bool:
         """Return whether the reproducer no longer stands for a cause that was seen tonight."""
-        if not cause.example.run or cause.example.is_rough or cause.state == "fixed":
+        if not cause.example.run or cause.example.is_partial or cause.state == "fixed":
             return True
         if state == "new" or (cause.example.is_accepted and state != "accepted"):
             return True
@@ -366,8 +360,7 @@ class _EntryNight:
             if not cause.program.parts:  # its run is gone, so changes count from now on
                 cause = replace(cause, program=program)
             changes = some_names(program.changes_from(cause.program))
-            known_as = program.hash if cause.program.contents else program.hash_of_parts
-            changed = bool(changes) and known_as not in cause.bad_programs
+            changed = bool(changes) and program.hash not in cause.bad_programs
             if program.contents and not changes:  # it is the same one, and more may be known of it
                 contents = program.contents.joined(cause.program.contents or program.contents)
                 cause = replace(cause, program=replace(cause.program, contents=contents))
@@ -404,7 +397,7 @@ def _counted(cause: KnownCause, observation: Observation, hits: int) -> KnownCau
         has_own_rate = own.budget_s < search.budget_s and hits >= _HITS_OF_A_SHORTER_SEARCH
         if has_own_rate or (hits and own.source != search.source):
             search = Sample()
-        is_same_search = search.source in (own.source, *own.former_sources)
+        is_same_search = search.source == own.source
         is_comparable = is_same_search and own.budget_s >= search.budget_s
         if hits or (search.hits and is_comparable):
             # An accepted cause with the same signature can hide this one in a run that passes.

@@ -14,11 +14,10 @@ import msgspec
 from msgspec.structs import force_setattr
 
 from reprise.cluster.decoding import prepared
-from reprise.harness.checkers.old_causes import cause_from_entry, cause_from_words
-from reprise.harness.checkers.signature import NOT_STORED, Cause
+from reprise.harness.checkers.signature import Cause
 from reprise.harness.checkers.traits import Promise
-from reprise.harness.records.crash_causes import CAUSE_KINDS
 from reprise.harness.records.night_contents import Contents
+from reprise.harness.version import FORMAT
 
 
 class Commit(msgspec.Struct, frozen=True):
@@ -46,7 +45,7 @@ class Program(msgspec.Struct, frozen=True):
     """What was tested: the hash or version of each file and image, and the entry's options."""
 
     parts: dict[str, str] = {}
-    """All that earlier releases knew. It is compared if one of two programs has no `contents`."""
+    """What stored runs tell of it. It is compared if one of two programs has no `contents`."""
     options: dict[str, Any] = {}
     contents: Contents | None = None
 
@@ -54,13 +53,8 @@ class Program(msgspec.Struct, frozen=True):
     def hash(self) -> str:
         """One hash of all; empty if no run has told what the program is."""
         if self.contents is None:
-            return self.hash_of_parts
+            return digest([self.parts, _without_folders(self.options)]) if self.parts else ""
         return digest([self.contents.hashes, _without_folders(self.options)])
-
-    @property
-    def hash_of_parts(self) -> str:
-        """The hash that earlier releases gave it."""
-        return digest([self.parts, _without_folders(self.options)]) if self.parts else ""
 
     @property
     def words(self) -> str:
@@ -92,11 +86,11 @@ class Program(msgspec.Struct, frozen=True):
 class SeenCause(msgspec.Struct, frozen=True, kw_only=True):
     """A cause that runs have shown. `run` is the folder of the first, relative to the store."""
 
-    cause: Cause = NOT_STORED
+    cause: Cause
     signature: str = ""
-    """`cause` in words, which is all that earlier releases stored."""
-    is_from_text: bool = False
-    """Whether `cause` was read from these words."""
+    """`cause` in words."""
+    is_partial: bool = False
+    """Whether only these words are certain, and they may lack the message."""
     what: str = ""
     """The finding, with the program's own line if it has one."""
     run: str = ""
@@ -111,26 +105,13 @@ class SeenCause(msgspec.Struct, frozen=True, kw_only=True):
     """How many of the runs of `Observation.search` had it."""
     consequences: tuple[Cause, ...] = ()
     """The other signatures of the same bug, see `harness.records.cause_families`."""
-    is_rough: bool = False
-    """Whether its signature may lack its message, see `harness.records.old_nights`."""
-    rough: Cause | None = None
-    """What earlier releases called it, if that differs; see `harness.checkers.signature`."""
 
     def __post_init__(self) -> None:
-        if self.cause == NOT_STORED:
-            cause = cause_from_words(self.signature)
-            if cause.checker in CAUSE_KINDS and not self.world:
-                cause = cause_from_entry(self.signature)
-            force_setattr(self, "cause", cause)
-            force_setattr(self, "is_from_text", True)
-        elif not self.is_from_text:
-            force_setattr(self, "signature", self.cause.words)
+        force_setattr(self, "signature", self.cause.words)
 
-    def has(self, cause: Cause | None) -> bool:
-        """Return whether this is `cause`. A text does not always tell where its parts end."""
-        if cause and self.is_from_text:
-            return cause == self.cause or cause.words == self.signature
-        return cause == self.cause
+    def has(self, cause: Cause) -> bool:
+        """Return whether this is `cause`. Words do not always tell where their parts end."""
+        return cause == self.cause or (self.is_partial and cause.words == self.signature)
 
     @property
     def can_run(self) -> bool:
@@ -146,8 +127,6 @@ class Sample(msgspec.Struct, frozen=True, kw_only=True):
     """
 
     source: str = ""
-    former_sources: tuple[str, ...] = ("",)
-    """What earlier releases called the same search; ``""`` if they did not store its settings."""
     runs: int = 0
     hits: int = 0
     clean: int = 0
@@ -164,7 +143,7 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
 
     entry: str
     release: str = ""
-    """See `harness.code_version.release`; empty up to 4a0aa0f5."""
+    """See `harness.code_version.release`."""
     commit: Commit = Commit()
     program: Program = Program()
     accept: tuple[str, ...] | None = None
@@ -178,6 +157,7 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
     """Signature -> the clean runs of `search` that lacked its faults or its rule."""
     problems: dict[str, str] = {}
     """Signature -> why its reproducer gave no result."""
+    format: int = FORMAT
 
 
 def digest(value: object) -> str:

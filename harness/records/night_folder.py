@@ -23,13 +23,15 @@ from contextlib import contextmanager
 from datetime import datetime, timedelta
 from itertools import takewhile
 from pathlib import Path
-from typing import BinaryIO
+from typing import Any, BinaryIO
 
 import msgspec
 
 from reprise.cluster.decoding import prepared
 from reprise.cluster.masking.written import with_stand_ins
 from reprise.harness.errors import UserMistake
+from reprise.harness.migration.formats import decode_stored, in_todays_form
+from reprise.harness.migration.nights import migrated_beginning, migrated_night_results
 from reprise.harness.records.night_progress import Began, Line, Progress, RunLine, fold
 from reprise.harness.records.project import COPIES
 from reprise.harness.store import link_or_copy, link_tree, write_atomically
@@ -75,12 +77,19 @@ class NightFolder:
 
     def progress(self) -> Progress:
         """Return the progress according to the journal. Raises UserMistake if a complete line
-        cannot be read.
+        cannot be read, or a newer release has written it.
         """
+        first, _, rest = whole_lines(self.journal).partition(b"\n")
         try:
-            return fold(_lines.decode_lines(whole_lines(self.journal)))
+            began = [decode_stored(first, Began, self.path, migrated_beginning)] if first else []
+            return fold([*began, *_lines.decode_lines(rest)])
         except msgspec.MsgspecError as error:
             raise UserMistake(f"{self.journal} is damaged: {error}") from None
+
+    def read_results(self) -> dict[str, Any]:
+        """Read ``results.json``. Raises OSError, msgspec.MsgspecError and NewerFormat."""
+        stored = msgspec.json.decode(self.results.read_bytes(), type=dict[str, Any])
+        return in_todays_form(stored, self.path, migrated_night_results)
 
     def step(self, number: int) -> Path:
         """Return the folder of an entry; create it if necessary."""
@@ -163,7 +172,7 @@ def open_night(
     newest = next(iter(nights_of(store, name)), None)
     if newest is not None and newest.plan.read_text(encoding="utf-8") in (plan, kept):
         progress = newest.progress()
-        is_same = progress.inputs in ("", inputs)
+        is_same = progress.inputs == inputs
         if is_same and not progress.ended and now_s - progress.began_s < GOES_ON_FOR_S:
             return newest
     path = store.absolute() / "nights" / name / start_time

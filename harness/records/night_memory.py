@@ -20,12 +20,13 @@ from typing import Any
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.harness.errors import UserMistake
+from reprise.harness.migration.formats import decode_stored
+from reprise.harness.migration.journals import observations_from_journal
+from reprise.harness.migration.nights import migrated_memory, migrated_observation
 from reprise.harness.records.night_causes import KnownCause, Memory, after_night
 from reprise.harness.records.night_evidence import Observation
 from reprise.harness.records.night_folder import NightFolder, copy_run, nights_of
-from reprise.harness.records.old_nights import observations_from_journal
 from reprise.harness.store import write_atomically
 from reprise.harness.toml_reader import NotToml, parse_toml
 
@@ -47,7 +48,7 @@ def observation_file(step: Path, part: str) -> Path:
 def read_observation(file: Path) -> Observation:
     """Read one observation. Raises UserMistake, because a lost cause could turn a night green."""
     try:
-        return msgspec.json.decode(file.read_bytes(), type=prepared(Observation))
+        return decode_stored(file.read_bytes(), Observation, file, migrated_observation)
     except msgspec.MsgspecError as error:
         raise UserMistake(f"{file} is damaged: {error}; remove it") from None
 
@@ -60,7 +61,7 @@ def observations_of(night: NightFolder) -> list[Observation]:
 def read_memory(store: Path, plan: str) -> Memory:
     """Return what all nights of `plan` have shown, also one that is under way or was killed.
 
-    Raises UserMistake if a file is damaged.
+    Raises UserMistake if a file is damaged, or of a newer release.
     """
     memory = _newest_checkpoint(store, plan)
     known = set(memory.nights)
@@ -87,7 +88,7 @@ def _newest_checkpoint(store: Path, plan: str) -> Memory:
 
 def _checkpoint(file: Path) -> Memory:
     try:
-        return msgspec.json.decode(file.read_bytes(), type=prepared(Memory))
+        return decode_stored(file.read_bytes(), Memory, file, migrated_memory)
     except FileNotFoundError:
         return Memory()
     except msgspec.MsgspecError as error:

@@ -17,6 +17,7 @@ from reprise.harness.records.cause_groups import signature_of
 from reprise.harness.records.failure_cause import signatures_of
 from reprise.harness.records.night_plan import Step
 from reprise.harness.run_result import Summary
+from reprise.harness.version import FORMAT
 
 ATTEMPTS_MAX = 3
 """How often an entry is started before it is given up."""
@@ -88,11 +89,10 @@ class Began(msgspec.Struct, frozen=True, tag="began"):
 
     at_s: int
     inputs: str = ""
-    """A hash of what the night tests and accepts. Earlier releases stored none, and their nights
-    must still continue, so an empty one matches any.
-    """
+    """A hash of what the night tests and accepts."""
     seed: int = 0
-    """The first seed of entries that name none. Earlier releases stored none, and took `at_s`."""
+    """The first seed of entries that name none."""
+    format: int = FORMAT
 
 
 class Begun(msgspec.Struct, frozen=True, tag="begun"):
@@ -155,7 +155,7 @@ def fold(lines: Iterable[Line]) -> Progress:
         outcomes=outcomes,
         ended=ended,
         inputs=began.inputs,
-        seed=began.seed or began.at_s,
+        seed=began.seed,
     )
 
 

@@ -68,7 +68,6 @@ def seen_in_exploration(found: Exploration) -> tuple[SeenCause, ...]:
     return tuple(
         SeenCause(
             cause=cause.signature,
-            rough=cause.former or cause.rough,
             what=f"{cause.kind}: {cause.symptom}",
             run="/".join(Path(cause.image).parts[-3:]),
             is_accepted=cause.accepted,

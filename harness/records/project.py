@@ -7,13 +7,16 @@ RUN/
 
 from __future__ import annotations
 
+from contextlib import suppress
+from functools import partial
 from pathlib import Path, PurePosixPath
 from typing import Final
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
 from reprise.cluster.systems.compose.record import DeploymentRecord
+from reprise.harness.migration.formats import decode_stored
+from reprise.harness.migration.runs import migrated_project
 from reprise.harness.store import NotARunFolder, write_atomically
 
 COPIES: Final = "project"
@@ -35,8 +38,8 @@ class Project(msgspec.Struct, frozen=True, kw_only=True):
     """The files that were not copied because they may hold a secret."""
     masked: list[str] = []
     """The files whose copies have a stand-in for a password."""
-    executable: list[str] | None = None
-    """The files that could be executed; None if a release stored the run that did not say."""
+    executable: list[str] = []
+    """The files that could be executed."""
     extensions: dict[str, str] = {}
     """The name of a workload or nemesis in the scenario -> its file."""
     python_path: list[str] = []
@@ -56,21 +59,31 @@ class Project(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def read_project(run: Path) -> Project | None:
-    """Return the project of the run in this folder; None if it has none, or was stored by a release
-    that kept none. Raises NotARunFolder if the record is damaged.
+    """Return the project of the run in this folder; None if it has none. Raises NotARunFolder if
+    the record is damaged.
     """
     file = run / _RECORD
     try:
-        project = msgspec.json.decode(file.read_bytes(), type=prepared(Project))
+        migrate = partial(migrated_project, head_of=partial(_head_of, run / COPIES))
+        project = decode_stored(file.read_bytes(), Project, run, migrate)
     except (FileNotFoundError, NotADirectoryError):
         return None
     except (OSError, msgspec.MsgspecError) as error:
         raise NotARunFolder(f"{file} cannot be read: {error}") from None
-    files = (project.main, *project.files, *(project.executable or ()))
+    files = (project.main, *project.files, *project.executable)
     for name in (*files, *project.extensions.values(), *project.python_path):
         if name.startswith("/") or ".." in PurePosixPath(name).parts:
             raise NotARunFolder(f"{file} is damaged: {name} is outside the project")
     return project
+
+
+def _head_of(copies: Path, name: str) -> bytes:
+    """Return the first bytes of a file among the `copies`; none if it cannot be read."""
+    with suppress(OSError):
+        if (copies / name).is_file():
+            with (copies / name).open("rb") as content:
+                return content.read(4)
+    return b""
 
 
 def write_project(run: Path, project: Project) -> None:

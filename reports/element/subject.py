@@ -31,7 +31,7 @@ class Access(NamedTuple):
 
 def subject_of(found: Mapping[str, Any], named: Sequence[Named]) -> Subject | None:
     """Return what a finding is about; None if it is about no single value, as for a wrong sum."""
-    # Earlier releases have named jobs only in words.
+    # A finding about a job names it in its words.
     job = re.search(r"\bjobs? (\d+)", str(found.get("what")))
     if job and found.get("checker") == "jobs":
         return Subject(int(job[1]), f"job {job[1]}")

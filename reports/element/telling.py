@@ -143,7 +143,7 @@ def _without_subject(
 
 
 def _is_overdue(found: Mapping[str, Any]) -> bool:
-    """The words tell it in the runs of all releases."""
+    """Only the words of the finding tell it."""
     return "after a wait of " in str(found.get("what"))
 
 

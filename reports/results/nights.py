@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 import msgspec
 
 from reprise.harness.checkers.checker import verdict_word
-from reprise.harness.records.night_folder import START_FORMAT
+from reprise.harness.records.night_folder import START_FORMAT, NightFolder
 from reprise.harness.store import replacing
 from reprise.reports.results.run_data import needs_analysis
 
@@ -55,7 +55,7 @@ def load_nights(store: str | Path = "store", plan: str = "*") -> pd.DataFrame:
     rows = []
     for path in sorted(Path(store).glob(f"nights/{plan}/*Z/results.json")):
         try:
-            results = msgspec.json.decode(path.read_bytes(), type=dict[str, Any])
+            results = NightFolder(path.parent).read_results()
         except msgspec.MsgspecError:
             continue
         rows += [

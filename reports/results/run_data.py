@@ -13,8 +13,6 @@ from functools import cached_property
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-import msgspec
-
 from reprise.cluster.trace import Event
 from reprise.harness.checkers.checker import UNKNOWN, Valid
 from reprise.harness.errors import UserMistake
@@ -23,7 +21,12 @@ from reprise.harness.history.columns import Events
 from reprise.harness.history.operation import Operation
 from reprise.harness.records.failure_cause import signatures_of
 from reprise.harness.records.job import stored_job
-from reprise.harness.store import NotARunFolder, RunFolder
+from reprise.harness.store import (
+    NotARunFolder,
+    RunFolder,
+    read_check_or_exploration,
+    refuse_newer_folder,
+)
 from reprise.reports.results.events import events_of, nemesis_operations, read_events
 
 if TYPE_CHECKING:
@@ -50,10 +53,7 @@ class Result:
             return {}
         if self._files.scenario.exists():
             return self._files.read_results()
-        try:
-            return msgspec.json.decode(self._files.results.read_bytes(), type=dict[str, Any])
-        except msgspec.MsgspecError as error:
-            raise NotARunFolder(f"{self._files.results} is damaged: {error}") from None
+        return read_check_or_exploration(self._files.path)
 
     @property
     def valid(self) -> Valid | None:
@@ -175,6 +175,7 @@ def load(run: str | Path = "store/latest") -> Result:
         raise NotARunFolder(f"{path}: there is no such folder")
     if not any((resolved / name).is_file() for name in ("scenario.toml", "results.json")):
         raise NotARunFolder(f"{path} is not a run folder: it has no scenario.toml or results.json")
+    refuse_newer_folder(resolved)
     return Result(resolved)
 
 

@@ -4,7 +4,8 @@ from pathlib import Path
 
 import msgspec
 
-from reprise.cluster.decoding import prepared
+from reprise.harness.migration.formats import NewerFormat, decode_stored
+from reprise.harness.migration.nights import migrated_night_results
 from reprise.reports.night_cause_rows import CauseRow, causes_phrase
 from reprise.reports.site.folder_view import inside
 from reprise.reports.wording import start_phrase
@@ -32,9 +33,9 @@ def newest_causes(root: Path, plan: str) -> NightCauses | None:
         if file is None:
             continue
         try:
-            causes = msgspec.json.decode(file.read_bytes(), type=prepared(_Results)).causes
-        except (OSError, msgspec.MsgspecError):
-            continue  # the list of runs shows this night as unfinished
+            causes = decode_stored(file.read_bytes(), _Results, file, migrated_night_results).causes
+        except (OSError, msgspec.MsgspecError, NewerFormat):
+            continue  # the list of runs says what is wrong with this night
         phrase = f"{causes_phrase(causes)}; night of {start_phrase(night.name)}"
         return NightCauses(plan, path, phrase, causes) if causes else None
     return None

@@ -10,13 +10,19 @@ from msgspec.structs import replace
 from reprise.commands.campaign.judge.run_record import RunRecord
 from reprise.commands.campaign.nightly.observer import causes_in
 from reprise.harness.checkers.acceptance import Sighting
+from reprise.harness.checkers.signature import Cause
 from reprise.harness.records.confidence import clean_runs_needed
 from reprise.harness.records.night_causes import Memory, after_night
 from reprise.harness.records.night_evidence import Commit, Observation, Program, Sample, SeenCause
 
 LOST = "set: acknowledged-survives (lost)"
 AFTER_POWER = f"{LOST}; after: a power loss"
-SEEN = SeenCause(signature=LOST, run="set/1", world="sim", accept_lines=(LOST,))
+SEEN = SeenCause(
+    cause=Cause("set", "acknowledged-survives", message="lost"),
+    run="set/1",
+    world="sim",
+    accept_lines=(LOST,),
+)
 
 
 def searched(day, version, *, hits=0, clean=0, masked=0, accept=(), source="usual", budget_s=60):
@@ -259,7 +265,13 @@ def test_a_cause_is_open_again_when_one_of_its_lines_is_removed():
 
 def test_the_weakness_of_a_dependency_stays_accepted_in_a_night_that_misses_it():
     """No file has a line for it."""
-    weakness = Sighting("errors: torn", "errors: torn", is_accepted=True, of_dependency=True)
+    weakness = Sighting(
+        cause="errors: torn",
+        entry="errors: torn",
+        is_accepted=True,
+        of_dependency=True,
+        signature=Cause("errors", "torn"),
+    )
     seen = causes_in(RunRecord(1, True, "", {}, 0.0, sightings=(weakness,)))
     first = replace(searched(0, "a", clean=9), seen=tuple(seen))
 

@@ -14,7 +14,7 @@ ROOT = Path(__file__).parents[2]
 EXAMPLE = ROOT / "examples/raft_store"
 DEFECTIVE = ROOT / "benchmarks/raft_store/system.py"
 REFUSING = DEFECTIVE.with_name("refusing_system.py")
-RECEIVING = "at create of snapshot.new while receiving a snapshot"
+RECEIVING = "at create of snapshot.new while installing a snapshot"
 ENTRIES = {
     "old_disk": "system follower: old disk",
     "snapshot_pending": f"system follower: power loss {RECEIVING}",
@@ -88,7 +88,7 @@ def test_the_correct_store_refuses_an_old_disk_and_installs_a_snapshot(tmp_path)
     assert result.valid is True
     assert (facts["rollbacks_refused"], facts["replays_compared"]) == (1, 0)
     assert len(facts["everyday_faults_done"]) == 2
-    assert RECEIVING.replace("receiving", "installing") in facts["places_seen"]["system follower"]
+    assert RECEIVING in facts["places_seen"]["system follower"]
 
 
 @pytest.mark.long("variants")

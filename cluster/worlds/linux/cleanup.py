@@ -77,7 +77,7 @@ def _make_private(directory: Path) -> bool:
 def lists_directory() -> Path:
     """Return this user's directory in TMPDIR; create it if missing.
 
-    It holds built libraries, and the process lists and journals of earlier releases.
+    It holds built libraries, and is the last choice for `runtime_directory`.
     """
     directory = Path(tempfile.gettempdir()) / f"reprise-{outer_user()}"
     directory.mkdir(mode=0o700, exist_ok=True)

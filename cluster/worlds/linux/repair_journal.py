@@ -49,8 +49,8 @@ class _Run(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     pid: int
     started: int
     changes: list[Change]
-    network: int = 0
-    """The run's own network namespace; 0 in the journals of earlier releases."""
+    network: int
+    """The run's own network namespace."""
 
 
 class ChangeLog:
@@ -145,29 +145,16 @@ def _repair_run(path: Path) -> list[str]:
     if run.started == start_ticks(run.pid) != 0:
         return []
     changed_network = any(one.kind in _OF_A_NETWORK and not one.namespace for one in run.changes)
-    if changed_network and run.network not in (0, _own_network()):
+    if changed_network and run.network != _own_network():
         return []  # a device of the same name here is another device
-    undone = [
-        f"{change.kind} {change.name}: left by process {run.pid}, {_repair_change(change)}"
-        for change in reversed(run.changes)
+    undone = []
+    for change in reversed(run.changes):
         # Such a namespace goes with its container, and a live run may have the process id by now.
-        if not change.namespace.startswith("/proc/")
-    ]
+        if not change.namespace.startswith("/proc/"):
+            undo(change)
+            undone.append(f"{change.kind} {change.name}: left by process {run.pid}, undone")
     path.unlink(missing_ok=True)
     return undone
-
-
-def _repair_change(change: Change) -> str:
-    """Undo a change of a dead run, and return the outcome in words. Raises WorldFailed."""
-    try:
-        undo(change)
-    except WorldFailed:
-        if change.kind != "nft-table" or not change.name.startswith("bridge "):
-            raise
-        # Earlier releases put it among the machine's tables. Our nft may crash on those even after
-        # the table has gone, so the journal would block every later run.
-        return f"not undone; on Docker's machine, try: sudo nft delete table {change.name}"
-    return "undone"
 
 
 def _own_network() -> int:

@@ -44,7 +44,7 @@ def todays_files(
     client_keys = "\n".join(re.findall(r"\bclient\W*[:=].*", commands))
     clients = {name for name in imports if _is_started(name, client_keys)}
     needed = _reached(system | clients | extensions, imports) | in_no_commit | {*project.private}
-    built = {*(project.executable or ())} - imports.keys()
+    built = {*project.executable} - imports.keys()
     return TodaysFiles(rules, needed - built)
 
 

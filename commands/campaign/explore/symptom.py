@@ -22,11 +22,9 @@ class Symptom(msgspec.Struct, frozen=True):
     log: str = ""
     """The end of a node's log. A check's log is made again when its image is stored."""
     rough_message: str = ""
-    """The message by the telling line alone, which entries of earlier releases have."""
+    """The message by the telling line alone, which an entry without a place may have."""
     place: str = ""
     """The function in which `error` arose, if a backtrace tells it."""
-    former_error: str = ""
-    """Only the ends of a long `error`, which entries of earlier releases have."""
 
     @property
     def message(self) -> str:

@@ -14,7 +14,6 @@ from reprise.cluster.worlds.errors import SETUP_TIMED_OUT
 from reprise.harness.checkers.acceptance import Sighting
 from reprise.harness.checkers.checker import Valid
 from reprise.harness.checkers.finding_order import summary
-from reprise.harness.checkers.old_causes import cause_from_stored
 from reprise.harness.checkers.run.cut_off import BUDGET, OVERDUE_WORK, WAITED
 from reprise.harness.checkers.run.episode_facts import ENTRIES_DONE
 from reprise.harness.checkers.run.unused_disks import NEEDS_CONTROL
@@ -123,7 +122,7 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     """See `RunResult` for these four."""
     causes: tuple[Cause, ...] = ()
     """Those that are not accepted, the main one first. `cause` and `further_causes` are their
-    texts, which is all that earlier releases stored.
+    texts.
     """
     signs: tuple[Sign, ...] = ()
     """The first finding of each cause, accepted or not, and of each consequence."""
@@ -134,9 +133,6 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
         if self.causes:
             force_setattr(self, "cause", self.causes[0].stored)
             force_setattr(self, "further_causes", tuple(one.stored for one in self.causes[1:]))
-        elif self.cause:
-            texts = (self.cause, *self.further_causes)
-            force_setattr(self, "causes", tuple(map(cause_from_stored, texts)))
 
     @property
     def accepted_causes(self) -> tuple[Cause, ...]:

@@ -114,8 +114,7 @@ def _first_doubt(attempts: Sequence[RunRecord]) -> RunRecord | None:
         is_wrong = one.kind == CONTROL and any(
             sign.promise == "data" and not (sign.is_accepted or sign.follows) for sign in one.signs
         )
-        # Not every suspect is marked: the first is recorded with no other to compare it with, and
-        # a night that an earlier release began marks none.
+        # Not every suspect is marked: the first is recorded with no other to compare it with.
         is_stuck = (one.state, one.outcome) == (COUNTED, "unknown") and is_suspect(one, attempts)
         is_off_disks = (one.state, one.outcome) == (DISK_CONTROL, "unknown")
         if one.blocks_pass or is_lost_state or is_wrong or is_stuck or is_off_disks:

@@ -70,7 +70,6 @@ class Gatherer:
         # A build that finds its image in the cache makes none, so earlier nights tell too.
         self._built = {name for one in known for name in one.built if build}
         self._known_files = {name for one in known for name in one.files}
-        self._known_others = {part for one in known for part in one.others.values()}
         self._written = {*written}
         self._began_ns = time.time_ns()
         self._files: dict[str, str] = {}
@@ -119,18 +118,15 @@ class Gatherer:
 
     def add_images(self, ids: Mapping[ImageSource, str]) -> None:
         """Add the images of a system. Each build gives another id, so its sources count instead."""
-        built, of_ids = set(), set()
+        built = set()
         for source, image in ids.items():
             if source.image:
                 self._add_named_image(source.image, image)
             elif source.dockerfile:
                 sources = self._tracked_hash(Path(source.dockerfile).parent)
                 built.add(sources or self._content_of(image))
-                of_ids.add(sources or image)
         if built:
-            self._set_images(
-                "the sources of built images", digest(sorted(built)), digest(sorted(of_ids))
-            )
+            self._others["the sources of built images"] = digest(sorted(built))
 
     def _add_named_image(self, name: str, image: str) -> None:
         build = self._build
@@ -139,11 +135,7 @@ class Gatherer:
             self._built.add(name)
             self._others["the sources of the plan's build"] = sources
         else:
-            self._set_images(f"the image {name}", self._content_of(image), image)
-
-    def _set_images(self, name: str, by_content: str, by_id: str) -> None:
-        """Earlier releases stored ids, and an image that still has its id has not changed."""
-        self._others[name] = by_id if by_id in self._known_others else by_content
+            self._others[f"the image {name}"] = self._content_of(image)
 
     def _add_files(self, project: Project, home: Path) -> None:
         root = Path(project.root)

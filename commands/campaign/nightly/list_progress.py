@@ -5,15 +5,22 @@ from __future__ import annotations
 from collections.abc import Callable
 from hashlib import sha256
 from pathlib import Path
-from typing import Any
 
 import msgspec
 
 from reprise.commands.campaign.search.checklist import Progress
 from reprise.harness.errors import UserMistake
+from reprise.harness.migration.formats import decode_stored
+from reprise.harness.migration.nights import migrated_list_progress
 from reprise.harness.records.night_folder import NightFolder
 from reprise.harness.records.night_memory import memory_folder
 from reprise.harness.store import write_atomically
+from reprise.harness.version import FORMAT
+
+
+class _Stored(msgspec.Struct):
+    progress: Progress
+    format: int = FORMAT
 
 
 def list_progress(
@@ -32,16 +39,16 @@ def list_progress(
 
     def keep(reached: Progress) -> None:
         if reached or kept.exists():
-            write_atomically(begun, msgspec.json.encode(progress))
+            write_atomically(begun, msgspec.json.encode(_Stored(progress)))
             kept.parent.mkdir(parents=True, exist_ok=True)
-            write_atomically(kept, msgspec.json.encode(reached))
+            write_atomically(kept, msgspec.json.encode(_Stored(reached)))
 
     return progress, keep
 
 
 def _read(file: Path) -> Progress:
     try:
-        return msgspec.json.decode(file.read_bytes(), type=dict[str, dict[str, Any]])
+        return decode_stored(file.read_bytes(), _Stored, file, migrated_list_progress).progress
     except FileNotFoundError:
         return {}
     except msgspec.MsgspecError as error:

@@ -69,7 +69,6 @@ def causes_in(record: RunRecord, known: Sequence[KnownCause] = ()) -> list[SeenC
     causes = [
         replace(
             described.get(sighting.signature, SeenCause(cause=sighting.signature)),
-            rough=sighting.rough,
             is_accepted=sighting.is_accepted,
             accept_lines=() if sighting.of_dependency else (sighting.entry,),
         )
@@ -151,11 +150,7 @@ class Observer:
         self._without_evidence: Counter[str] = Counter()
         self._hits: Counter[tuple[Cause, bool]] = Counter()
         budget_s = step.budget_s if step.kind == "search" else 0.0
-        self._search = Sample(
-            source=_settings(step, scenario),
-            former_sources=_former_settings(step, scenario),
-            budget_s=budget_s,
-        )
+        self._search = Sample(source=_settings(step, scenario), budget_s=budget_s)
         if subject_of(scenario.system).quick_seeds:  # such runs are not stored if they pass
             self._parts["reference cluster"] = environment()["code"]
 
@@ -262,20 +257,12 @@ def _written_so_far(step: Path) -> set[str]:
     return {name for program in programs if program.contents for name in program.contents.written}
 
 
-def _settings(step: Step, scenario: Scenario, left_out: str = "") -> str:
+def _settings(step: Step, scenario: Scenario) -> str:
     """Return a hash of what decides an entry's rates, apart from the program and the budget."""
-    ignored = {"seed", "system", "options", "accept", left_out, *SCENARIO_KEYS}
+    ignored = {"seed", "system", "options", "accept", *SCENARIO_KEYS}
     keys = {
         name: value for name, value in msgspec.to_builtins(scenario).items() if name not in ignored
     }
     if scenario.faults:  # such an entry is a reproducer, which another release may run differently
         keys["release"] = release()
     return digest([keys, step.kind, step.all_workloads])
-
-
-def _former_settings(step: Step, scenario: Scenario) -> tuple[str, ...]:
-    """Return the hashes of earlier releases whose rates still hold.
-
-    Those of `harness.records.old_nights` had none, and those up to bb0d2ea6 lacked a key.
-    """
-    return () if scenario.faults else ("", _settings(step, scenario, left_out="must_strike"))

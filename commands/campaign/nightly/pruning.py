@@ -10,7 +10,6 @@ import shutil
 from collections.abc import Iterable
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any
 
 import msgspec
 
@@ -57,7 +56,7 @@ def _began_s(night: NightFolder) -> float | None:
 def _runs_of(night: NightFolder, store: Path) -> Iterable[RunFolder]:
     """Yield the runs of the night, also those of accepted causes, that are still in `store`."""
     try:
-        results = msgspec.json.decode(night.results.read_bytes(), type=dict[str, Any])
+        results = night.read_results()
     except (OSError, msgspec.MsgspecError):
         return
     runs = [run for entry in results.get("entries", ()) for run in entry.get("runs", ())]

@@ -35,12 +35,12 @@ from reprise.commands.campaign.systems.disk_control import control_of, needs_lon
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.code_version import release
 from reprise.harness.errors import HarnessError, RunFailed, UserMistake
+from reprise.harness.records.cause_matching import stands_for
 from reprise.harness.records.failure_cause import causes_of, fails_for, findings_of
 from reprise.harness.records.fix_evidence import NOT_ON_DISKS, Lack
 from reprise.harness.records.night_causes import KnownCause, needed_of_reproducer
 from reprise.harness.records.night_evidence import Sample, SeenCause
 from reprise.harness.records.night_sightings import SCENARIO_KEYS
-from reprise.harness.records.old_signatures import stands_for
 from reprise.harness.records.signs import Sign
 from reprise.harness.scenario import Known, Scenario, load_scenario
 from reprise.harness.store import RunFolder

@@ -51,7 +51,7 @@ class ProgramCopy(msgspec.Struct, frozen=True, kw_only=True):
     """The system to run; empty: the one that the scenario names."""
     root: Path | None = None
     project: Project | None = None
-    """What the run has recorded; None for a run of a release that recorded no files."""
+    """What the run has recorded; None if it has no files of the user."""
     changed: tuple[str, ...] = ()
     """The files that are not as in the run."""
     missing: tuple[str, ...] = ()

@@ -11,31 +11,22 @@ from reprise.harness.errors import UserMistake
 from reprise.harness.records.project import Project
 
 _EXECUTE: Final = 0o111
-_HEADS_OF_PROGRAMS: Final = (b"#!", b"\x7fELF")
 
 
 def restore_modes(project: Project, copies: Path) -> None:
     """Let each file in the folder `copies` be executed if its original could be. Raises
-    UserMistake if this user may not change one that is known to need it.
+    UserMistake if this user may not change one that needs it.
     """
-    is_recorded = project.executable is not None
-    for name in project.files if project.executable is None else project.executable:
+    for name in project.executable:
         file = copies / name
         # A link may lead to a file that does not belong to the run.
         is_copy = is_readable(file) and file.resolve().is_relative_to(copies.resolve())
         if not is_copy or file.stat().st_mode & _EXECUTE:
             continue
         try:
-            if is_recorded or _looks_like_a_program(file):
-                file.chmod(file.stat().st_mode | _EXECUTE)
+            file.chmod(file.stat().st_mode | _EXECUTE)
         except OSError as error:
-            if is_recorded:
-                raise UserMistake(
-                    f"a program of the run has lost its mode ({error.strerror}); copy the run to "
-                    f"a folder of yours, or let its owner run: chmod +x {shlex.quote(str(file))}"
-                ) from None
-
-
-def _looks_like_a_program(file: Path) -> bool:
-    with file.open("rb") as content:
-        return content.read(4).startswith(_HEADS_OF_PROGRAMS)
+            raise UserMistake(
+                f"a program of the run has lost its mode ({error.strerror}); copy the run to "
+                f"a folder of yours, or let its owner run: chmod +x {shlex.quote(str(file))}"
+            ) from None

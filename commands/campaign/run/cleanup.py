@@ -14,7 +14,7 @@ from reprise.cluster.worlds.disks.mounted.mount_table import unmount_stale
 from reprise.cluster.worlds.disks.mounted.power_disk import remove_stale
 from reprise.cluster.worlds.hosts.docker.cleanup import remove_leftovers
 from reprise.cluster.worlds.hosts.docker.daemon import connect
-from reprise.cluster.worlds.linux.cleanup import end_leftovers, lists_directory, runtime_directory
+from reprise.cluster.worlds.linux.cleanup import end_leftovers, runtime_directory
 from reprise.cluster.worlds.linux.repair_journal import repair
 
 
@@ -25,12 +25,10 @@ def clean_up_killed_runs(*, containers: bool) -> list[str]:
     """
     # Mounts come first: a repair must not wait for one, while it keeps other runs from the journal.
     removed = [f"mount {place}: left by a killed run, unmounted" for place in unmount_stale()]
-    for directory in (runtime_directory(), lists_directory()):
-        removed += [
-            f"process {pid}: left by a killed run, ended" for pid in end_leftovers(directory)
-        ]
-        if (directory / "changes").is_dir():
-            removed += repair(directory / "changes")
+    directory = runtime_directory()
+    removed += [f"process {pid}: left by a killed run, ended" for pid in end_leftovers(directory)]
+    if (directory / "changes").is_dir():
+        removed += repair(directory / "changes")
     if containers:
         with closing(connect()) as client:
             removed += [

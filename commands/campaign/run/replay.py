@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
 from reprise.cluster.command_name import CALLED
-from reprise.cluster.trace import Event, with_first_words
 from reprise.commands.campaign.project.copies import ProgramCopy, listed
 from reprise.commands.campaign.project.libraries import PROGRAM, SYSTEM_FILE
 from reprise.commands.campaign.run.outcome import Finished
@@ -103,7 +102,7 @@ def replay(
             ("fingerprint", before.fingerprint == now.fingerprint),
             ("verdict", before.valid == now.valid),
             ("history", history == encoder.encode_lines(finished.history)),
-            ("trace", trace in _as_stored(finished.trace)),
+            ("trace", trace == encoder.encode_lines(finished.trace)),
         )
         if not same
     ]
@@ -131,13 +130,6 @@ def replay(
         "other_causes": others,
         "words": words,
     }
-
-
-def _as_stored(trace: Sequence[Event]) -> Iterator[bytes]:
-    """Yield the file of `trace`, and then the one that an earlier release would have written."""
-    encoder = msgspec.json.Encoder()
-    yield encoder.encode_lines(trace)
-    yield encoder.encode_lines(with_first_words(trace))
 
 
 def another_way(who: str, others: Sequence[str], cause: Cause) -> list[str]:

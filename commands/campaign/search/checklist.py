@@ -94,7 +94,7 @@ class Checklist:
         self._list_with, self._every, self._is_repeatable = list_with, every, is_repeatable
         self._earlier = earlier or {}
         self._progress = deepcopy({**self._earlier})
-        # The memory of an earlier release has no ages.
+        # An entry that was tried and has no age counts as tried in the last night.
         done = self._earlier.get(ENTRIES_DONE, ())
         tried = [one for one in done if _state(one, self._earlier) == "tried"]
         self.earlier_ages = dict.fromkeys(tried, 1) | self._progress.pop(AGES, {})

@@ -124,7 +124,7 @@ def _from_its_repository(project: Project) -> Project:
 
 
 def _signature(cause: Cause, run: RunFolder) -> str:
-    """Return the signature as `run` has it: a `cause` from an earlier release lacks its message."""
+    """Return the signature as `run` has it: `cause` may lack a part of it."""
     findings = findings_of(cause, run.read_results()) if run.results.exists() else []
     return (cause_in(findings[0]) if findings else cause).signature.words
 

@@ -146,7 +146,7 @@ def planned_entries(run: ResolvedRun) -> list[Entry]:
         target, fault = target_and_fault(name)
         place = fault_and_place(fault)[1]
         possible = {one.name: one for one in everyday_list(run, {target: {str(place): 1}})}
-        # The scenarios of releases without roles name only the service.
+        # An entry that names only the service stands for each of its roles.
         in_roles = [entry_name(target_name(target, role), fault, None) for role in ROLES]
         names = [known for known in (name, *in_roles) if known in possible]
         if not names:

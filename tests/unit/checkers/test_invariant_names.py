@@ -12,7 +12,8 @@ from reprise.cluster.worlds.linux.archives import unpack
 from reprise.harness.checkers.evidence import finding
 from reprise.harness.checkers.finding_order import summary
 from reprise.harness.checkers.invariant_names import NAMES
-from reprise.harness.checkers.old_causes import cause_from_stored
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.migration.causes import signature_from_text
 from reprise.harness.records.cause_groups import cause_of
 from reprise.harness.records.failure_cause import main_cause
 from reprise.harness.store import Store
@@ -53,7 +54,7 @@ def test_a_finding_is_stored_by_code_and_shown_by_name(given: str) -> None:
 @pytest.mark.parametrize("cause", ["isolation: G1c", "raft: log matching", "set, stimuli: unknown"])
 def test_a_cause_without_a_code_is_shown_as_it_is(cause: str) -> None:
     """Only codes are replaced."""
-    assert cause_from_stored(cause).words == cause
+    assert Cause(**signature_from_text(cause)).words == cause
 
 
 def test_a_durable_write_is_shown_in_words_and_values_are_left_alone() -> None:

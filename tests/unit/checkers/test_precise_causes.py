@@ -1,4 +1,4 @@
-"""A crash is known by its error and its place, and what earlier releases wrote still matches."""
+"""A crash is known by its error and its place, and a signature without the place matches any."""
 
 import io
 import json
@@ -23,6 +23,7 @@ from reprise.harness.checkers.run.rejoin import Rejoin
 from reprise.harness.checkers.run.unexpected_exits import UnexpectedExits
 from reprise.harness.checkers.signature import EXPLORE, Cause
 from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.migration.nights import migrated_observation
 from reprise.harness.records.crash_causes import REORDERED, CrashCause
 from reprise.harness.records.failure_cause import findings_of, main_cause, signatures_of
 from reprise.harness.records.night_causes import Memory, after_night
@@ -172,9 +173,9 @@ def test_a_name_is_no_token(name):
 def test_explore_tells_roots_apart_and_renews_an_older_entry(tmp_path):
     """Until then that entry accepts what it did."""
     symptom = Ending(1, log_of(passes_on), 1.0).symptom
-    cause = CrashCause(kind=REORDERED, symptom="", story=[], advice="", entry="reordered: log")
+    about = {"entry": "reordered: log", "signature": symptom.cause}
+    cause = CrashCause(kind=REORDERED, symptom="", story=[], advice="", **about)
     cause.message, cause.rough_message = symptom.message, symptom.rough_message
-    cause.signature = symptom.cause
     complete_entries([cause])
     file = tmp_path / "known.txt"
     file.write_text("reordered: log; message: RuntimeError: no store\n")
@@ -188,9 +189,9 @@ def test_explore_tells_roots_apart_and_renews_an_older_entry(tmp_path):
 
 PANIC = Cause("errors", "L1", message="panic: no row")
 FIELDS = {
-    ROUGH: {"signature": ROUGH},
-    IN_PAY: {"cause": replace(PANIC, place="main.pay"), "rough": PANIC},
-    IN_SHIP: {"cause": replace(PANIC, place="main.ship"), "rough": PANIC},
+    ROUGH: {"cause": PANIC},
+    IN_PAY: {"cause": replace(PANIC, place="main.pay")},
+    IN_SHIP: {"cause": replace(PANIC, place="main.ship")},
 }
 
 
@@ -207,7 +208,8 @@ def test_a_cause_that_was_stored_as_text_is_the_typed_one_of_the_next_night(caus
     """That holds even if the text does not tell where its parts end."""
     memory = Memory()
     for night, stored in enumerate([{"signature": cause.words}, {"cause": asdict(cause)}]):
-        tonight = msgspec.convert({"entry": "shop", "seen": [stored]}, Observation)
+        migrated = migrated_observation({"entry": "shop", "seen": [stored]})
+        tonight = msgspec.convert(migrated, Observation)
         memory = after_night(memory, str(night), {"shop": "valid"}, [tonight])
         memory = msgspec.json.decode(msgspec.json.encode(memory), type=Memory)
 
@@ -218,7 +220,7 @@ def test_an_older_entry_of_explore_accepts_its_cause_in_a_night_that_misses_it()
     """Without the entry it is open."""
     rough = Cause(EXPLORE, "reordered: log", message="no store")
     cause = replace(rough, place="read_index")
-    seen = SeenCause(cause=cause, rough=rough, is_accepted=True, accept_lines=(cause.words,))
+    seen = SeenCause(cause=cause, is_accepted=True, accept_lines=(cause.words,))
     memory = after_night(Memory(), "1", {}, [Observation(entry="shop", seen=(seen,))])
 
     for accept, state in [((rough.words,), "accepted"), ((), "open")]:
@@ -247,11 +249,10 @@ def states_after(*nights, accept=()):
 
 
 def test_an_upgrade_makes_no_known_cause_new():
-    """A further place is new only once the program has changed."""
+    """A further place is new only once the cause has got its own."""
     both_open = {IN_PAY: "open", IN_SHIP: "open"}
 
     assert states_after(("1", ROUGH), ("1", IN_PAY, IN_SHIP)) == both_open
-    assert states_after(("1", ROUGH), ("1", IN_PAY), ("1", IN_SHIP)) == both_open
     assert states_after(("1", ROUGH), ("1", IN_PAY), ("2", IN_PAY, IN_SHIP))[IN_SHIP] == "new"
 
 

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from reprise.cluster.backtraces import Crash
-from reprise.cluster.telling_line import signed_message, without_particulars
+from reprise.cluster.telling_line import signed_message
 from reprise.commands.campaign.explore.program.accepted import Accepted, complete_entries
 from reprise.commands.campaign.explore.program.stored_causes import fails_alike
 from reprise.commands.campaign.explore.program.workplace import Ending
@@ -13,7 +13,7 @@ from reprise.harness.checkers.acceptance import Acceptance
 from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.entries import escaped
 from reprise.harness.checkers.evidence import finding
-from reprise.harness.checkers.signature import Cause, cause_in, signed_fields
+from reprise.harness.checkers.signature import cause_in, signed_fields
 from reprise.harness.checkers.traits import Traits
 from reprise.harness.log_gist import GIST_MAX, gist
 from reprise.harness.records.crash_causes import REORDERED, CrashCause
@@ -92,16 +92,11 @@ def test_any_line_has_a_short_gist(line):
 
 
 @pytest.mark.parametrize("place", ["", "open_log"])
-@pytest.mark.parametrize("form", ["today", "0.1.0", "rough"])
-def test_the_signatures_of_earlier_releases_still_match(form, place):
-    """Only today's tells the two reasons apart."""
+def test_a_signature_tells_the_reasons_of_two_long_errors_apart(place):
+    """Their ends are the same."""
     line, other = erlang("bad_checksum"), erlang("no_space")
     found = [exit_with(one, Crash(one, place) if place else None) for one in (line, other)]
-    cause = {
-        "today": cause_in(found[0]),
-        "0.1.0": Cause("errors", "L1", message=signed_message(line), place=place),
-        "rough": Cause("errors", "L1", message=without_particulars(line)),
-    }[form]
+    cause = cause_in(found[0])
     verdicts = {"errors": Verdict(valid=False, facts={}, evidence=found)}
 
     sightings = Acceptance([escaped(cause.words)]).mark(
@@ -110,33 +105,37 @@ def test_the_signatures_of_earlier_releases_still_match(form, place):
         Run(history=[], trace=[], nodes=("n1",), options={}, final_state=None),
     )
 
-    expected = [True, form != "today"]
+    expected = [True, False]
     assert [one.is_accepted for one in sightings] == expected
     assert [cause.is_shown_by(one) for one in found] == expected
-    assert sightings[0].rough_entry == ("" if form == "today" else escaped(cause.words))
+    assert sightings[0].rough_entry == ""
 
 
 def explored(ending):
     symptom = ending.symptom
-    cause = CrashCause(kind=REORDERED, symptom="", story=[], advice="", entry="reordered: log")
-    cause.message, cause.signature = symptom.message, symptom.cause
-    cause.former_error = symptom.former_error
+    cause = CrashCause(
+        kind=REORDERED,
+        symptom="",
+        story=[],
+        advice="",
+        entry="reordered: log",
+        message=symptom.message,
+        signature=symptom.cause,
+    )
     complete_entries([cause])
     return cause
 
 
-@pytest.mark.parametrize("form", ["today", "0.1.0"])
-def test_an_exploration_signs_with_the_reason_too(form, tmp_path):
-    """An earlier entry still accepts both failures, and an earlier state still replays."""
+def test_an_exploration_signs_with_the_reason_too(tmp_path):
+    """An entry accepts one of two failures, and a replay tells them apart."""
     endings = [Ending(1, erlang(reason), 1.0) for reason in ("bad_checksum", "no_space")]
     causes = [*map(explored, endings)]
-    message = causes[0].message if form == "today" else signed_message(endings[0].log)
+    message = causes[0].message
     (file := tmp_path / "known.txt").write_text(
         f"reordered: log; message: {message}\n".replace("#", "?")
     )
-    stored = CrashCause(kind=REORDERED, symptom="", story=[], advice="", message=message)
 
     assert Accepted(file, renewed=False).mark(causes, complete=True) == []
-    expected = [True, form != "today"]
+    expected = [True, False]
     assert [one.accepted for one in causes] == expected
-    assert [fails_alike(tmp_path, stored, one) for one in endings] == expected
+    assert [fails_alike(causes[0], one) for one in endings] == expected

@@ -172,7 +172,7 @@ def test_an_image_of_the_plans_build_counts_by_its_sources(root) -> None:
 
 
 def test_an_image_counts_by_its_layers_and_settings(monkeypatch) -> None:
-    """Its id may change without them. An id that an earlier release has stored still matches."""
+    """Its id may change without them."""
     classic = {"RootFS": {"Layers": ["a"]}, "Config": {"Cmd": ["db"], "User": "", "Image": "x"}}
     images = {
         "sha256:1": classic,
@@ -191,7 +191,6 @@ def test_an_image_counts_by_its_layers_and_settings(monkeypatch) -> None:
         return [bool(tonight(image, before).changes_from(before)) for image in images]
 
     assert have_changed(tonight("sha256:1")) == [False, False, True, True]
-    assert have_changed(Contents(others={"the image db": "sha256:1"})) == [False, True, True, True]
 
 
 def test_an_image_that_a_build_has_only_pulled_is_not_its_own(monkeypatch) -> None:

@@ -47,7 +47,7 @@ from tests.unit.reports.test_night_pages import done, step
 
 HOSTILE = '<script>alert("x")</script> ]]> & \x1b[2J\x00'
 PLAN = NightPlan(name="plan", text="", steps=(step("db"),))
-TORN = SeenCause(signature="errors: torn", world="sim")
+TORN = SeenCause(cause=Cause("errors", "torn"), world="sim")
 
 
 def begin_night(store, day, *seen):
@@ -144,7 +144,7 @@ def test_a_promise_with_an_accepted_cause_has_no_tick(tmp_path, checker, has_tic
     run.write_scenario('workload = "set"\n')
     checkers = {"counter": {"valid": True}}
     run.write_results({"valid": True, "checkers": checkers, "facts": {"counter_reads": 9}})
-    whole_night(tmp_path, 1, SeenCause(signature=f"{checker}: rule", is_accepted=True))
+    whole_night(tmp_path, 1, SeenCause(cause=Cause(checker, "rule"), is_accepted=True))
     night = whole_night(tmp_path, 2)
 
     for file in (night.index, night.summary):
@@ -180,7 +180,9 @@ def test_pruning_spares_the_reproducer_of_an_accepted_cause(tmp_path):
 @pytest.mark.slow
 def test_the_messages_of_a_program_stay_text(tmp_path):
     """On the night's page, in ``serve``, in JUnit and in a terminal."""
-    night = whole_night(tmp_path, 1, SeenCause(signature=f"errors: ({HOSTILE})", what=HOSTILE))
+    night = whole_night(
+        tmp_path, 1, SeenCause(cause=Cause("errors", "L1", message=HOSTILE), what=HOSTILE)
+    )
     site = make_app(tmp_path).test_client()
 
     for page in (night.index.read_text(), site.get("/").text, site.get("/causes/plan").text):
@@ -301,8 +303,6 @@ def test_an_entry_with_exact_faults_has_a_rate_for_each_release(monkeypatch, fau
         sources.add(observer._settings(step, Scenario(workload="set", faults=faults)))
 
     assert len(sources) == rates
-    former = observer._former_settings(step, Scenario(workload="set", faults=faults))
-    assert ("" in former) is not bool(faults)
 
 
 def test_a_reproducer_shows_a_cause_that_an_earlier_finding_of_its_checker_explains(tmp_path):

@@ -4,8 +4,11 @@ from __future__ import annotations
 
 import re
 
+from msgspec.structs import replace
+
 from reprise.cluster.reference.node.crash_points import CATALOGUE
-from reprise.harness.records.cause_groups import Group
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.records.cause_groups import group_of_one
 from reprise.harness.records.coverage import Cell
 from reprise.harness.records.coverage_files import Coverage
 from reprise.reports.coverage_page import Column, growth, matrix, render_coverage_page
@@ -22,7 +25,10 @@ def coverage(**fields: object) -> Coverage:
             (("entry", 3, "insert"), 50),
         ],
         "opened": [3] + 49 * [0],
-        "causes": [Group("raft: election safety", 4, 17, "/store/set/now"), Group("<b>", 1, 9, "")],
+        "causes": [
+            replace(group_of_one(Cause("raft", "election safety"), 17, "/store/set/now"), runs=4),
+            group_of_one(Cause("<b>", "rule"), 9, ""),
+        ],
     }
     return Coverage(**{**given, **fields})  # type: ignore[arg-type]
 

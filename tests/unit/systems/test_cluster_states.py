@@ -125,7 +125,10 @@ def state_at(at_ms, loss="kill", **more):
 
 
 def ended(order, valid=True, *causes, is_accepted=False):  # noqa: FBT002 - as in a record
-    seen = tuple(Sighting(one.stored, "", is_accepted, signature=one) for one in causes)
+    seen = tuple(
+        Sighting(cause=one.stored, entry="", is_accepted=is_accepted, signature=one)
+        for one in causes
+    )
     about = {"kind": order.kind, "goals": order.goals, "sightings": seen, "what": "no answer"}
     own = () if is_accepted else causes
     return RunRecord(0, valid, "", {}, 0.0, state=CRASH_STATE, causes=own, **about)

@@ -18,7 +18,7 @@ from tests.unit.systems.test_everyday_faults import DRAW, facts_of, finish, list
 RAFT = str(Path(__file__).parents[3] / "examples/raft_store/system.py")
 STORE = {"system": RAFT, "workload": "register", "nodes": 3}
 ETCD = {**STORE, "system": "etcd"}
-RECEIVING = "at create of snapshot.new while receiving a snapshot"
+RECEIVING = "at create of snapshot.new while installing a snapshot"
 INSTALLING = "at rename of snapshot while installing a snapshot"
 SEEN = {"system follower": {RECEIVING: 1, INSTALLING: 1}}
 OLD_DISK, LARGE = "system follower: old disk", f"system follower: large state {RECEIVING}"

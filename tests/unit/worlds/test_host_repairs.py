@@ -153,19 +153,6 @@ def test_a_table_that_the_kernel_cannot_have_leaves_no_journal(tmp_path, monkeyp
     assert not [*tmp_path.glob("*.json")]
 
 
-def test_a_table_of_an_earlier_release_blocks_no_run_if_nft_crashes(tmp_path, monkeypatch):
-    """The user is told once how to remove it, and the other changes are undone."""
-    refuse_tables(tmp_path, monkeypatch, everywhere=False)
-    log = ChangeLog(tmp_path, "dead")
-    log.open(file_change(tmp_path / "limit"))
-    log.open(Change("nft-table", "bridge reprise_x"))
-    orphan(tmp_path)
-
-    assert repair(tmp_path)[0].endswith("sudo nft delete table bridge reprise_x")
-    assert (tmp_path / "limit").read_text() == "old"
-    assert repair(tmp_path) == []
-
-
 def test_a_table_that_may_still_drop_packets_stays_recorded(tmp_path, monkeypatch):
     """The kernel has its family, so the failure has another reason."""
     refuse_tables(tmp_path, monkeypatch, everywhere=False)

@@ -11,7 +11,7 @@ from hashlib import blake2b
 
 import msgspec
 
-from reprise.cluster.trace import Applied, Event, Fault, with_first_words
+from reprise.cluster.trace import DRIFT_ENDED, Applied, Event, Fault
 from reprise.cluster.worlds.reference.simulator.kernel import Kernel
 from reprise.cluster.worlds.reference.simulator.node_slot import NodeSlot
 
@@ -68,5 +68,13 @@ class Recorder:
     def fingerprint(self) -> str:
         """Return a hash of all events and deliveries; equal runs have equal fingerprints."""
         digest = blake2b(self._mix.to_bytes(8, "big", signed=True), digest_size=16)
-        digest.update(msgspec.msgpack.encode(with_first_words(self.trace)))
+        # The end of a drift is hashed as a change of the rate. Its name must not change what a seed
+        # is known by.
+        events = [
+            msgspec.structs.replace(event, action="clock-rate")
+            if type(event) is Fault and event.action == DRIFT_ENDED
+            else event
+            for event in self.trace
+        ]
+        digest.update(msgspec.msgpack.encode(events))
         return digest.hexdigest()

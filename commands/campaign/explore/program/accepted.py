@@ -1,7 +1,7 @@
 """The entries in the file of ``explore --accept``.
 
-An entry is ``KIND: CRASH; message: MESSAGE``. A *rough* entry has no message, as in the files of
-earlier releases. It covers every failure that can be reduced to its crash, whatever the check says.
+An entry is ``KIND: CRASH; message: MESSAGE``. A *rough* entry has no message. It covers every
+failure that can be reduced to its crash, whatever the check says.
 """
 
 from __future__ import annotations
@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 
 from reprise.harness.checkers.masked_signatures import reads_as
-from reprise.harness.checkers.signature import BEFORE_MESSAGE, EXPLORE, Cause, with_place
+from reprise.harness.checkers.signature import BEFORE_MESSAGE, EXPLORE, Cause
 from reprise.harness.records.accept_file import AcceptFile, entry_in
 from reprise.harness.records.crash_causes import CAUSE_KINDS, KINDS_OF_A_CRASH, CrashCause
 
@@ -69,12 +69,8 @@ def complete_entries(causes: Sequence[CrashCause]) -> None:
     precise = _numbering((cause.entry, cause.lines, cause.message) for cause in causes)
     rough = _numbering((*one, "") for cause in causes for one in cause.rough_entries.items())
     placeless = _numbering((cause.entry, cause.lines, cause.rough_message) for cause in causes)
-    former = _numbering((cause.entry, cause.lines, _former_message(cause)) for cause in causes)
     for cause in causes:
         error, place = _writable(cause.signature.message), _writable(cause.signature.place)
-        if cause.former_error not in ("", cause.signature.message):
-            crash = former(cause.entry, cause.lines, _former_message(cause))
-            cause.former = Cause(EXPLORE, crash, message=_writable(cause.former_error), place=place)
         if cause.rough_message not in ("", cause.message):
             crash = placeless(cause.entry, cause.lines, cause.rough_message)
             cause.rough = Cause(EXPLORE, crash, message=_writable(cause.rough_message))
@@ -97,10 +93,6 @@ def one_for_each_entry(causes: Sequence[CrashCause]) -> list[CrashCause]:
     return [*merged.values()]
 
 
-def _former_message(cause: CrashCause) -> str:
-    return with_place(cause.former_error, cause.signature.place)
-
-
 def _numbering(
     entries: Iterable[tuple[str, list[str], str]],
 ) -> Callable[[str, list[str], str], str]:
@@ -120,7 +112,7 @@ def _numbering(
 def _covers(entry: str, cause: CrashCause) -> bool:
     kind, _, crash = entry.partition(": ")
     rough = crash if kind in KINDS_OF_A_CRASH else entry
-    with_message = [one.words for one in (cause.signature, cause.former, cause.rough) if one]
+    with_message = [one.words for one in (cause.signature, cause.rough) if one]
     return any(reads_as(entry, one) for one in with_message) or rough in cause.rough_entries
 
 

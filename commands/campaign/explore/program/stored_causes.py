@@ -33,10 +33,8 @@ from reprise.commands.campaign.project.keeping import (
     project_of,
     store_project,
 )
-from reprise.harness.checkers.signature import with_place
 from reprise.harness.errors import UserMistake
 from reprise.harness.records.crash_causes import NO_RECOVERY, UNDAMAGED, CrashCause, StoredCause
-from reprise.harness.records.old_crash_causes import is_same_failure
 from reprise.harness.records.project import Project, read_project
 from reprise.harness.scenario import Scenario
 from reprise.harness.store import link_tree
@@ -64,7 +62,7 @@ def keep_with_causes(steps: Steps, read: Sequence[str], shared: Path, causes: li
             main=str(way / project.main),
             files={str(way / name): digest for name, digest in project.files.items()},
             private=[str(way / name) for name in project.private],
-            executable=[str(way / name) for name in project.executable or ()],
+            executable=[str(way / name) for name in project.executable],
             python_path=[str(way / name) for name in project.python_path],
         )
         store_project(project, shared, like=causes[0] / "output")
@@ -115,25 +113,23 @@ def check_again(folder: Path, stored: StoredCause) -> tuple[Ending, ProgramCopy]
             if ending.symptom and (folder / UNDAMAGED / "data").is_dir():
                 undamaged = workers.ask(Trials.check_kept, folder / UNDAMAGED, *how)
                 undamaged.require("the check cannot run here, as it fails on undamaged files too")
-            elif _has_not_started(ending) and not fails_alike(folder, stored.cause, ending):
+            elif _has_not_started(ending) and not (
+                stored.cause.message and fails_alike(stored.cause, ending)
+            ):
                 ending.require("the check cannot be started here")
     return ending, copy
 
 
-def fails_alike(folder: Path, cause: CrashCause, ending: Ending) -> bool:
-    """Return whether a check has ended with the failure of the `cause` in `folder`."""
+def fails_alike(cause: CrashCause, ending: Ending) -> bool:
+    """Return whether a check has ended with the failure of `cause`.
+
+    A cause without a message stands for any hang, or for any other failure.
+    """
     if not (symptom := ending.symptom):
         return False
     if cause.message:
-        former = with_place(symptom.former_error, symptom.place)
-        return cause.message in (symptom.message, former, symptom.rough_message)
-    # To match a cause without a message, a replay needs the rule of `old_crash_causes`.
-    if symptom.hang_s or cause.hang_s:
-        return bool(symptom.hang_s and cause.hang_s)
-    log = cause.symptom
-    with suppress(OSError):
-        log = (folder / "check.log").read_text(encoding="utf-8", errors="replace")
-    return is_same_failure(cause.symptom, log, symptom.words, ending.log)
+        return cause.message in (symptom.message, symptom.rough_message)
+    return bool(symptom.hang_s) == bool(cause.hang_s)
 
 
 def _has_not_started(ending: Ending) -> bool:

@@ -26,7 +26,6 @@ from reprise.cluster.masking.in_force import masked
 from reprise.cluster.telling_line import (
     failure_told,
     rough_line,
-    signed_message,
     without_particulars,
 )
 from reprise.cluster.worlds.disks.crash_images.image_files import empty, remove, write_image
@@ -87,7 +86,6 @@ class Ending(msgspec.Struct, frozen=True):
             lead + signed_error(error),
             rough_message=lead + rough,
             place=place,
-            former_error=lead + signed_message(error),
         )
 
     @property

@@ -1,8 +1,8 @@
-"""Upgrade the nights of earlier releases, which stored no observations.
+"""Rebuild the observations of the oldest nights, which stored none, from their journals and runs.
 
-These are made from the journal and the stored runs. Two things cannot be made up for: a signature
-may lack its message (`SeenCause.is_rough`), and a search has no settings (an empty
-`Sample.source`). `harness.records.night_causes` lets either match any.
+An observation says which causes an entry of the night has seen, and in which program. A signature
+from that time may lack its message (`SeenCause.is_partial`), and the rate of a search is measured
+again, since its settings were not stored.
 """
 
 from __future__ import annotations
@@ -15,9 +15,12 @@ from typing import Any
 import msgspec
 from msgspec.structs import replace
 
-from reprise.cluster.decoding import prepared
-from reprise.harness.checkers.old_causes import cause_from_stored
+from reprise.harness.checkers.signature import Cause
 from reprise.harness.errors import HarnessError
+from reprise.harness.migration.explorations import migrated_check_or_exploration
+from reprise.harness.migration.formats import decode_stored
+from reprise.harness.migration.nights import signature_of_night
+from reprise.harness.migration.scenarios import migrated_options
 from reprise.harness.records.crash_causes import Exploration
 from reprise.harness.records.failure_cause import causes_of
 from reprise.harness.records.night_evidence import Observation, Program, Sample, SeenCause
@@ -53,24 +56,32 @@ def _observation(night: NightFolder, entry: Mapping[str, Any], line: RunLine) ->
     `entry` is the table in the plan. If the run is gone, its `line` still names its causes.
     """
     signatures = line.causes or filter(None, [line.cause])  # at first only the main one was stored
-    seen = [SeenCause(signature=text, what=line.words, world=line.world) for text in signatures]
+    seen = [
+        SeenCause(
+            cause=Cause(**signature_of_night(text, line.world)), what=line.words, world=line.world
+        )
+        for text in signatures
+    ]
     program = Program()
     with suppress(HarnessError, OSError, msgspec.MsgspecError):
         run = _stored(night, Path(line.report).parent)
         if line.explored:
-            exploration = msgspec.json.decode(run.results.read_bytes(), type=prepared(Exploration))
+            content = run.results.read_bytes()
+            exploration = decode_stored(
+                content, Exploration, run.path, migrated_check_or_exploration
+            )
             seen = [*seen_in_exploration(exploration)]
             program = Program(explored_files(run.path / "cause-1"))
         else:
             seen = _causes_of_search(night, run)
             is_file = (entry.get("search") or entry["run"]).endswith(".toml")
             given = parse_toml(run.read_scenario()) if is_file else entry.get("scenario", {})
-            program = Program(program_parts(run), options_in(given))
+            program = Program(program_parts(run), migrated_options(options_in(given)))
     runs = max(line.seeds, 1)
     return Observation(
         entry=entry["name"],
         program=program,
-        seen=tuple(replace(cause, is_rough=True, hits=1, accept_lines=()) for cause in seen),
+        seen=tuple(replace(cause, is_partial=True, hits=1, accept_lines=()) for cause in seen),
         search=Sample(runs=runs, is_exhaustive=line.explored),
     )
 
@@ -78,15 +89,14 @@ def _observation(night: NightFolder, entry: Mapping[str, Any], line: RunLine) ->
 def _causes_of_search(night: NightFolder, shown: RunFolder) -> list[SeenCause]:
     results = shown.read_results()
     seen = _causes_of_run(shown)
-    # The groups as they were stored: one that has neither a run nor a verdict adds no cause.
-    for group in results.search.get("causes", ()) if results.search else ():
+    for group in results.search.causes if results.search else ():
         run = _stored(night, Path(group["run"]))
         if run.results.exists() and group["run"]:
             for signature, cause in _causes_of_run(run).items():
                 seen.setdefault(signature, cause)
-        elif group.get("valid") is False:
-            signature = cause_from_stored(group["cause"]).words
-            seen.setdefault(signature, SeenCause(signature=signature, world=results.world))
+        elif group["valid"] is False:
+            lost = SeenCause(cause=Cause(**group["signature"]), world=results.world)
+            seen.setdefault(lost.signature, lost)
     return [*seen.values()]
 
 
