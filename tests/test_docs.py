@@ -11,12 +11,13 @@ from pathlib import Path
 from urllib.parse import unquote
 
 import click
-import offered
 import page_commands
 import pytest
 
 from reprise.cluster.systems.catalogue import SHIPPED
 from reprise.cluster.systems.compose import settings
+from reprise.cluster.systems.described import Description
+from reprise.commands.campaign.nightly import plan
 from reprise.commands.campaign.project.systems import load_system
 from reprise.commands.campaign.reference.world_abilities import CAPABILITIES, named_nemeses
 from reprise.commands.campaign.run.options import CLUSTER_OPTIONS
@@ -28,7 +29,7 @@ from reprise.commands.cli.error_handling import COMMANDS, load_command
 from reprise.harness.fault_names import (
     fault_name,
 )
-from reprise.harness.scenario import REFERENCE, After, At, InOrder, OnEvent, Scenario
+from reprise.harness.scenario import REFERENCE, After, At, FaultEntry, InOrder, OnEvent, Scenario
 from reprise.nemesis.catalogue import ARGUMENTS, CATALOGUE
 from reprise.nemesis.episodes.steps import _WORDS, ROLES, VERBS
 from reprise.nemesis.targets import DOWN, TARGETS
@@ -252,7 +253,8 @@ def options_without_help(command: click.Command) -> Iterator[str]:
 
 def public_keys() -> set[str]:
     """The keys of scenarios, systems, plans and ``x-reprise``, and the options of ``-o``."""
-    keys = {line.split()[-1] for line in offered.lines() if line.startswith("key ")}
+    tables = (Scenario, FaultEntry, Description, plan._File, plan.Entry)
+    keys = {key for table in tables for key in table.__struct_encode_fields__}
     keys |= {*settings.AS_IN_TOML, *settings._OF_SERVICES, *settings._AT_THE_TOP}
     keys |= {*CLUSTER_OPTIONS, *OF_RUNS}
     return keys.union(
@@ -263,7 +265,6 @@ def public_keys() -> set[str]:
 
 
 @pytest.mark.slow
-@pytest.mark.filterwarnings("ignore:.* is now :DeprecationWarning")  # `offered` has old names
 def test_every_option_and_key_is_documented() -> None:
     """Each is explained by ``--help``, or stands in the manual as code."""
     manual = "".join(page.read_text(encoding="utf-8") for page in ROOT.glob("docs/*.md"))

@@ -40,7 +40,7 @@ from reprise.harness.history.shown import printable, short_lines, shortened
 from reprise.harness.history.text import in_words
 from reprise.harness.history.values import Keyword, plain
 from reprise.harness.run_result import CheckResult
-from reprise.harness.store import write_atomically
+from reprise.harness.store import refuse_newer_folder, write_atomically
 from reprise.harness.version import FORMAT
 
 if TYPE_CHECKING:
@@ -199,6 +199,7 @@ def _unknown_model(name: str, known: Iterable[str]) -> UserMistake:
 
 def _check_request(path: Path, options: CheckOptions, model: Judge) -> Question:
     """Return the request for one file. Raise UserMistake if its format is unknown, and OSError."""
+    refuse_newer_folder(path)
     path = find_history(path)
     name = options.format_name
     if name in {"auto", "json"}:

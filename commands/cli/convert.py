@@ -18,6 +18,7 @@ from reprise.harness.history.joint import OF_CONVENTION, part_of, require_worklo
 from reprise.harness.history.operation import BESIDE_THE_LOAD, Operation
 from reprise.harness.history.shown import printable
 from reprise.harness.history.stores import require_one_store
+from reprise.harness.store import refuse_newer_folder
 
 VIEWER: Final = "porcupine"
 """The format that is not a history: the data of Porcupine's viewer."""
@@ -119,6 +120,7 @@ def _convert(file: Path, values: dict[str, Any], out: BinaryIO) -> None:
     )
     from reprise.harness.formats.writers import WRITERS
 
+    refuse_newer_folder(file)
     path = find_history(file)
     name = detect(path) if values["format_name"] == "auto" else values["format_name"]
     if name not in FORMATS:

@@ -2,17 +2,15 @@
 
 Each ``bug_RELEASE.tar.gz`` is a project after one ``reprise nightly plan.toml`` of that release,
 with the regression test that the night has written. The tests ``..._by_4a0aa0f5.py`` come from
-shrinking the same runs with that release, and so they name their old rules.
+shrinking the same runs with that release, and so they have an option that is gone.
 """
 
 import runpy
-import tarfile
 from pathlib import Path
 from typing import NamedTuple
 
 import pytest
-from releases import HERE
-from reprise.cluster.worlds.host.archives import unpack
+from releases import unpacked
 
 from reprise.commands.campaign.nightly import night
 from reprise.commands.campaign.nightly.entry_budget import run_within_budget
@@ -55,8 +53,7 @@ BUGS = {
 def bug(request, tmp_path, monkeypatch, require):
     """The bug of a project, which is unpacked into the current folder."""
     require("redis", "keeps the jobs of the application")
-    with tarfile.open(HERE / f"bug_{request.param}.tar.gz") as archive:
-        unpack(archive, tmp_path)
+    unpacked(f"bug_{request.param}", tmp_path)
     monkeypatch.chdir(tmp_path)
     return BUGS[request.param]
 
