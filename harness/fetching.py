@@ -13,11 +13,11 @@ import sys
 from importlib.machinery import PathFinder
 from pathlib import Path
 
+from reprise.cluster.python_path import ROOT
 from reprise.cluster.systems.missing_library import install_command
 from reprise.harness.errors import UserMistake
 
-_ROOT = Path(__file__).resolve().parents[1]
-_PACKAGES = {"nats": "nats-py"}
+_PACKAGES = {"bson": "pymongo", "nats": "nats-py"}
 """Module -> its package, where their names differ."""
 _SWITCH = "REPRISE_NO_FETCH"
 
@@ -48,18 +48,17 @@ def require(*libraries: str, extra: str, purpose: str) -> None:
     installer = _install([_PACKAGES.get(library, library) for library in missing])
     if installer.returncode != 0:
         raise UserMistake(installer.stderr.strip().removeprefix("reprise: "))
-    sys.stderr.write(installer.stderr)  # names the versions that it had to change
     importlib.invalidate_caches()
 
 
 def _is_checkout() -> bool:
-    return Path(sys.prefix).resolve() == (_ROOT / ".venv").resolve()
+    return Path(sys.prefix).resolve() == (ROOT / ".venv").resolve()
 
 
 def _install(packages: list[str]) -> subprocess.CompletedProcess[str]:
-    script, lock = _ROOT / "commands" / "cli" / "environment.py", _ROOT / "requirements.lock"
+    script = ROOT / "commands/cli/environment.py"
     return subprocess.run(
-        [sys.executable, "-I", str(script), str(_ROOT), str(lock), *packages],
+        [sys.executable, "-I", str(script), str(ROOT), "requirements.lock", *packages],
         env={"PIP_RETRIES": "1", **os.environ},
         stdin=subprocess.DEVNULL,
         capture_output=True,

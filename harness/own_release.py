@@ -1,15 +1,12 @@
 """The number of this release, with its commit where git or the installer knows that."""
 
 import json
-import subprocess
 from contextlib import suppress
 from functools import cache
-from typing import Final
 
 from reprise.cluster.python_path import IN_CHECKOUT, ROOT
+from reprise.harness.git import GitFailed, git_text
 from reprise.harness.version import VERSION
-
-_GIT_S: Final = 10
 
 
 def release_words() -> str:
@@ -31,8 +28,6 @@ def installed_commit() -> str:
 @cache
 def _commit_of_checkout() -> str:
     """A copy that lies in another repository has no ``.git`` of its own."""
-    command = ["git", f"--git-dir={ROOT / '.git'}", "rev-parse", "--verify", "--quiet", "HEAD"]
-    with suppress(OSError, subprocess.SubprocessError):
-        done = subprocess.run(command, capture_output=True, text=True, timeout=_GIT_S, check=True)
-        return done.stdout.strip()
+    with suppress(GitFailed):
+        return git_text(ROOT, "--git-dir=.git", "rev-parse", "--verify", "--quiet", "HEAD")
     return ""

@@ -27,6 +27,7 @@ from typing import Any, BinaryIO, Literal
 
 import msgspec
 
+from reprise.cluster.atomic_files import write_atomically
 from reprise.cluster.decoding import prepared
 from reprise.cluster.trace import Event
 from reprise.cluster.worlds.file_tree import entries_below, is_folder
@@ -442,25 +443,6 @@ def withheld_rights(source: Path | None) -> int:
     )
 
 
-def write_atomically(path: Path, content: bytes, source: Path | None = None) -> None:
-    """Write a file so that readers see all of the new content or none of it; see `replacing`."""
-    with replacing(path, source) as temporary:
-        temporary.write_bytes(content)
-
-
-@contextmanager
-def replacing(path: Path, source: Path | None = None) -> Iterator[Path]:
-    """Yield a file to write, which takes the place of `path` unless an exception is raised.
-
-    It is no more open than the file `source`.
-    """
-    temporary = path.with_name(f".{path.name}.part")
-    try:
-        if withheld := withheld_rights(source):
-            temporary.unlink(missing_ok=True)
-            temporary.touch(0o666 & ~withheld)
-        yield temporary
-        temporary.replace(path)
-    except BaseException:
-        temporary.unlink(missing_ok=True)
-        raise
+def mode_like(source: Path | None) -> int:
+    """Return the mode for a new file that is no more open than the file `source`."""
+    return 0o666 & ~withheld_rights(source)

@@ -11,8 +11,8 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from reprise.harness.fault_names import shown_step
+from reprise.harness.invisible_characters import invisible_in
 from reprise.harness.toml_reader import TEXT_OR_COMMENT, NotToml, parse_toml
-from reprise.harness.toml_syntax import invisible_in
 
 _Keys = tuple[str, ...]
 

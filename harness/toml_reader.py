@@ -11,11 +11,11 @@ from pathlib import Path
 from typing import Any, Final
 
 from reprise.harness.errors import UserMistake
+from reprise.harness.invisible_characters import invisible_in
 from reprise.harness.text_files import read_bytes
-from reprise.harness.toml_syntax import explain_syntax
 
 BYTES_MAX: Final = 4 << 20
-"""Maximum size of a file, in UTF-8."""
+"""Maximum size of a file."""
 
 DEPTH_MAX: Final = 64
 """Maximum number of lists and tables around a value."""
@@ -75,12 +75,14 @@ def read_toml_text(path: Path) -> str:
 
 def parse_toml(text: str) -> dict[str, Any]:
     """Return the tables in `text`. Raise NotToml."""
-    if _LONG_KEY.search(TEXT_OR_COMMENT.sub("_", text)):
+    syntax = TEXT_OR_COMMENT.sub("_", text)
+    if _LONG_KEY.search(syntax):
         raise NotToml(_TOO_DEEP)
     try:
         tables = tomllib.loads(text)
     except tomllib.TOMLDecodeError as error:
-        raise NotToml(explain_syntax(str(error), text)) from None
+        invisible = invisible_in(syntax)
+        raise NotToml(f"{error}; it has {invisible}" if invisible else str(error)) from None
     except RecursionError:
         raise NotToml(_TOO_DEEP) from None
     except ValueError:  # Python's own bound on the digits of an integer

@@ -1,5 +1,7 @@
 """Write TOML with `tomli_w`, and put each array of plain values on one line.
 
+tomlkit has that layout by itself, but its import would slow down the start of each run.
+
 `tomllib.loads(dumps(document)) == document` for every dict of strings, integers, floats but NaN,
 booleans, lists and dicts with string keys.
 """

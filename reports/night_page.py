@@ -1,25 +1,22 @@
 """Write the pages of a nightly run into its folder: index.html, junit.xml, summary.txt,
 results.json.
 
-In JUnit XML, for servers of continuous integration, an entry with the wrong or an unknown verdict
-is a failure, and an entry that could not be carried out is an error. A second suite has a test
-case for each cause. `night_summary` and `night_cause_rows` compute the content.
+`night_summary` and `night_cause_rows` compute the content.
 
 Texts name files relative to the store, so that they are true for every copy of it;
 results.json has absolute paths too, for programs on this machine.
 """
 
 import os
-import re
 import shlex
 import textwrap
 from functools import partial
 from pathlib import Path
 from typing import Any
-from xml.sax.saxutils import escape, quoteattr
 
 import msgspec
 
+from reprise.cluster.atomic_files import write_atomically
 from reprise.cluster.command_name import REPRISE, as_called
 from reprise.harness import code_version
 from reprise.harness.errors import UserMistake
@@ -29,11 +26,11 @@ from reprise.harness.records.night_folder import NightFolder, nights_of
 from reprise.harness.records.night_plan import NightPlan
 from reprise.harness.records.night_progress import RunLine
 from reprise.harness.run_result import Guarantee, RunResult
-from reprise.harness.store import write_atomically
 from reprise.harness.version import FORMAT
 from reprise.reports.guarantees import guarantee_table, guarantees
 from reprise.reports.night_cause_rows import cause_lines, cause_rows, causes_phrase
 from reprise.reports.night_details import details, shrunk_page
+from reprise.reports.night_junit import render_junit
 from reprise.reports.night_standing import further_evidence, night_standing
 from reprise.reports.night_summary import (
     PAST_SHOWN,
@@ -41,6 +38,7 @@ from reprise.reports.night_summary import (
     NightView,
     Past,
     account_of,
+    folder_in_store,
     night_view,
     past_of,
     verdict_of,
@@ -52,7 +50,6 @@ from reprise.reports.wording import start_phrase
 
 __all__ = [
     "can_shrink",
-    "render_junit",
     "render_night",
     "render_summary",
     "shrunk_page",
@@ -162,50 +159,6 @@ def _shrink_command(run: RunLine) -> str:
     return shrink_command(RunResult(valid=run.valid, command=run.command))
 
 
-def render_junit(view: NightView) -> str:
-    """Return the run as a test suite of entries, and one of causes if there are any."""
-    failures = sum(view.counts.get(grade, 0) for grade in ("failed", "unknown"))
-    skipped = sum(view.counts.get(grade, 0) for grade in ("unfinished", "skipped"))
-    head = (
-        f'name={quoteattr(view.name)} tests="{len(view.rows)}" failures="{failures}" '
-        f'errors="{view.counts.get("error", 0)}" skipped="{skipped}" '
-        f'time="{sum(row.wall_s for row in view.rows):.3f}"'
-    )
-    lines = ['<?xml version="1.0" encoding="UTF-8"?>', f"<testsuites><testsuite {head}>"]
-    for row in view.rows:
-        about = (
-            f"classname={quoteattr(f'{view.name}.{row.kind}')} name={quoteattr(_clean(row.name))}"
-        )
-        lines.append(f'<testcase {about} time="{row.wall_s:.3f}">{_junit_result(row)}</testcase>')
-    lines += ["</testsuite>", *_junit_causes(view), "</testsuites>", ""]
-    return printable("\n".join(lines))
-
-
-def _junit_causes(view: NightView) -> list[str]:
-    """A cause fails if it fails the night, passes if it is fixed, and is skipped otherwise."""
-    if not view.causes:
-        return []
-    cases = []
-    for cause in view.causes:
-        message = quoteattr(_clean(f"{cause.state}: {cause.what}"))
-        body = escape(_clean("\n".join(cause_lines(cause))))
-        result = f"<system-out>{body}</system-out>"
-        if cause.fails_night:
-            result = f'<failure type="{cause.state}" message={message}>{body}</failure>'
-        elif cause.state != "fixed":
-            result = f"<skipped message={message}/>{result}"
-        group = quoteattr(_clean(f"{view.name}.causes.{cause.entry}"))
-        name = quoteattr(_clean(cause.signature))
-        cases.append(f'<testcase classname={group} name={name} time="0">{result}</testcase>')
-    failures = sum(cause.fails_night for cause in view.causes)
-    skipped = sum(cause.state != "fixed" for cause in view.causes) - failures
-    head = (
-        f'name={quoteattr(f"{view.name}.causes")} tests="{len(cases)}" failures="{failures}" '
-        f'errors="0" skipped="{skipped}" time="0"'
-    )
-    return [f"<testsuite {head}>", *cases, "</testsuite>"]
-
-
 def view_of(plan: NightPlan, night: NightFolder, *, is_portable: bool = True) -> NightView:
     """Return the content of the pages; if it `is_portable`, for any copy of the store."""
     causes = cause_rows(plan, night, is_portable=is_portable)
@@ -247,7 +200,7 @@ def entry_lines(view: NightView, row: NightRow, *, is_portable: bool) -> list[st
         below += textwrap.wrap(details(run).finding, 86, break_on_hyphens=False)
         here = as_called(details(run).results.command or run.command)
         command = details(run).command if is_portable else here
-        report = f"{_in_store(run)}/report.html" if is_portable else run.report
+        report = f"{folder_in_store(run)}/report.html" if is_portable else run.report
         below += [f"reproduce: {command}", f"report: {report}"]
     return [line, *(f"{'':<14}{one}" for one in below)]
 
@@ -277,11 +230,6 @@ def _summary_of_causes(view: NightView) -> list[str]:
     return lines
 
 
-def _in_store(run: RunLine) -> str:
-    """Return the run's folder relative to the store."""
-    return "/".join(Path(run.report).parts[-3:-1])
-
-
 def _results(view: NightView, night: NightFolder) -> dict[str, Any]:
     return {
         "format": FORMAT,
@@ -304,7 +252,7 @@ def _results(view: NightView, night: NightFolder) -> dict[str, Any]:
 def _entry(row: NightRow) -> dict[str, Any]:
     entry: dict[str, Any] = msgspec.to_builtins(row)
     del entry["past"], entry["since"]
-    entry["runs"] = [{**msgspec.to_builtins(run), "run": _in_store(run)} for run in row.runs]
+    entry["runs"] = [{**msgspec.to_builtins(run), "run": folder_in_store(run)} for run in row.runs]
     return entry
 
 
@@ -325,32 +273,6 @@ def _past(plan: NightPlan, night: NightFolder) -> list[Past]:
             # The store may have been moved since.
             found.append(msgspec.structs.replace(past, index=str(other.index)))
     return found
-
-
-def _junit_result(row: NightRow) -> str:
-    text = "\n".join([row.words, *map(_describe_run, row.runs)])
-    summary, body = quoteattr(_clean(row.words.splitlines()[0])), escape(_clean(text))
-    return {
-        "error": f"<error message={summary}>{body}</error>",
-        "failed": f'<failure type="verdict" message={summary}>{body}</failure>',
-        "unknown": f'<failure type="unknown" message={summary}>{body}</failure>',
-        "unfinished": f"<skipped message={summary}/>",
-        "skipped": f"<skipped message={summary}/>",
-        "passed": f"<system-out>{body}</system-out>",
-    }[row.grade]
-
-
-def _describe_run(run: RunLine) -> str:
-    where = "crash states" if run.explored else f"{run.world}, seed {run.seed}"
-    return (
-        f"{verdict_of(run)} on {where}: {_in_store(run)} (reproduce: "
-        f"{portable_command(run.command)})"
-    )
-
-
-def _clean(text: str) -> str:
-    """Remove characters that are not allowed in XML."""
-    return re.sub("[^\t\n -\ud7ff\ue000-\ufffd]", "", text)
 
 
 def _time(seconds: float) -> str:

@@ -7,6 +7,7 @@ JSON. Paths are absolute.
 
 from collections import Counter
 from collections.abc import Mapping, Sequence
+from pathlib import Path
 from typing import Any, Final
 
 import msgspec
@@ -127,6 +128,11 @@ def past_of(results: Mapping[str, Any]) -> Past:
         index=results["index"],
         code=results["code"],
     )
+
+
+def folder_in_store(run: RunLine) -> str:
+    """Return the run's folder relative to the store."""
+    return "/".join(Path(run.report).parts[-3:-1])
 
 
 def verdict_of(run: RunLine) -> str:

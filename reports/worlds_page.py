@@ -9,11 +9,11 @@ from itertools import zip_longest
 from pathlib import Path
 from typing import NamedTuple
 
+from reprise.cluster.atomic_files import write_atomically
 from reprise.harness.checkers.checker import UNKNOWN, verdict_word
 from reprise.harness.records.job import JOB_PAGE, JobPart, job_of, main_part
 from reprise.harness.records.night_evidence import Commit
 from reprise.harness.run_result import Guarantee, Summary
-from reprise.harness.store import write_atomically
 from reprise.reports.catalogue import keys_and_gaps, window_of
 from reprise.reports.fault_counts import faults_phrase
 from reprise.reports.guarantees import guarantees

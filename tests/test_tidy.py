@@ -39,6 +39,7 @@ EDGES = {
     "cluster/reference/storage/vfs.py": (
         "SQLite wants file names made by os.path and the constants of os"
     ),
+    "cluster/atomic_files.py": "real files",
     "cluster/command_name.py": "how a person called the program",
     "cluster/decoding.py": "a lock, which decides nothing",
     "cluster/masking/variables.py": "a path that exists is no secret",
@@ -135,7 +136,8 @@ EDGES = {
     "commands/cli/": "the command line",
     "harness/fetching.py": "starts the installer",
     "harness/own_release.py": "asks git for the commit of Reprise",
-    "harness/text_files.py": "a temporary copy of a compressed file",
+    "harness/formats/unpacking.py": "a temporary copy of a file",
+    "harness/git.py": "runs git",
     "harness/records/night_folder.py": "a journal that is locked and synced",
     "workloads/promise/load.py": "gives a user's function a random.Random, seeded from the tape",
     "workloads/promise/parts.py": "tries that function once, with a fixed seed",

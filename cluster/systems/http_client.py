@@ -10,7 +10,6 @@ from functools import cache
 from json import loads
 from typing import TYPE_CHECKING, Any, Final
 
-from reprise.cluster.systems.missing_library import with_remedy
 from reprise.cluster.systems.replies import decoding
 from reprise.cluster.systems.system import Fail, Missing, Node
 
@@ -53,8 +52,7 @@ class HttpClient:
         timeout_s: float = 60.0,
     ) -> None:
         """The system's timeouts end an operation; `timeout_s` frees the thread that still waits."""
-        with with_remedy("httpx"):
-            import httpx  # noqa: PLC0415 - an extra, and slow to import
+        import httpx  # noqa: PLC0415 - slow to import
 
         self._life_of_node = getattr(node, "_life", None)
         self._not_sent = (httpx.ConnectError, httpx.ConnectTimeout)

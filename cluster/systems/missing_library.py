@@ -25,7 +25,7 @@ def install_command(requirement: str) -> str:
     """Return the command that installs `requirement` where Reprise is installed."""
     if CONTROL_FILE.exists():
         return installing_here(f"pip install {requirement}")
-    is_checkout = Path(sys.prefix, "made-from-requirements.lock").exists()
+    is_checkout = Path(sys.prefix, "requirements.lock").exists()
     if is_checkout and requirement.startswith("reprise-harness["):
         return shlex.join([str(Path(sys.prefix).with_name("reprise")), "fetch"])
     pip = [sys.executable, "-m", "pip", "install"]

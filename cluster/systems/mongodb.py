@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from contextlib import closing
 from struct import pack, unpack_from
 from typing import Any
-from uuid import UUID, uuid4
+from uuid import uuid4
 
 from reprise.cluster.systems.replies import decoding
 from reprise.cluster.systems.shipped import Shipped, named_by_most
@@ -25,8 +25,6 @@ _NOT_PRIMARY = (10107, 13435, 13436)
 _JOURNAL = "log=(enabled=true,file_max=2MB,prealloc=false)"
 """Small files: after each crash the server writes new ones in full, by default 100 MB."""
 _ELECTION_TRIES = 300
-_SIZES = {0x07: 12, 0x09: 8, 0x11: 8}
-"""Types whose values are skipped: object ids, dates and timestamps."""
 
 
 class MongoDB(Shipped):
@@ -145,14 +143,16 @@ class Client:
 
     async def ask(self, command: dict[str, Any], database: str = "") -> dict[str, Any]:
         """Send a command and return the reply. Raises Fail if it certainly had no effect."""
+        from reprise.cluster.systems import mongodb_documents as documents  # noqa: PLC0415 - extra
+
         if self._deposed and self._member is not None:
             await self._follow(self._member)
-        body = _document({**command, "$db": database or self.database})
+        body = documents.encode({**command, "$db": database or self.database})
         self._writer.write(pack("<iiiiIB", _HEADER_BYTES + len(body), 1, 0, _OP_MSG, 0, 0) + body)
         header = await self._reader.readexactly(_HEADER_BYTES)
         content = await self._reader.readexactly(unpack_from("<i", header)[0] - _HEADER_BYTES)
         with decoding(content):
-            reply, _ = _read_document(content, 0)
+            reply = documents.decode(content)
             succeeded = reply["ok"] == 1
         if not succeeded:
             self._deposed = reply.get("code") in _NOT_PRIMARY
@@ -274,61 +274,3 @@ def _cursor(reply: dict[str, Any]) -> int:
     """Return the number with which to ask for the next batch; 0: there is none."""
     with decoding(reply):
         return int(reply["cursor"]["id"])
-
-
-class Int32(int):
-    """A number for a field that takes no 64 bits."""
-
-
-def _document(values: dict[str, Any]) -> bytes:
-    """Return a document in BSON."""
-    body = b"".join(_element(name.encode() + b"\0", value) for name, value in values.items())
-    return pack("<i", len(body) + 5) + body + b"\0"
-
-
-def _element(name: bytes, value: Any) -> bytes:
-    if value is None:
-        return b"\x0a" + name
-    if isinstance(value, bool):
-        return b"\x08" + name + pack("<?", value)
-    if isinstance(value, int):
-        kind, form = (b"\x10", "<i") if isinstance(value, Int32) else (b"\x12", "<q")
-        return kind + name + pack(form, value)
-    if isinstance(value, str):
-        text = value.encode() + b"\0"
-        return b"\x02" + name + pack("<i", len(text)) + text
-    if isinstance(value, UUID | bytes):
-        subtype, content = (4, value.bytes) if isinstance(value, UUID) else (0, value)
-        return b"\x05" + name + pack("<iB", len(content), subtype) + content
-    if isinstance(value, dict):
-        return b"\x03" + name + _document(value)
-    return b"\x04" + name + _document({str(place): one for place, one in enumerate(value)})
-
-
-def _read_document(content: bytes, place: int) -> tuple[dict[str, Any], int]:
-    """Return the document at `place`, and where it ends."""
-    end = place + unpack_from("<i", content, place)[0]
-    place += 4
-    values = {}
-    while content[place]:
-        kind = content[place]
-        name_end = content.index(b"\0", place)
-        name = content[place + 1 : name_end].decode()
-        values[name], place = _read_value(kind, content, name_end + 1)
-    return values, end
-
-
-def _read_value(kind: int, content: bytes, place: int) -> tuple[Any, int]:
-    if kind in (0x03, 0x04):
-        found, end = _read_document(content, place)
-        return (found if kind == 0x03 else [*found.values()]), end
-    if kind in (0x02, 0x05):
-        start = place + (4 if kind == 0x02 else 5)  # binary data has a subtype
-        end = start + unpack_from("<i", content, place)[0]
-        return (content[start : end - 1].decode() if kind == 0x02 else content[start:end]), end
-    if kind == 0x0A:
-        return None, place
-    if kind in _SIZES:
-        return None, place + _SIZES[kind]
-    form, size = {0x01: ("<d", 8), 0x08: ("<?", 1), 0x10: ("<i", 4), 0x12: ("<q", 8)}[kind]
-    return unpack_from(form, content, place)[0], place + size

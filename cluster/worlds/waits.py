@@ -14,8 +14,6 @@ from reprise.cluster.worlds.errors import WorldFailed
 
 TOOL_S = 60.0
 """The limit for a tool that usually ends at once."""
-GIT_S = 600.0
-"""The limit for git, which may copy a large repository."""
 _POLL_S = 0.02
 
 

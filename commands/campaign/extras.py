@@ -12,6 +12,7 @@ _CIPHER = "cryptography"
 
 CLIENTS = {
     "mariadb": "pymysql",
+    "mongodb": "bson",
     "mysql": "pymysql",
     "nats": "nats",
     "postgresql": "asyncpg",

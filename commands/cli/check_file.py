@@ -21,6 +21,7 @@ import click
 import msgspec
 import numpy as np
 
+from reprise.cluster.atomic_files import write_atomically
 from reprise.commands.cli.fitting import FAILURE_LINES, Block, Need, Verbatim, fitted
 from reprise.commands.cli.headline import headline
 from reprise.commands.cli.own_files import is_own, note_as_own, require_replaceable
@@ -40,7 +41,7 @@ from reprise.harness.history.shown import printable, short_lines, shortened
 from reprise.harness.history.text import in_words
 from reprise.harness.history.values import Keyword, plain
 from reprise.harness.run_result import CheckResult
-from reprise.harness.store import refuse_newer_folder, write_atomically
+from reprise.harness.store import mode_like, refuse_newer_folder
 from reprise.harness.version import FORMAT
 
 if TYPE_CHECKING:
@@ -288,7 +289,7 @@ def write_check_report(
         old_picture.unlink()
     for file, content in files.items():
         file.parent.mkdir(parents=True, exist_ok=True)
-        write_atomically(file, content, source)
+        write_atomically(file, content, mode_like(source))
         if not is_new:
             note_as_own(file)
     return folder / _PAGE

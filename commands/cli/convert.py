@@ -92,16 +92,17 @@ def _replacing(out: Path, file: Path) -> Iterator[BinaryIO]:
 
     Devices are opened directly. Raise UserMistake if `out` is a file of the user.
     """
+    from reprise.cluster.atomic_files import replacing
     from reprise.commands.cli.own_files import note_as_own, require_replaceable
     from reprise.harness.formats.catalogue import find_history
-    from reprise.harness.store import replacing
+    from reprise.harness.store import mode_like
 
     if out.exists() and not out.is_file():
         with out.open("wb") as opened:
             yield opened
         return
     require_replaceable([out])
-    with replacing(out, find_history(file)) as temporary, temporary.open("wb") as opened:
+    with replacing(out, mode_like(find_history(file))) as temporary, temporary.open("wb") as opened:
         yield opened
     note_as_own(out)
 

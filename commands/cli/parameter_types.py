@@ -10,10 +10,8 @@ from typing import Any, Final
 
 import click
 
-from reprise.cluster.long_waits import WAIT_S_MAX
+from reprise.cluster.durations import wait_in
 from reprise.harness.errors import UserMistake, allowed_names
-
-_SECONDS: Final = {"ms": 0.001, "s": 1.0, "m": 60.0, "h": 3600.0, "": 1.0}
 
 
 def unknown_name(kind: str, given: str, allowed: Iterable[str]) -> UserMistake:
@@ -22,7 +20,7 @@ def unknown_name(kind: str, given: str, allowed: Iterable[str]) -> UserMistake:
 
 
 class _Duration(click.ParamType[float]):
-    """Seconds from ``90``, ``500ms``, ``10m`` or ``1.5h``."""
+    """Seconds from ``90``, ``500ms``, ``10m`` or ``1h30m``."""
 
     name = "duration"
 
@@ -31,15 +29,10 @@ class _Duration(click.ParamType[float]):
     ) -> float:
         if isinstance(value, (int, float)):
             return float(value)
-        match = re.fullmatch(r"(\d+(?:\.\d+)?)(ms|s|m|h|)", str(value))
-        if match is not None and float(match[1]) == 0:
-            self.fail(f"{value!r} is not a duration above zero", param, ctx)
-        if match is None:
-            self.fail(f"{value!r} is not a duration; write 90, 500ms, 10m or 1h", param, ctx)
-        seconds = float(match[1]) * _SECONDS[match[2]]
-        if seconds > WAIT_S_MAX:
-            self.fail(f"{value!r} is too long; write {WAIT_S_MAX // 3600}h at most", param, ctx)
-        return seconds
+        try:
+            return wait_in(str(value))
+        except ValueError as error:
+            self.fail(str(error), param, ctx)
 
 
 class _List(click.ParamType[tuple[str, ...]]):

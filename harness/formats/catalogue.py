@@ -32,6 +32,7 @@ from reprise.harness.formats import (
 )
 from reprise.harness.formats.origin import CAN_NOTE, noted_origin
 from reprise.harness.formats.source import HEAD_BYTES, Source
+from reprise.harness.formats.unpacking import open_decoded
 from reprise.harness.history.columns import (
     Columns,
     Events,
@@ -51,7 +52,6 @@ from reprise.harness.history.joint import (
 from reprise.harness.history.journal import HistoryDamaged
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.history.stores import require_one_store
-from reprise.harness.text_files import open_decoded
 
 
 class Format(msgspec.Struct, frozen=True, kw_only=True):
@@ -178,7 +178,8 @@ def detect(path: Path) -> str:
         if dbcop.fits(content):
             return "dbcop"
         raise UserMistake(
-            f"{path} is a binary file, but not in a known binary format (dbcop, cobra)"
+            f"{path} is a binary file, but not in a known binary format (dbcop, cobra); "
+            "if it is an archive, unpack it first"
         )
     head = content.decode(errors="replace").removeprefix("\ufeff")
     if not head.strip():

@@ -29,8 +29,8 @@ import msgspec
 
 from reprise.cluster.decoding import prepared
 from reprise.harness.formats.source import UNREADABLE, Source, reason_of
+from reprise.harness.formats.unpacking import open_decoded
 from reprise.harness.history.operation import Kind, Operation
-from reprise.harness.text_files import open_decoded
 
 OF_CLIENTS: Final = "client-*/operations.json"
 """The files of a report of etcd's robustness tests."""

@@ -10,9 +10,9 @@ from collections.abc import Callable, Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
+from reprise.cluster.atomic_files import write_atomically
 from reprise.harness.checkers.entries import is_covered, mistake_in, without_covered
 from reprise.harness.errors import UserMistake
-from reprise.harness.store import write_atomically
 from reprise.harness.text_files import read_text
 
 _HEAD: Final = "# Known causes, which do not fail `reprise run` or `reprise search` with --accept."

@@ -17,11 +17,12 @@ from typing import Final, Literal
 
 import msgspec
 
+from reprise.cluster.atomic_files import write_atomically
 from reprise.harness.checkers.checker import Valid
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.migration.explorations import migrated_cause_file
 from reprise.harness.migration.formats import decode_stored
-from reprise.harness.store import NotARunFolder, write_atomically
+from reprise.harness.store import NotARunFolder
 from reprise.harness.version import FORMAT
 
 NOT_SYNCED: Final = "not synced before it was acknowledged"

@@ -8,9 +8,9 @@ from typing import Final
 
 import msgspec
 
+from reprise.cluster.atomic_files import write_atomically
 from reprise.cluster.decoding import prepared
 from reprise.harness.records.changes import Changes, Hunk
-from reprise.harness.store import write_atomically
 
 EXPLANATION_FILE: Final = "explanation.json"
 _LINES_BEFORE, _LINES_AFTER, _LINE_MAX = 9, 4, 160

@@ -6,12 +6,12 @@ from pathlib import Path
 
 import msgspec
 
+from reprise.cluster.atomic_files import write_atomically
 from reprise.harness.migration.formats import decode_stored
 from reprise.harness.records.bisection import Bisection, Runs
 from reprise.harness.records.night_causes import KnownCause
 from reprise.harness.records.night_evidence import digest
 from reprise.harness.records.night_memory import memory_folder
-from reprise.harness.store import write_atomically
 from reprise.harness.version import FORMAT
 
 

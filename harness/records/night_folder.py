@@ -27,6 +27,7 @@ from typing import Any, BinaryIO
 
 import msgspec
 
+from reprise.cluster.atomic_files import write_atomically
 from reprise.cluster.decoding import prepared
 from reprise.cluster.masking.written import with_stand_ins
 from reprise.harness.errors import UserMistake
@@ -34,7 +35,7 @@ from reprise.harness.migration.formats import decode_stored, in_todays_form
 from reprise.harness.migration.nights import migrated_beginning, migrated_night_results
 from reprise.harness.records.night_progress import Began, Line, Progress, RunLine, fold
 from reprise.harness.records.project import COPIES
-from reprise.harness.store import link_or_copy, link_tree, write_atomically
+from reprise.harness.store import link_or_copy, link_tree
 
 START_FORMAT = "%Y%m%dT%H%M%SZ"
 """Of the name of a night's folder."""

@@ -20,6 +20,7 @@ from typing import Any
 
 import msgspec
 
+from reprise.cluster.atomic_files import write_atomically
 from reprise.harness.errors import UserMistake
 from reprise.harness.migration.formats import decode_stored
 from reprise.harness.migration.journals import observations_from_journal
@@ -27,7 +28,6 @@ from reprise.harness.migration.nights import migrated_memory, migrated_observati
 from reprise.harness.records.night_causes import KnownCause, Memory, after_night
 from reprise.harness.records.night_evidence import Observation
 from reprise.harness.records.night_folder import NightFolder, copy_run, nights_of
-from reprise.harness.store import write_atomically
 from reprise.harness.toml_reader import NotToml, parse_toml
 
 RECHECK, OWN_RUNS, RATES, FIXES = "1-reproducers", "2-runs", "3-rates", "4-fixes"

@@ -14,10 +14,11 @@ from typing import Final
 
 import msgspec
 
+from reprise.cluster.atomic_files import write_atomically
 from reprise.cluster.systems.compose.record import DeploymentRecord
 from reprise.harness.migration.formats import decode_stored
 from reprise.harness.migration.runs import migrated_project
-from reprise.harness.store import NotARunFolder, write_atomically
+from reprise.harness.store import NotARunFolder
 
 COPIES: Final = "project"
 _RECORD: Final = "project.json"

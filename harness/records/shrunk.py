@@ -15,10 +15,11 @@ from typing import Any
 
 import msgspec
 
+from reprise.cluster.atomic_files import write_atomically
 from reprise.cluster.decoding import prepared
 from reprise.cluster.trace import Event
 from reprise.harness.records.failure_cause import Cause, causes_of, followers_of, signatures_of
-from reprise.harness.store import NotARunFolder, RunFolder, write_atomically
+from reprise.harness.store import NotARunFolder, RunFolder
 
 SHRUNK, TEST_FILE, _RATE_FILE = "shrunk", "test_shrunk.py", "rate.json"
 

@@ -14,9 +14,9 @@ from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
+from reprise.cluster.atomic_files import replacing
 from reprise.harness.history.shown import printable
 from reprise.harness.history.values import plain
-from reprise.harness.store import replacing
 from reprise.reports.results.run_data import Result
 
 if TYPE_CHECKING:

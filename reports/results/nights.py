@@ -7,9 +7,9 @@ from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
+from reprise.cluster.atomic_files import replacing
 from reprise.harness.checkers.checker import verdict_word
 from reprise.harness.records.night_folder import START_FORMAT, NightFolder
-from reprise.harness.store import replacing
 from reprise.reports.results.run_data import needs_analysis
 
 if TYPE_CHECKING:

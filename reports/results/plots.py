@@ -16,8 +16,8 @@ from typing import TYPE_CHECKING, Any, Final
 import numpy as np
 import numpy.typing as npt
 
+from reprise.cluster.atomic_files import replacing
 from reprise.harness.run_result import RunResult
-from reprise.harness.store import replacing
 from reprise.reports.fault_counts import FAULT_NAMES
 from reprise.reports.findings import Context, cards
 from reprise.reports.results.run_data import Result, needs_analysis

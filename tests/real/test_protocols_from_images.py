@@ -10,7 +10,7 @@ from struct import pack
 import pytest
 
 import reprise
-from reprise.cluster.systems.mongodb import _document
+from reprise.cluster.systems.mongodb_documents import encode
 
 pytestmark = [pytest.mark.real, pytest.mark.slow, pytest.mark.long("systems")]
 
@@ -48,7 +48,7 @@ def files_of(protocol: str, found: Path) -> list[Path | str]:
 
 def message_that_creates_user(password: str) -> bytes:
     """MongoDB's shell is not installed, so the entrypoint sends these bytes."""
-    body = _document({"createUser": "app", "pwd": password, "roles": ["root"], "$db": "admin"})
+    body = encode({"createUser": "app", "pwd": password, "roles": ["root"], "$db": "admin"})
     return pack("<iiiiIB", 21 + len(body), 1, 0, 2013, 0, 0) + body
 
 

@@ -15,6 +15,7 @@ from typing import Any
 
 import msgspec
 
+from reprise.cluster.atomic_files import write_atomically
 from reprise.cluster.decoding import prepared
 from reprise.cluster.systems.compose.deployment import Deployment
 from reprise.cluster.systems.compose.engine import NoDocker, images_of, resolved
@@ -137,8 +138,7 @@ def _remembered(file: Path) -> _Answers:
 def _remember(file: Path, answers: _Answers) -> None:
     with suppress(OSError):  # it only saves time
         file.parent.mkdir(mode=0o700, parents=True, exist_ok=True)  # variables may be secret
-        (new := file.with_suffix(f".{os.getpid()}")).write_bytes(msgspec.json.encode(answers))
-        new.rename(file)
+        write_atomically(file, msgspec.json.encode(answers))
         for old in sorted(file.parent.iterdir(), key=os.path.getmtime)[:-_REMEMBERED_MAX]:
             old.unlink()
 

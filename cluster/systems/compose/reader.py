@@ -15,6 +15,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from reprise.cluster.durations import seconds_in
 from reprise.cluster.long_waits import WAIT_S_MAX
 from reprise.cluster.systems.attributes import NODES_MAX
 from reprise.cluster.systems.compose.addresses import networks_of, shared_network, with_addresses
@@ -32,7 +33,6 @@ from reprise.cluster.systems.compose.overlaps import with_overlaps
 from reprise.cluster.systems.compose.restarts import restart_policy
 
 _PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
-_UNITS_S = {"ns": 1e-9, "us": 1e-6, "µs": 1e-6, "ms": 1e-3, "s": 1, "m": 60, "h": 3600}
 _HEALTH_S = 30.0
 """Docker's default for both the interval and the timeout."""
 _OF_THE_MACHINE = re.compile(r"/|(/var)?/run|/(dev|proc|sys|var/lib/docker)(/.*)?")
@@ -237,8 +237,7 @@ def _health(service: Keys, usual: Keys) -> Health | None:
         return None
 
     def seconds(key: str) -> float:
-        parts = re.findall(r"([\d.]+)([a-zµ]+)", str(given.get(key, "")))
-        written = sum(float(number) * _UNITS_S[unit] for number, unit in parts)
+        written = seconds_in(str(given.get(key, 0)))
         return min(written or of_image.get(key.title(), 0) / 1e9 or _HEALTH_S, WAIT_S_MAX)
 
     shell = (usual.get("Shell") or ["/bin/sh", "-c"]) if kind == "CMD-SHELL" else []

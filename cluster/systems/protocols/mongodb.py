@@ -119,7 +119,7 @@ async def _log_in(
     first = f"n={name},r={uuid4().hex}"
     start = {"saslStart": 1, "mechanism": "SCRAM-SHA-256", "payload": f"n,,{first}".encode()}
     reply = await client.ask(start, database)
-    following = {"saslContinue": 1, "conversationId": mongodb.Int32(reply["conversationId"])}
+    following = {"saslContinue": 1, "conversationId": reply["conversationId"]}
     answer = scram_answer(password, first, reply["payload"].decode())
     reply = await client.ask({**following, "payload": answer.encode()}, database)
     if not reply["done"]:

@@ -17,6 +17,7 @@ from pathlib import Path
 
 import msgspec
 
+from reprise.cluster.atomic_files import write_atomically
 from reprise.cluster.decoding import prepared
 from reprise.cluster.worlds.errors import WorldFailed
 
@@ -139,9 +140,7 @@ class ProcessList:
 
     def _write(self) -> None:
         content = msgspec.json.encode(_ProcessFile(self._harness, list(self._processes.values())))
-        temporary = self._path.with_suffix(".tmp")
-        temporary.write_bytes(content)
-        temporary.rename(self._path)
+        write_atomically(self._path, content)
 
 
 def end_leftovers(directory: Path) -> list[int]:

@@ -18,6 +18,7 @@ from pathlib import Path
 
 import msgspec
 
+from reprise.cluster.atomic_files import write_atomically
 from reprise.cluster.decoding import prepared
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.linux.cleanup import runtime_directory, start_ticks
@@ -99,9 +100,7 @@ class ChangeLog:
     def _write(self) -> None:
         with self._writing:
             run = _Run(os.getpid(), start_ticks(os.getpid()), self._changes, _own_network())
-            temporary = self._path.with_suffix(".tmp")
-            temporary.write_bytes(msgspec.json.format(msgspec.json.encode(run)))
-            temporary.rename(self._path)
+            write_atomically(self._path, msgspec.json.format(msgspec.json.encode(run)))
 
 
 def changes_directory() -> Path:

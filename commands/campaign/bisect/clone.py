@@ -7,16 +7,15 @@ from __future__ import annotations
 
 import os
 import re
-import subprocess
 import tempfile
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from reprise.cluster.worlds.waits import GIT_S
 from reprise.commands.campaign.run.swept_folder import swept_folder
-from reprise.harness.errors import RunFailed, UserMistake
+from reprise.harness.errors import UserMistake
+from reprise.harness.git import git_text
 from reprise.harness.records.bisection import Mark
 
 _PREFIX: Final = "reprise-bisect-"
@@ -24,13 +23,6 @@ _CLONE: Final = "clone"
 _LFS_POINTER: Final = b"version https://git-lfs.github.com/spec/"
 _ONLY_SKIPPED_LEFT: Final = 2
 """An exit code of ``git bisect``."""
-_NAMING_A_REPOSITORY: Final = (
-    "GIT_DIR",
-    "GIT_COMMON_DIR",
-    "GIT_WORK_TREE",
-    "GIT_INDEX_FILE",
-    "GIT_OBJECT_DIRECTORY",
-)
 _FETCH_SETTINGS: Final = (
     r"^(remote|url|http|credential|protocol|filter)\.|^submodule\..*\.url$"
     r"|^lfs\.(url|fetch(in|ex)clude|.*\.access)$|^core\.(sshcommand|askpass|gitproxy)$"
@@ -38,32 +30,27 @@ _FETCH_SETTINGS: Final = (
 """The keys of git's configuration that say where objects come from, and how to get in there."""
 
 
-def own_environment() -> dict[str, str]:
-    """Return our environment without what would lead git to the user's checkout, as in a hook."""
-    return {name: value for name, value in os.environ.items() if name not in _NAMING_A_REPOSITORY}
-
-
 def top_of(folder: Path) -> Path | None:
     """Return the top folder of the repository that contains `folder`, if there is one."""
-    top = _git(folder, "rev-parse", "--show-toplevel", allowed=128)
+    top = git_text(folder, "rev-parse", "--show-toplevel", allowed=128)
     return Path(top) if top else None
 
 
 def tracked_files(folder: Path) -> set[str]:
     """Return the files below `folder` that the current commit has, as paths from there."""
-    return {*_git(folder, "ls-tree", "-rz", "--name-only", "HEAD").split("\0")}
+    return {*git_text(folder, "ls-tree", "-rz", "--name-only", "HEAD").split("\0")}
 
 
 def has_changes(folder: Path) -> bool:
     """Return whether files below `folder` differ from the current commit."""
-    return bool(_git(folder, "--no-optional-locks", "status", "--porcelain", "."))
+    return bool(git_text(folder, "status", "--porcelain", "."))
 
 
 def commit_range(repository: Path, good: str, bad: str) -> tuple[str, str]:
     """Return the commits that the user's two revisions name. Raises UserMistake."""
     first = _commit(repository, "--good", good)
     last = _commit(repository, "--bad", bad)
-    if first == last or _git(repository, "merge-base", first, last, allowed=1) != first:
+    if first == last or git_text(repository, "merge-base", first, last, allowed=1) != first:
         raise UserMistake(f"--good {good} must be a commit that {bad} descends from")
     return first, last
 
@@ -71,7 +58,7 @@ def commit_range(repository: Path, good: str, bad: str) -> tuple[str, str]:
 def last_common_commit(repository: Path, one: str, other: str) -> str:
     """Return the newest commit that both descend from; ``""`` if the repository has none."""
     with suppress(UserMistake):
-        return _git(repository, "merge-base", one, other)
+        return git_text(repository, "merge-base", one, other)
     return ""
 
 
@@ -80,49 +67,49 @@ class Clone:
 
     def __init__(self, folder: Path, original: Path, good: str, bad: str) -> None:
         self.folder, self._original = folder, original
-        _git(folder, "update-ref", "--no-deref", "HEAD", bad)
+        git_text(folder, "update-ref", "--no-deref", "HEAD", bad)
         self.begin(good, bad)
 
     def begin(self, good: str, bad: str) -> None:
         """Forget all marks."""
-        _git(self.folder, "bisect", "start", "--no-checkout", bad, good)
+        git_text(self.folder, "bisect", "start", "--no-checkout", bad, good)
 
     def next_commit(self) -> str:
         """Return the commit that git wants tested. At the end it is one that was tested before."""
-        return _git(self.folder, "rev-parse", "BISECT_HEAD")
+        return git_text(self.folder, "rev-parse", "BISECT_HEAD")
 
     def mark(self, commit: str, mark: Mark) -> None:
         """Tell git what a commit is."""
-        _git(self.folder, "bisect", mark, commit, allowed=_ONLY_SKIPPED_LEFT)
+        git_text(self.folder, "bisect", mark, commit, allowed=_ONLY_SKIPPED_LEFT)
 
     def candidates(self) -> list[str]:
         """Return the commits that may still be the first bad one, the newest first."""
         revisions = ("refs/bisect/bad", "--not", "--glob=refs/bisect/good-*")
-        return _git(self.folder, "rev-list", *revisions).split()
+        return git_text(self.folder, "rev-list", *revisions).split()
 
     def parent(self, commit: str) -> str:
         """Return the first parent of a commit."""
-        return _git(self.folder, "rev-parse", f"{commit}^")
+        return git_text(self.folder, "rev-parse", f"{commit}^")
 
     def subject(self, commit: str) -> str:
         """Return the first line of a commit's message."""
-        return _git(self.folder, "log", "-1", "--no-show-signature", "--format=%s", commit)
+        return git_text(self.folder, "log", "-1", "--no-show-signature", "--format=%s", commit)
 
     def check_out(self, commit: str) -> None:
         """Leave only the files of `commit`: the program of another one must not be tested again."""
-        _git(self.folder, "checkout", "--quiet", "--force", "--detach", commit)
-        _git(self.folder, "clean", "--quiet", "-ffdx")
+        git_text(self.folder, "checkout", "--quiet", "--force", "--detach", commit)
+        git_text(self.folder, "clean", "--quiet", "-ffdx")
         # Git may be set up to leave pointers, and a program that reads one is not the commit's.
         for name in self._lfs_pointers():
             # LFS takes a list of patterns, in which these signs would not stand for themselves.
             pattern = "/" + re.sub(r"[,\\\[\] ]", "?", name)
-            _git(self.folder, "lfs", "pull", f"--include={pattern}", "--exclude=")
+            git_text(self.folder, "lfs", "pull", f"--include={pattern}", "--exclude=")
         if missing := self._lfs_pointers():
             raise UserMistake(f"Git LFS has not fetched {missing[0]}")
 
     def _lfs_pointers(self) -> list[str]:
         """Return the files that lack their content, except those that the user does without."""
-        names = _git(self.folder, "ls-files", "-z", ":(attr:filter=lfs)").split("\0")
+        names = git_text(self.folder, "ls-files", "-z", ":(attr:filter=lfs)").split("\0")
         pointers = [name for name in names if _is_lfs_pointer(self.folder / name)]
         return [name for name in pointers if not _is_lfs_pointer(self._original / name)]
 
@@ -144,7 +131,7 @@ def cloned(repository: Path, good: str, bad: str) -> Iterator[Clone]:
         folder = Path(tempfile.mkdtemp(dir=parent)).resolve()
         folder.chmod(repository.stat().st_mode & 0o755 | 0o700)
         options = ("--quiet", "--shared", "--no-checkout", "--origin=origin")
-        _git(repository, "clone", *options, ".", str(folder))
+        git_text(repository, "clone", *options, ".", str(folder))
         _take_over_remotes(repository, folder)
         yield Clone(folder, repository, good, bad)
 
@@ -156,7 +143,7 @@ def _take_over_remotes(repository: Path, clone: Path) -> None:
     query = ("config", "--local", "--includes", "--null", "--get-regexp", _FETCH_SETTINGS)
     settings = []
     addresses = {}
-    for entry in filter(None, _git(repository, *query, allowed=1).split("\0")):
+    for entry in filter(None, git_text(repository, *query, allowed=1).split("\0")):
         key, has_value, value = entry.partition("\n")
         if remote := re.fullmatch(r"remote\.(.+)\.url", key):
             if ":" not in value and os.path.lexists(repository / value):
@@ -164,14 +151,14 @@ def _take_over_remotes(repository: Path, clone: Path) -> None:
             addresses[remote[1]] = value
         settings.append((key, value if has_value else "true"))
     if addresses:
-        _git(clone, "config", "--remove-section", "remote.origin")
+        git_text(clone, "config", "--remove-section", "remote.origin")
         if "origin" not in addresses:  # git asks for this name while no branch is checked out
             settings.append(("remote.origin.url", next(iter(addresses.values()))))
     # A value may be a token, which other users could read among the arguments of ``git config``.
     file = clone / ".git" / "remotes.config"
     file.touch(0o600)
     file.write_text("".join(_setting(key, value) for key, value in settings), encoding="utf-8")
-    _git(clone, "config", "include.path", file.name)
+    git_text(clone, "config", "include.path", file.name)
 
 
 def _setting(key: str, value: str) -> str:
@@ -187,40 +174,9 @@ def _setting(key: str, value: str) -> str:
 
 def _commit(repository: Path, option: str, revision: str) -> str:
     words = ("rev-parse", "--quiet", "--verify", "--end-of-options", f"{revision}^{{commit}}")
-    if commit := _git(repository, *words, allowed=1):
+    if commit := git_text(repository, *words, allowed=1):
         return commit
     raise UserMistake(
         f"{option} {revision} is no commit of {repository}; "
         "a shallow clone needs git fetch --unshallow"
     )
-
-
-def git_bytes(
-    folder: Path,
-    *words: str,
-    allowed: int = 0,
-    stdin: bytes = b"",
-    variables: Mapping[str, str] | None = None,
-) -> bytes:
-    """Return the output of git; `allowed` is an exit code besides 0 that is no failure.
-
-    Raises UserMistake, and RunFailed if git does not end.
-    """
-    command = ["git", "-C", str(folder), "-c", f"core.hooksPath={os.devnull}", *words]
-    environment = {**own_environment(), **(variables or {})}
-    try:
-        done = subprocess.run(
-            command, input=stdin, env=environment, capture_output=True, timeout=GIT_S, check=False
-        )
-    except FileNotFoundError:
-        raise UserMistake("bisect needs git; install it") from None
-    except subprocess.TimeoutExpired:
-        raise RunFailed(f"git {words[0]} has not ended within {GIT_S:g} s") from None
-    if done.returncode not in (0, allowed):
-        error = " ".join(done.stderr.decode(errors="backslashreplace").split())
-        raise UserMistake(f"git {words[0]} has failed: {error}")
-    return done.stdout
-
-
-def _git(folder: Path, *words: str, allowed: int = 0) -> str:
-    return git_bytes(folder, *words, allowed=allowed).decode(errors="backslashreplace").strip()

@@ -18,6 +18,7 @@ from typing import Any, Final
 
 import msgspec
 
+from reprise.cluster.atomic_files import write_atomically
 from reprise.cluster.decoding import prepared
 from reprise.cluster.systems.secrets_around import kept_variables
 from reprise.cluster.worlds.hosts.namespaces.opened_files import SWITCH
@@ -54,7 +55,7 @@ from reprise.harness.records.fix_evidence import (
 from reprise.harness.records.project import Project
 from reprise.harness.run_result import RunResult
 from reprise.harness.scenario import Scenario
-from reprise.harness.store import open_run, write_atomically
+from reprise.harness.store import open_run
 
 _SEEDS_MAX: Final = 10_000
 ANSWER_FILE: Final = "runs.json"

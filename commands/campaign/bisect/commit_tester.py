@@ -21,12 +21,13 @@ from reprise.cluster.masking.mask import STARS, Secrets
 from reprise.cluster.python_path import hidden_python_path
 from reprise.cluster.systems.secrets_around import secrets_around
 from reprise.cluster.worlds.masked_folder import masking
-from reprise.commands.campaign.bisect.clone import Clone, own_environment
+from reprise.commands.campaign.bisect.clone import Clone
 from reprise.commands.campaign.bisect.commit_runs import ANSWER_FILE, Question, list_kept_variables
 from reprise.commands.campaign.bisect.rules import mark_of
 from reprise.commands.campaign.bisect.todays_files import TodaysFiles
 from reprise.commands.campaign.run.cutting_off import OutOfTime
 from reprise.harness.errors import UserMistake
+from reprise.harness.git import own_environment
 from reprise.harness.records.bisection import Runs, TestedCommit
 
 _CUT_OFFS_MAX: Final = 2

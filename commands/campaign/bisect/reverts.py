@@ -7,8 +7,8 @@ from itertools import groupby
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from reprise.commands.campaign.bisect.clone import git_bytes
 from reprise.commands.campaign.bisect.hunks import Edit, Edits, edits_in, lines_of, reverted
+from reprise.harness.git import git_bytes
 from reprise.harness.records.changes import Hunk, hunk_between
 
 _OF_FILES: Final = ("100644", "100755")

@@ -10,6 +10,7 @@ from pathlib import Path
 
 import msgspec
 
+from reprise.cluster.atomic_files import write_atomically
 from reprise.cluster.command_name import stored_command
 from reprise.commands.campaign.explore.program.exploration import Request
 from reprise.commands.campaign.explore.program.request import request_for
@@ -27,7 +28,6 @@ from reprise.harness.records.night_memory import OWN_RUNS, causes_of_step, obser
 from reprise.harness.records.night_plan import Step
 from reprise.harness.records.night_progress import RunLine
 from reprise.harness.records.night_sightings import explored_files, seen_in_exploration
-from reprise.harness.store import write_atomically
 from reprise.reports.crash_page import exploration_headline, main_finding
 
 _MESSAGES_SHOWN = 5

@@ -8,13 +8,13 @@ from pathlib import Path
 
 import msgspec
 
+from reprise.cluster.atomic_files import write_atomically
 from reprise.commands.campaign.search.checklist import Progress
 from reprise.harness.errors import UserMistake
 from reprise.harness.migration.formats import decode_stored
 from reprise.harness.migration.nights import migrated_list_progress
 from reprise.harness.records.night_folder import NightFolder
 from reprise.harness.records.night_memory import memory_folder
-from reprise.harness.store import write_atomically
 from reprise.harness.version import FORMAT
 
 

@@ -15,6 +15,7 @@ from pathlib import Path
 import msgspec
 from msgspec.structs import replace
 
+from reprise.cluster.atomic_files import write_atomically
 from reprise.commands.campaign.judge.goals import Fix, Goals
 from reprise.commands.campaign.judge.run_record import COUNTED, DISK_CONTROL, REPLACED, RunRecord
 from reprise.commands.campaign.judge.verdict import judge
@@ -48,7 +49,7 @@ from reprise.harness.records.shrunk import shrunk_for
 from reprise.harness.records.signs import Sign
 from reprise.harness.run_result import RunResult
 from reprise.harness.scenario import Scenario
-from reprise.harness.store import RunFolder, open_run, write_atomically
+from reprise.harness.store import RunFolder, open_run
 
 
 def causes_in(record: RunRecord, known: Sequence[KnownCause] = ()) -> list[SeenCause]:

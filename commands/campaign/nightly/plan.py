@@ -20,7 +20,6 @@ The whole plan is checked before anything runs; an error is one line that names 
 
 from __future__ import annotations
 
-import re
 from collections.abc import Callable, Mapping
 from contextlib import suppress
 from pathlib import Path
@@ -29,7 +28,7 @@ from typing import Annotated, Any
 import msgspec
 from msgspec.structs import replace
 
-from reprise.cluster.long_waits import WAIT_S_MAX
+from reprise.cluster.durations import positive_seconds_in, wait_in
 from reprise.commands.campaign.project.extensions import files_in, register, register_named
 from reprise.commands.campaign.project.systems import absolute_paths, load_system
 from reprise.commands.campaign.subjects.catalogue import scenario_from_file, subject_of
@@ -54,7 +53,6 @@ from reprise.workloads.antithesis import TEST_COMMANDS
 from reprise.workloads.on_systems import ON_SYSTEMS
 
 ENTRIES_MAX = 1_000
-_SECONDS = {"s": 1.0, "m": 60.0, "h": 3600.0, "d": 86400.0}
 _CHANGES = tuple(name for name in Scenario.__struct_fields__ if name not in ("workload", "world"))
 _NAME = r"^[A-Za-z0-9][A-Za-z0-9._+-]*\Z"
 _NAME_IN_WORDS = "a letter or digit, and then letters, digits and . _ + -"
@@ -314,16 +312,11 @@ def _scenario(what: str, world: str, changes: Mapping[str, Any], about: PlanCont
 
 
 def _seconds_or_zero(text: str, key: str) -> float:
-    return 0.0 if text == "0s" else _seconds(text, key)
+    return 0.0 if text in ("0", "0s") else _seconds(text, key)
 
 
 def _seconds(text: str, key: str = "budget") -> float:
-    match = re.fullmatch(r"(\d{1,9}(?:\.\d+)?)([smhd])", text)
-    if match is None or float(match[1]) == 0:
-        raise UserMistake(f"{key}: {text!r} is not a duration; write 90s, 4m or 1h")
-    seconds = float(match[1]) * _SECONDS[match[2]]
-    if seconds > WAIT_S_MAX and key != "keep":  # nothing waits for that one
-        raise UserMistake(
-            f"{key}: {text!r} is too long; write {WAIT_S_MAX // _SECONDS['d']:.0f}d at most"
-        )
-    return seconds
+    try:
+        return positive_seconds_in(text) if key == "keep" else wait_in(text)
+    except ValueError as error:
+        raise UserMistake(f"{key}: {error}") from None

@@ -7,16 +7,9 @@ from __future__ import annotations
 
 import re
 import ssl
-import string
-import urllib.error
-import urllib.request
-from base64 import b64encode
-from http import HTTPStatus
-from http.client import HTTPException, InvalidURL
 from typing import Any
-from urllib.parse import quote, unquote_to_bytes, urlsplit
 
-import msgspec
+import httpx
 
 TIMEOUT_S = 10.0
 
@@ -36,43 +29,21 @@ def post_summary(address: str, summary: str) -> str:
     page, which answers 200 and posts nothing.
     """
     try:
-        opener = urllib.request.build_opener(_NoRedirect)
-        with opener.open(_request(address, summary), timeout=TIMEOUT_S):
-            return ""
-    except urllib.error.HTTPError as error:
-        error.close()
-        if HTTPStatus.MULTIPLE_CHOICES <= error.code < HTTPStatus.BAD_REQUEST:
-            return f"it answered {error.code}, a redirect; write the final address into the plan"
-        return f"it answered {error.code}"
-    except (OSError, HTTPException, ValueError) as error:
-        return _reason(error.reason if isinstance(error, urllib.error.URLError) else error)
-
-
-class _NoRedirect(urllib.request.HTTPRedirectHandler):
-    """urllib would repeat a POST as a GET without its body."""
-
-    def redirect_request(self, *_: Any, **__: Any) -> None:
-        return None
-
-
-def _request(address: str, summary: str) -> urllib.request.Request:
-    """Raise ValueError if `address` is not valid."""
-    parts = urlsplit(address)
-    login, _, host = parts.netloc.rpartition("@")
-    if parts.scheme not in ("http", "https") or not parts.hostname or parts.port == 0:
-        raise ValueError
-    headers = {"Content-Type": "application/json", "User-Agent": "reprise"}
-    if login:
-        user, _, password = login.partition(":")
-        pair = unquote_to_bytes(f"{user}:{password}")
-        headers["Authorization"] = f"Basic {b64encode(pair).decode()}"
-    path, query = (quote(part, safe=string.punctuation) for part in (parts.path, parts.query))
-    return urllib.request.Request(  # noqa: S310 - http and https only
-        parts._replace(netloc=host, path=path, query=query).geturl(),
-        data=msgspec.json.encode(_message(parts.path, summary)),
-        headers=headers,
-        method="POST",
-    )
+        url = httpx.URL(address)
+        answer = httpx.post(
+            url,
+            json=_message(url.path, summary),
+            headers={"User-Agent": "reprise"},
+            timeout=TIMEOUT_S,
+            verify=ssl.create_default_context(),  # a company's authority is in the machine's list
+        )
+    except (httpx.HTTPError, httpx.InvalidURL, ValueError, ImportError) as error:
+        return _reason(error)
+    if httpx.codes.is_redirect(answer.status_code):
+        return (
+            f"it answered {answer.status_code}, a redirect; write the final address into the plan"
+        )
+    return "" if answer.is_success else f"it answered {answer.status_code}"
 
 
 def _message(path: str, summary: str) -> dict[str, Any]:
@@ -103,16 +74,17 @@ def _harmless(text: str) -> str:
     return re.sub(r"@|\](?=[(\[:])", "\\g<0>\u200b", text.replace("<", "\u2039"))
 
 
-def _reason(error: object) -> str:
-    """Return fixed words or those of the operating system: those of Python's errors quote the
-    address.
-    """
-    if isinstance(error, TimeoutError):
-        return f"it did not answer in {TIMEOUT_S:g} s"
-    if isinstance(error, ssl.SSLCertVerificationError):
-        return "its certificate is not trusted; name the file of its authority in SSL_CERT_FILE"
-    if isinstance(error, OSError):
-        return error.strerror or "the connection was refused or closed"
-    if isinstance(error, HTTPException) and not isinstance(error, InvalidURL):
-        return "its answer is not HTTP"
+def _reason(error: Exception) -> str:
+    """Return fixed messages or those of the operating system: the others may quote the address."""
+    match error:
+        case httpx.TimeoutException():
+            return f"it did not answer in {TIMEOUT_S:g} s"
+        case httpx.NetworkError() if "CERTIFICATE_VERIFY_FAILED" in str(error):
+            return "its certificate is not trusted; name the file of its authority in SSL_CERT_FILE"
+        case httpx.NetworkError():
+            return str(error).partition("] ")[2] or "the connection was refused or closed"
+        case httpx.ProxyError():
+            return "the proxy has refused the connection"
+        case httpx.RemoteProtocolError():
+            return "its answer is not HTTP"
     return _BAD_ADDRESS

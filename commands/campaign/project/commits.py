@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import re
-import subprocess
+import shutil
 from collections.abc import Sequence
 from contextlib import suppress
 from pathlib import Path
 
 from reprise.cluster.python_path import IN_CHECKOUT, ROOT
-from reprise.commands.campaign.project.git import git_output
+from reprise.harness.git import GitFailed, git_bytes, git_text
 from reprise.harness.own_release import installed_commit
 from reprise.harness.records.changes import ChangedFiles
 from reprise.harness.records.night_evidence import Commit
@@ -22,9 +22,9 @@ def commit_in(folder: Path) -> Commit:
     the store and the results of a build often lie there too.
     """
     try:
-        head = _git(folder, "log", "-1", "--no-show-signature", "--format=%H %s")
-        changes = _git(folder, "status", "--porcelain", "--untracked-files=no")
-    except (OSError, subprocess.CalledProcessError):
+        head = git_text(folder, "log", "-1", "--no-show-signature", "--format=%H %s")
+        changes = git_text(folder, "status", "--porcelain", "--untracked-files=no")
+    except GitFailed:
         return Commit()
     commit, _, subject = head.partition(" ")
     return Commit(commit, subject, is_dirty=bool(changes))
@@ -32,15 +32,15 @@ def commit_in(folder: Path) -> Commit:
 
 def why_no_commit(folders: Sequence[Path]) -> str:
     """Return why `commit_in` has none for any of `folders`."""
+    if not shutil.which("git"):
+        return "git is not installed"
     reason = "the program and the plan are in no git repository"
     for folder in folders:
         try:
-            _git(folder, "rev-parse", "--git-dir")
+            git_text(folder, "rev-parse", "--git-dir")
             reason = "the repository has no commit of the program"
-        except OSError:
-            return "git is not installed"
-        except subprocess.CalledProcessError as error:
-            if advice := _TRUST.search(error.stderr.decode(errors="replace")):
+        except GitFailed as error:
+            if advice := _TRUST.search(error.stderr):
                 return f"git distrusts a repository of another user; first run: {advice[0]}"
     return reason
 
@@ -53,8 +53,8 @@ def commit_of_system(system: str) -> Commit:
 def commit_of_checkout() -> Commit:
     """Return the commit of Reprise itself. A copy that lies in another repository has none."""
     try:
-        is_tracked = IN_CHECKOUT and _git(ROOT, "ls-files", "reprise")
-    except (OSError, subprocess.CalledProcessError):
+        is_tracked = IN_CHECKOUT and git_text(ROOT, "ls-files", "reprise")
+    except GitFailed:
         return Commit()
     return commit_in(ROOT) if is_tracked else Commit()
 
@@ -68,9 +68,9 @@ def commits_between(folder: Path, good: str, bad: Commit) -> list[ChangedFiles] 
     """Return the commits after `good`, newest first; None if this repository lacks either."""
     listing = ["--no-show-signature", "--name-only", "--format=%x00%H %s", f"{good}..{bad.id}"]
     try:
-        log = _git(folder, "log", "--no-color", *listing, "--")
-        dirty = _git(folder, "diff", "--name-only", bad.id, "--") if bad.is_dirty else ""
-    except (OSError, subprocess.CalledProcessError):
+        log = git_text(folder, "log", "--no-color", *listing, "--")
+        dirty = git_text(folder, "diff", "--name-only", bad.id, "--") if bad.is_dirty else ""
+    except GitFailed:
         return None
     commits = [ChangedFiles("", "not committed", (*dirty.splitlines(),))] if dirty else []
     for entry in log.split("\0")[1:]:
@@ -82,19 +82,15 @@ def commits_between(folder: Path, good: str, bad: Commit) -> list[ChangedFiles] 
 
 def text_at(folder: Path, file: str, commit: str) -> str:
     """Return the text of a file at `commit`; ``""`` if the repository lacks it."""
-    with suppress(OSError, subprocess.CalledProcessError):
-        return git_output(folder, "cat-file", "blob", f"{commit}:./{file}").decode(errors="replace")
+    with suppress(GitFailed):
+        return git_bytes(folder, "cat-file", "blob", f"{commit}:./{file}").decode(errors="replace")
     return ""
 
 
 def commits_of_lines(folder: Path, file: str) -> list[str]:
     """Return the last commit of each line of a file; nothing if git does not know it."""
-    with suppress(subprocess.CalledProcessError):
+    with suppress(GitFailed):
         # The user's settings may name a list of revisions that is missing, or change other formats.
-        blame = _git(folder, "blame", "--porcelain", "--no-ignore-revs-file", "--", file)
+        blame = git_text(folder, "blame", "--porcelain", "--no-ignore-revs-file", "--", file)
         return re.findall(r"^([0-9a-f]{40,}) \d", blame, re.MULTILINE)
     return []
-
-
-def _git(folder: Path, *arguments: str) -> str:
-    return git_output(folder, *arguments).decode(errors="replace").strip()

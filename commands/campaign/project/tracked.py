@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import os
 import re
-import subprocess
 from pathlib import Path
 from typing import Final
 
-from reprise.commands.campaign.project.git import git_output
 from reprise.commands.campaign.project.references import script_of
+from reprise.harness.git import GitFailed, git_bytes
 
 _DOCUMENT_ENDINGS: Final = (".md", ".markdown", ".rst", ".adoc", ".pdf")
 _DOCUMENT_NAMES: Final = ("README", "LICENSE", "COPYING", "NOTICE", "CHANGELOG", "AUTHORS")
@@ -36,7 +35,7 @@ def tracked_files(folder: Path) -> dict[str, Path]:
             return {}
         top = Path(_git(folder, "rev-parse", "--show-toplevel").removesuffix("\n"))
         names = _git(top, "ls-files", "-z", "--recurse-submodules").split("\0")
-    except (OSError, subprocess.CalledProcessError):
+    except GitFailed:
         return {}
     files = {name: top / name for name in names if name and not is_document(Path(name))}
     return {name: file for name, file in files.items() if not _is_plan(file)}
@@ -49,4 +48,4 @@ def _is_plan(file: Path) -> bool:
 
 
 def _git(folder: Path, *arguments: str) -> str:
-    return os.fsdecode(git_output(folder, *arguments))
+    return os.fsdecode(git_bytes(folder, *arguments))

@@ -18,11 +18,12 @@ from typing import Final, Literal
 
 import msgspec
 
+from reprise.cluster.atomic_files import write_atomically
 from reprise.cluster.worlds.file_tree import entries_below, is_folder
 from reprise.commands.campaign.systems.repeats import OTHERWISE, PASSED, REPLAYED
 from reprise.harness.errors import UserMistake
 from reprise.harness.records.shrunk import SHRUNK
-from reprise.harness.store import hide_from_pytest, write_atomically
+from reprise.harness.store import hide_from_pytest
 
 Replacer = Literal["replay", "shrink"]
 

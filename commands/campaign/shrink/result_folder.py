@@ -6,13 +6,14 @@ from typing import Any
 
 import msgspec
 
+from reprise.cluster.atomic_files import write_atomically
 from reprise.cluster.command_name import stored_command
 from reprise.commands.campaign.run.outcome import Finished, store_run
 from reprise.commands.campaign.shrink.regression_test import write_test
 from reprise.commands.campaign.shrink.seed_count import NOT_MEASURED
 from reprise.harness.records.explanation import EXPLANATION_FILE
 from reprise.harness.records.shrunk import FailureRate, Shrunk, ShrunkFiles
-from reprise.harness.store import RunFolder, write_atomically
+from reprise.harness.store import RunFolder
 
 
 class ShrunkFolder(ShrunkFiles):

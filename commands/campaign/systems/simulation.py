@@ -142,7 +142,8 @@ def run_simulator(
 def _modules_for(scenario: Scenario) -> str:
     """Return the runner's module, and those that it loads once, or each run would import them."""
     modules = [runner.__name__]
-    modules += ["reprise", "reprise.commands.public_api"] if is_file(scenario.system) else []
+    if is_file(scenario.system):
+        modules += ["reprise.commands.public_api", "charset_normalizer"]
     modules += OF_EARLY_CHECKS if scenario.drawn.kind else []
     return " ".join(modules)
 

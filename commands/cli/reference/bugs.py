@@ -5,13 +5,14 @@
 
 from __future__ import annotations
 
-import subprocess
 from pathlib import Path
-from typing import TYPE_CHECKING, Any, Final
+from typing import TYPE_CHECKING, Any
 
 import click
 import msgspec
 
+from reprise.cluster.atomic_files import write_atomically
+from reprise.cluster.python_path import ROOT
 from reprise.commands.campaign.run.store_check import check_store
 from reprise.commands.cli.exit_codes import Exit
 from reprise.commands.cli.help_page import Group
@@ -20,14 +21,12 @@ from reprise.commands.cli.output import print_json
 from reprise.commands.cli.parameter_types import DURATION, LIST, unknown_name
 from reprise.commands.cli.progress import progress
 from reprise.harness.errors import UserMistake
+from reprise.harness.git import GitFailed, git_text
 from reprise.harness.version import VERSION
 
 if TYPE_CHECKING:
     from reprise.cluster.reference.bugs.bug import Bug
     from reprise.commands.campaign.search.reference.bug_score import BugScore, Score
-
-
-_ROOT: Final = Path(__file__).parents[2]
 
 
 @click.group(name="bugs", cls=Group, example="bugs list")
@@ -200,9 +199,7 @@ def _save(result: Score, store: Path, suffix: str) -> Path:
     folder = store / "scores"
     folder.mkdir(parents=True, exist_ok=True)
     path = folder / f"{_code_version()}{suffix}.json"
-    unfinished = path.with_suffix(".tmp")
-    unfinished.write_bytes(msgspec.json.format(msgspec.json.encode(result)) + b"\n")
-    unfinished.replace(path)
+    write_atomically(path, msgspec.json.format(msgspec.json.encode(result)) + b"\n")
     return path
 
 
@@ -211,13 +208,6 @@ def _code_version() -> str:
     repository.
     """
     try:
-        described = subprocess.run(
-            ["git", "describe", "--always", "--dirty", "--abbrev=12", "--exclude=*"],
-            cwd=_ROOT,
-            capture_output=True,
-            text=True,
-            check=True,
-        )
-    except (OSError, subprocess.CalledProcessError):
+        return git_text(ROOT, "describe", "--always", "--dirty", "--abbrev=12", "--exclude=*")
+    except GitFailed:
         return VERSION
-    return described.stdout.strip()

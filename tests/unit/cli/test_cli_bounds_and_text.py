@@ -14,10 +14,10 @@ import pytest
 
 from reprise.commands.cli import check, main
 from reprise.commands.cli.exit_codes import Exit
-from reprise.harness import text_files
-from reprise.harness.formats import edn, jepsen_edn, source
+from reprise.harness.formats import edn, jepsen_edn, source, unpacking
 from reprise.harness.formats.catalogue import detect, load_operations
-from reprise.reports.night_page import render_junit, render_summary
+from reprise.reports.night_junit import render_junit
+from reprise.reports.night_page import render_summary
 from reprise.reports.night_summary import NightRow, NightView
 
 ASK = "{:process 0 :type :invoke :f :read :value nil}\n"
@@ -46,11 +46,11 @@ def message(tmp_path, capsys):
 @pytest.mark.slow
 @pytest.mark.parametrize(
     "packed",
-    [gzip.compress, bz2.compress, lzma.compress, lambda plain: gzip.compress(gzip.compress(plain))],
+    [gzip.compress, bz2.compress, lzma.compress],
 )
 def test_unpacking_stops_at_the_limit(packed, message, monkeypatch, tmp_path):
     """The refusal names the limit, and the format is known from the beginning alone."""
-    monkeypatch.setattr(text_files, "UNPACKED_FREE_BYTES", 2 << 20)
+    monkeypatch.setattr(unpacking, "UNPACKED_FREE_BYTES", 2 << 20)
 
     code, output = message(packed(ASK.encode() + b"\n" * (8 << 20)))
 
@@ -59,13 +59,25 @@ def test_unpacking_stops_at_the_limit(packed, message, monkeypatch, tmp_path):
     assert detect(tmp_path / "input") == "edn"
 
 
-def test_a_file_is_unpacked_three_times_at_most(message):
+def test_a_file_is_unpacked_only_once(message):
     """An archive can contain itself."""
-    content = ASK.encode()
-    for _ in range(4):
-        content = gzip.compress(content)
+    assert "unpack it first" in message(gzip.compress(gzip.compress(ASK.encode())))[1]
 
-    assert "compressed more than 3 times" in message(content)[1]
+
+@pytest.mark.parametrize("packed", [gzip.compress, bz2.compress, lzma.compress])
+def test_an_archive_that_was_cut_off_is_refused(packed, message):
+    """Its first operations alone would pass."""
+    code, output = message(packed(read_of("nil").encode() * 5000)[:-20])
+
+    assert (code, "cannot be unpacked" in output) == (Exit.MISTAKE, True)
+
+
+def test_the_content_tells_the_compression_and_not_the_name(tmp_path):
+    """A browser unpacks a download and keeps its name."""
+    (tmp_path / "history.edn.gz").write_text(ASK)
+    (tmp_path / "history.edn").write_bytes(gzip.compress(ASK.encode("utf-16")))
+
+    assert [detect(path) for path in tmp_path.iterdir()] == ["edn", "edn"]
 
 
 @pytest.mark.parametrize("value", ["[" + "1 " * 600 + "]", "#{" + "[:a] " * 50 + "}"])

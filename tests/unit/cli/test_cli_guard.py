@@ -116,7 +116,7 @@ def test_bare_command_shows_its_help(capsys: pytest.CaptureFixture[str]) -> None
         (["replay"], "Missing argument 'RUN'"),
         (
             ["run", "registry", "--time-limit", "soon"],
-            "'soon' is not a duration; write 90, 500ms, 10m or 1h",
+            "'soon' is not a duration; write 90, 500ms, 10m or 1h30m",
         ),
         (["run", "registry", "-o", "words"], "'words' is not KEY=VALUE"),
         (["run", "registry", "--nemesis", "kill,,pause"], "contains an empty name"),

@@ -106,7 +106,7 @@ def test_every_key_is_written() -> None:
 @pytest.mark.parametrize(
     ("text", "line"),
     [
-        ("x", "the scenario is not TOML: line 1, at the end of the file: a key has no equals"),
+        ("x", "the scenario is not TOML: Expected '=' after a key"),
         ("nodes = 3", "workload: this key is missing and needed"),
         (
             HEAD + "noodes = 3",

@@ -23,9 +23,8 @@ def test_a_file_is_read_however_it_was_saved(tmp_path, encoding, newline):
     ("content", "reason"),
     [
         pytest.param(b'a = 1\nb = "# \xfc"', "line 2 is not valid UTF-8; save", id="encoding"),
-        pytest.param(
-            b"a = ", "is not TOML: line 1, at the end of the file: this is no value", id="syntax"
-        ),
+        pytest.param(b"a = ", r"is not TOML: Invalid value \(at end of document\)", id="syntax"),
+        pytest.param("a =\xa01".encode(), r"column 4\); it has .*no-break space", id="invisible"),
         pytest.param(b"a = " + b"[" * 99 + b"]" * 99, "more than 64 deep", id="deep"),
         pytest.param(b"a = " + b"[" * 100_000, "more than 64 deep", id="deeper"),
         pytest.param(b'a."b".' * 50_000 + b"a = 1", "more than 64 deep", id="key"),

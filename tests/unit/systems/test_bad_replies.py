@@ -23,6 +23,7 @@ from reprise.cluster.systems import (
     maelstrom,
     mariadb,
     mongodb,
+    mongodb_documents,
     nats,
     postgresql,
     pysyncobj,
@@ -104,7 +105,7 @@ def message(**body: Any) -> bytes:
 
 
 def bson(**fields: Any) -> bytes:
-    body = mongodb._document({"ok": 1, **fields})
+    body = mongodb_documents.encode({"ok": 1, **fields})
     return pack("<i17x", 21 + len(body)) + body
 
 

@@ -15,7 +15,16 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from reprise.cluster.systems import etcd, mariadb, mongodb, nats, rabbitmq, redis, zookeeper
+from reprise.cluster.systems import (
+    etcd,
+    mariadb,
+    mongodb,
+    mongodb_documents,
+    nats,
+    rabbitmq,
+    redis,
+    zookeeper,
+)
 from reprise.cluster.systems import mysql_group_replication as group
 from reprise.cluster.systems.catalogue import SHIPPED
 from reprise.cluster.systems.redis_client import _REFUSALS, ErrorReply
@@ -192,11 +201,11 @@ def read_mongodb(
         client = mongodb.Client(1)
         client._reader, client._writer = asyncio.StreamReader(), SimpleNamespace(write=sent.append)
         for reply in replies:
-            body = mongodb._document({"ok": 1, **reply})
+            body = mongodb_documents.encode({"ok": 1, **reply})
             client._reader.feed_data(pack("<i17x", 21 + len(body)) + body)
         return await (client.txn(txn) if txn else client.elements())
 
-    return asyncio.run(main()), [mongodb._read_document(one, 21)[0] for one in sent]
+    return asyncio.run(main()), [mongodb_documents.decode(one[21:]) for one in sent]
 
 
 def test_all_batches_of_mongodb_are_read() -> None:

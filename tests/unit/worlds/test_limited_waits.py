@@ -20,7 +20,6 @@ WITHOUT_LIMIT = {
     "commands/campaign/doctor/probe_image.py": "the probe has a limit",
     "commands/campaign/explore/program/workplace.py": "copies local files",
     "commands/cli/environment.py": "the installer has timeouts for its network",
-    "commands/cli/reference/bugs.py": "names the commit of our own checkout",
     "harness/fetching.py": "the installer has timeouts for its network",
 }
 

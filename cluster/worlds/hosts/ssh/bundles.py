@@ -11,7 +11,6 @@ from __future__ import annotations
 
 import hashlib
 import io
-import os
 import platform
 import shlex
 import tarfile
@@ -21,6 +20,7 @@ from pathlib import Path
 
 import msgspec
 
+from reprise.cluster.atomic_files import replacing
 from reprise.cluster.python_path import IMPORT_FOLDER, ROOT
 from reprise.cluster.user_cache import cache_folder
 from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
@@ -166,8 +166,6 @@ def _dependencies(python: ImagePython) -> tuple[str, bytes]:
             for wheel in sorted((Path(scratch) / "wheels").glob("*.whl")):
                 zipfile.ZipFile(wheel).extractall(modules)  # noqa: S202 - as pip does
             cached.parent.mkdir(parents=True, exist_ok=True)
-            unfinished = cached.with_suffix(f".{os.getpid()}")
-            with tarfile.open(unfinished, "w:gz") as archive:
+            with replacing(cached) as draft, tarfile.open(draft, "w:gz") as archive:
                 archive.add(modules, ".")
-            unfinished.rename(cached)
     return name, cached.read_bytes()

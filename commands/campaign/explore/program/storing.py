@@ -6,6 +6,7 @@ from pathlib import Path
 
 import msgspec
 
+from reprise.cluster.atomic_files import write_atomically
 from reprise.cluster.worlds.masked_folder import masking
 from reprise.commands.campaign.explore.program.exploration import Explorer, Request
 from reprise.commands.campaign.explore.program.step_secrets import secrets_of_steps
@@ -13,7 +14,7 @@ from reprise.commands.campaign.run.progress import ShowProgress
 from reprise.commands.campaign.run.store_check import check_store
 from reprise.commands.campaign.run.timestamps import start_time_now
 from reprise.harness.records.crash_causes import UNDAMAGED, Exploration
-from reprise.harness.store import Store, folder_name, write_atomically
+from reprise.harness.store import Store, folder_name
 
 _WRITTEN_BY_STEPS = (
     *("cause-*/data", "cause-*/beside", "cause-*/output"),

@@ -69,7 +69,9 @@ def test_the_image_holds_all_of_a_node_and_nothing_of_its_worlds():
 
     assert parts - packed == {
         "masking",
+        "atomic_files.py",
         "backtraces.py",
+        "durations.py",
         "frames.py",
         "random_tokens.py",
         "command_name.py",

@@ -1,0 +1,40 @@
+"""Replace a file so that readers, and the machine after a power loss, see all of it or none."""
+
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+
+
+def write_atomically(path: Path, content: bytes, mode: int = 0o666) -> None:
+    """Let `content` be that of `path`; see `replacing`."""
+    with replacing(path, mode) as draft:
+        draft.write_bytes(content)
+
+
+@contextmanager
+def replacing(path: Path, mode: int = 0o666) -> Iterator[Path]:
+    """Yield an empty file to write, which takes the place of `path` unless an exception is raised.
+
+    The file has at most the rights in `mode`. It is on the disk, under its name, when the
+    block ends.
+    """
+    draft = path.with_name(f".{path.name}.{os.getpid()}.part")
+    try:
+        draft.unlink(missing_ok=True)
+        draft.touch(mode)
+        yield draft
+        _sync(draft)
+        draft.replace(path)
+    except BaseException:
+        draft.unlink(missing_ok=True)
+        raise
+    _sync(path.parent)
+
+
+def _sync(path: Path) -> None:
+    descriptor = os.open(path, os.O_RDONLY)
+    try:
+        os.fsync(descriptor)
+    finally:
+        os.close(descriptor)

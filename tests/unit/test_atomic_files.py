@@ -1,0 +1,34 @@
+"""A file is replaced whole, and is on the disk afterwards."""
+
+import os
+from pathlib import Path
+
+import pytest
+
+from reprise.cluster.atomic_files import replacing, write_atomically
+
+
+def test_the_content_is_synced_before_the_rename_and_the_folder_after_it(tmp_path, monkeypatch):
+    """Otherwise a power loss could leave an empty file under the name, or the old one."""
+    file, syncs = tmp_path / "results.json", []
+    file.write_bytes(b"old")
+
+    def note(descriptor):
+        synced = Path(f"/proc/self/fd/{descriptor}")
+        syncs.append(("folder" if synced.is_dir() else synced.read_bytes(), file.read_bytes()))
+
+    monkeypatch.setattr(os, "fsync", note)
+    write_atomically(file, b"new")
+
+    assert syncs == [(b"new", b"old"), ("folder", b"new")]
+
+
+def test_an_error_leaves_the_old_file_and_no_other(tmp_path):
+    """Readers never see the draft."""
+    file = tmp_path / "results.json"
+    file.write_bytes(b"old")
+
+    with pytest.raises(TypeError), replacing(file) as draft:
+        draft.write_bytes("no bytes")
+
+    assert {path: path.read_bytes() for path in tmp_path.iterdir()} == {file: b"old"}
