@@ -176,7 +176,7 @@ def test_pages_of_the_manual_are_named_as_outside(monkeypatch, tmp_path: Path) -
     (tmp_path / "docs").symlink_to(page.parent)
     monkeypatch.setattr(manual, "MANUAL_OUTSIDE", variables[command_name.CONTROL_MANUAL])
     monkeypatch.setattr(manual, "IN_CHECKOUT", False)
-    monkeypatch.setattr(manual, "HOME", tmp_path)
+    monkeypatch.setattr(manual, "ROOT", tmp_path)
 
     assert manual.with_installed_pages("see docs/systems.md") == f"see {page}"
 

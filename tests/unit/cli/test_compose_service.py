@@ -72,9 +72,8 @@ def chaos(folder: Path, version: str, *words: str) -> subprocess.CompletedProces
     )
     (folder / "docker").chmod(0o755)
     libraries = re.search(r"constraints\.txt ([\w ]+)\n", RECIPE)[1].split()
-    packages = [one.parent.name for one in ROOT.glob("*/__init__.py")]
     _, _, script, command = json.loads(re.search(r"ENTRYPOINT (.*)", RECIPE)[1])
-    python = [sys.executable, "-P", "-c", ONLY_LIBRARIES % [*libraries, *packages]]
+    python = [sys.executable, "-P", "-c", ONLY_LIBRARIES % [*libraries, "reprise"]]
     assert f"ENV {IN_COMPOSE}=" in RECIPE
     return subprocess.run(
         [*python, script.replace("/checkout", str(ROOT)), command, *words],
