@@ -26,26 +26,19 @@ from reprise.harness.checkers.run.paired_faults import (
     ENDING,
     IGNORED,
     OF_TARGET,
-    PairedFault,
-    faults_in_force,
     is_fault,
     is_lasting,
     kind_of,
-    paired_faults,
 )
 from reprise.harness.history.operation import NEMESIS, Operation
-from reprise.reports.wording import LINKS_MAX, compact, links_phrase, strike_phrase
+from reprise.reports.wording import compact, links_phrase, strike_phrase
 
 __all__ = [
     "KINDS",
-    "LINKS_MAX",
     "FaultSpan",
-    "PairedFault",
     "collect_fault_spans",
     "crash_point_labels",
-    "faults_in_force",
     "is_fault",
-    "paired_faults",
 ]
 
 KINDS: Final = ("crash points", "processes", "network", "disk", "clock", "membership", "other")

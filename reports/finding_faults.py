@@ -17,8 +17,8 @@ from reprise.cluster.trace import (
     WorkLost,
     effective_ns,
 )
+from reprise.harness.checkers.run.paired_faults import PairedFault, paired_faults
 from reprise.harness.checkers.trace_views import once_per_trace
-from reprise.reports.fault_spans import PairedFault, paired_faults
 from reprise.reports.finding_operations import Named
 from reprise.reports.wording import duration_phrase, event_phrase, fault_phrase
 

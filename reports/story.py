@@ -34,8 +34,8 @@ from reprise.cluster.trace import (
     VersionStarted,
     VoteDecided,
 )
+from reprise.harness.checkers.run.paired_faults import faults_in_force
 from reprise.harness.checkers.trace_views import once_per_trace, rare_events
-from reprise.reports.fault_spans import faults_in_force
 
 EVENTS_MAX: Final = 24
 """Maximum events of one story; those nearest to the finding are kept."""

@@ -87,7 +87,7 @@ from reprise.workloads.promise.ending import Ending, patience_ns, watch_ns
 from reprise.workloads.promise.load import Load
 from reprise.workloads.recognisable import BASE_OF_PROMISES, with_large_values
 from reprise.workloads.stuck_keys import KeyWrites, LastWrite
-from reprise.workloads.system_client import Carry, Clients, NodeCaller, SystemClient
+from reprise.workloads.system_client import Carry, Clients, SystemClient
 from reprise.workloads.system_loads import (
     RetiringRegisters,
     counter_load,
@@ -112,7 +112,6 @@ __all__ = [
     "ANY_METHODS",
     "ON_SYSTEMS",
     "Clients",
-    "NodeCaller",
     "OnSystem",
     "SystemClient",
     "can_run",

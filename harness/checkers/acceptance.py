@@ -14,7 +14,7 @@ import msgspec
 from reprise.cluster.trace import Event, Repaired, Stopped
 from reprise.cluster.weakness import Weakness, known_as
 from reprise.harness.checkers.checker import Run, Verdict
-from reprise.harness.checkers.entries import EVERY_CAUSE, Entry, escaped, is_covered, parse_entry
+from reprise.harness.checkers.entries import EVERY_CAUSE, Entry, escaped, parse_entry
 from reprise.harness.checkers.evidence import finding, obstructed, untested
 from reprise.harness.checkers.exits import ExitSigner
 from reprise.harness.checkers.finding import Finding
@@ -27,7 +27,12 @@ from reprise.harness.checkers.run.wrong_answers import WrongAnswers
 from reprise.harness.checkers.signature import Cause, cause_in, rough_cause_in
 from reprise.harness.checkers.traits import Traits
 
-__all__ = ["EVERY_CAUSE", "MASKED", "Acceptance", "Sighting", "is_covered"]
+__all__ = [
+    "EVERY_CAUSE",
+    "MASKED",
+    "Acceptance",
+    "Sighting",
+]
 
 MASKED: Final = "accepted causes"
 """The name of the unknown verdict of a run that an accepted cause kept from proving anything."""

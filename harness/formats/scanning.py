@@ -12,13 +12,6 @@ from collections.abc import Callable
 from typing import Any
 
 from reprise.harness.formats.line_shape import (
-    INDEX,
-    PROCESS,
-    SKIPPED,
-    TIME,
-    TYPE,
-    VALUE,
-    F,
     NotScannable,
     Shape,
 )
@@ -27,13 +20,6 @@ from reprise.harness.history.columns import Events, without_collector
 from reprise.harness.history.operation import Operation
 
 __all__ = [
-    "INDEX",
-    "PROCESS",
-    "SKIPPED",
-    "TIME",
-    "TYPE",
-    "VALUE",
-    "F",
     "NotScannable",
     "Shape",
     "scan_events",

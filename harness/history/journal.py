@@ -21,7 +21,7 @@ import msgspec
 from reprise.cluster.decoding import prepared
 from reprise.harness.errors import UserMistake
 from reprise.harness.history.operation import Operation
-from reprise.harness.history.paired import HistoryInvalid, pair, place_of
+from reprise.harness.history.paired import HistoryInvalid, place_of
 
 __all__ = [
     "History",
@@ -29,7 +29,6 @@ __all__ = [
     "HistoryInvalid",
     "Journal",
     "load_history",
-    "pair",
     "without_collector",
 ]
 

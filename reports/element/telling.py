@@ -9,6 +9,7 @@ import msgspec
 from reprise.cluster.node_names import OWN
 from reprise.cluster.trace import Fault, Started, Stopped
 from reprise.cluster.worlds.activity import DATA_BYTES
+from reprise.harness.checkers.run.paired_faults import PairedFault, paired_faults
 from reprise.harness.history.paired import NEVER
 from reprise.harness.history.promised import is_call
 from reprise.harness.records.stuck_nodes import waits_in
@@ -25,7 +26,6 @@ from reprise.reports.element.needle import Needle
 from reprise.reports.element.steps import BEFORE_THE_END, LOG, MESSAGE, STALL, WRITE, Mentions, Step
 from reprise.reports.element.subject import Subject, subject_of
 from reprise.reports.element.waits import wait_steps
-from reprise.reports.fault_spans import PairedFault, paired_faults
 from reprise.reports.finding_context import Context
 from reprise.reports.finding_operations import Named
 from reprise.reports.wording import INJECTOR, compact

@@ -15,10 +15,12 @@ import sys
 import textwrap
 import traceback
 from pathlib import Path
+from unittest.mock import patch
 
+from reprise.cluster.python_path import IMPORT_FOLDER, ROOT
 from reprise.cluster.worlds.hosts.simulator.hosts import SUPERVISOR, SimulatedHosts
 from reprise.cluster.worlds.hosts.simulator.server import Ending, serve
-from reprise.cluster.worlds.hosts.simulator.simulator import simulate
+from reprise.cluster.worlds.hosts.simulator.simulator import _ENVIRONMENT, simulate
 from reprise.cluster.worlds.hosts.simulator.supervisor import Simulation
 
 NODES = ("n1", "n2")
@@ -30,7 +32,10 @@ def ending_of(function, *arguments, seed=0, **more) -> Ending:
     task = pickle.dumps((file, function.__name__, arguments, seed, os.environ["PATH"]))
     named = f"{file} {sys.executable} {sys.base_prefix} {os.environ['PATH']}"
     simulation = Simulation(task=task, nodes=NODES, seed=seed, named=named, **more)
-    return simulate("tests.support.simulator_lab", simulation)
+    # The server has an environment of its own, in which it must find this module.
+    path = os.pathsep.join([str(IMPORT_FOLDER), str(ROOT)])
+    with patch.dict(_ENVIRONMENT, PYTHONPATH=path):
+        return simulate("tests.support.simulator_lab", simulation)
 
 
 def simulated(function, *arguments, **more):

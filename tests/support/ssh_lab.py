@@ -6,6 +6,8 @@ They are started once a session and removed at its end; each test has worlds of 
 from __future__ import annotations
 
 import atexit
+import hashlib
+import io
 import shutil
 import subprocess
 import tempfile
@@ -17,17 +19,38 @@ from typing import Any
 import pytest
 
 from reprise.cluster.reference.node.config import NodeConfig
+from reprise.cluster.systems.compose.image_content import content_hash
 from reprise.cluster.worlds.errors import WorldMissing
+from reprise.cluster.worlds.hosts.docker.base import base_image, has_image
 from reprise.cluster.worlds.hosts.docker.cleanup import labels, remove_leftovers, this_harness
 from reprise.cluster.worlds.hosts.docker.daemon import connect, require_host
 from reprise.cluster.worlds.hosts.docker.network import make_network
 from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
-from reprise.cluster.worlds.reference.docker.image import host_image
 from reprise.cluster.worlds.reference.ssh.world import SshOptions, SshWorld
 
 COUNT = 4
 PLAIN = "plain"
 """A user of the hosts who is not root."""
+
+
+def host_image(client: Any) -> str:
+    """Return the tag of an image with Python and an SSH server; build it if it is missing."""
+    base = base_image(client, "", print)
+    dockerfile = Path(__file__).with_name("Dockerfile.sshd").read_bytes()
+    of_base = content_hash(client.images.get(base).attrs).encode()
+    tag = f"reprise-node-sshd:{hashlib.sha256(dockerfile + of_base).hexdigest()[:12]}"
+    if not has_image(client, tag):
+        client.images.build(
+            fileobj=io.BytesIO(dockerfile),
+            tag=tag,
+            buildargs={"BASE_IMAGE": base},
+            labels={"reprise": "image"},
+            rm=True,
+            forcerm=True,
+        )
+    return tag
+
+
 TRUSTED = "trusted"
 """Another, who may use sudo without a password."""
 _SET_UP = f"""
@@ -63,7 +86,7 @@ class Lab:
         names = [f"h{number}" for number in range(1, count + 1)]
         self._network, addresses = make_network(self._client, self._run, names)
         self.addresses = [addresses[name] for name in names]
-        image = host_image(self._client, "", print)
+        image = host_image(self._client)
         self.containers = [
             self._start(image, name, str(self._network.name), addresses[name]) for name in names
         ]

@@ -15,16 +15,19 @@ import msgspec
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.linux.programs import LocalRunner, missing_programs
 from reprise.cluster.worlds.linux.repair_journal import Change, ChangeLog
-from reprise.cluster.worlds.network.link_plan import Equipment, LinkPlan, only_loss
+from reprise.cluster.worlds.network.link_plan import Equipment, LinkPlan
 from reprise.cluster.worlds.network.links import Drops
-from reprise.cluster.worlds.network.links_rates import has_netem, is_held, queue_drops, shape
+from reprise.cluster.worlds.network.links_rates import has_netem, queue_drops, shape
 from reprise.cluster.worlds.network.node_queues import NodeQueues
 from reprise.cluster.worlds.network.node_tables import NodeTables
 from reprise.cluster.worlds.network.packet_queue_daemon import Counts
 from reprise.cluster.worlds.network.silence import Silence
 from reprise.cluster.worlds.world import LinkFault
 
-__all__ = ["HostNetwork", "NodeInterface", "is_held", "only_loss"]
+__all__ = [
+    "HostNetwork",
+    "NodeInterface",
+]
 
 Link = tuple[str, str]
 

@@ -19,7 +19,7 @@ from collections.abc import Sequence
 import msgspec
 
 from reprise.cluster.decoding import prepared
-from reprise.cluster.worlds.network.packet_queue_duplicates import DOUBLE_MARK, send_duplicate
+from reprise.cluster.worlds.network.packet_queue_duplicates import send_duplicate
 from reprise.cluster.worlds.network.packet_queue_fates import (
     AddressLink,
     DelayQueue,
@@ -37,7 +37,7 @@ from reprise.cluster.worlds.network.packet_queue_netlink import (
 )
 from reprise.cluster.worlds.world import LinkFault
 
-__all__ = ["DOUBLE_MARK", "RECEIVE_BYTES", "Counts", "Order", "main", "open_queue"]
+__all__ = ["RECEIVE_BYTES", "Counts", "Order", "main", "open_queue"]
 
 RECEIVE_BYTES = 1 << 17
 _SOCKET_BYTES = 8 << 20

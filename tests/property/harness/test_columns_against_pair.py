@@ -18,8 +18,9 @@ from reprise.harness.formats.edn import EdnDamaged, read_form, write_form
 from reprise.harness.formats.reused_processes import renumber_processes
 from reprise.harness.formats.source import Source
 from reprise.harness.history.columns import NEVER, Misfit, columns, events_from
-from reprise.harness.history.journal import HistoryDamaged, HistoryInvalid, pair
+from reprise.harness.history.journal import HistoryDamaged, HistoryInvalid
 from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.paired import pair
 from reprise.harness.history.values import (
     Character,
     Keyword,

@@ -33,8 +33,8 @@ from reprise.harness.generator import (
     time_limit,
     until_ok,
 )
-from reprise.harness.history.journal import pair
 from reprise.harness.history.operation import Operation
+from reprise.harness.history.paired import pair
 
 leaves: st.SearchStrategy[Any] = st.sampled_from(
     [None, {"f": "a"}, {"f": "b", "value": 1}, [{"f": "c"}, {"f": "d"}]]

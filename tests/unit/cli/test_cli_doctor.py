@@ -69,7 +69,7 @@ def test_missing_thing_comes_with_its_remedy(probes, capsys, monkeypatch) -> Non
 
 @pytest.mark.parametrize("world", ["sim", "local"])
 def test_broken_world_is_an_error(probes, capsys, world: str) -> None:
-    """The main job needs both. JSON has the rows and fields of earlier releases."""
+    """The main job needs both. JSON has a row for each part."""
     probes[world] = Probe(refused)
 
     assert main(["doctor", "--json"]) == 254

@@ -16,9 +16,9 @@ from reprise.harness.history.journal import (
     HistoryInvalid,
     Journal,
     load_history,
-    pair,
 )
 from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.paired import pair
 
 
 class Clock:

@@ -32,8 +32,9 @@ from reprise.harness.generator import (
     time_limit,
     until_ok,
 )
-from reprise.harness.history.journal import Journal, pair
+from reprise.harness.history.journal import Journal
 from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.history.paired import pair
 from reprise.harness.runner import interpreter
 from reprise.harness.runner.test import Test, Workload, arrange, exact_faults
 from reprise.harness.scenario import After, At, FaultEntry

@@ -14,10 +14,7 @@ from reprise.cluster.worlds.hosts.namespaces.namespaces import NetworkNamespace
 from reprise.cluster.worlds.hosts.namespaces.orders import Surroundings, make_order
 from reprise.cluster.worlds.hosts.namespaces.process import Program, RunningProgram
 from reprise.cluster.worlds.hosts.namespaces.program_host import (
-    DiskCrash,
-    Ended,
     ProgramHost,
-    Struck,
 )
 from reprise.cluster.worlds.linux.control_group import ControlGroup
 from reprise.cluster.worlds.linux.repair_journal import ChangeLog
@@ -27,7 +24,9 @@ from reprise.cluster.worlds.world import Limits
 if TYPE_CHECKING:
     from reprise.cluster.worlds.hosts.namespaces.first import Order
 
-__all__ = ["DiskCrash", "Ended", "IsolatedHost", "Struck"]
+__all__ = [
+    "IsolatedHost",
+]
 
 
 class IsolatedHost(ProgramHost):

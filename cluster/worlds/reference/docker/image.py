@@ -51,11 +51,11 @@ def node_image(client: DockerClient, base: str, say: Callable[[str], None]) -> s
     if tag is not None:
         return tag
     base = base_image(client, base, say)
-    tag = _tag(client, base, "Dockerfile")
+    tag = _tag(client, base)
     say(f"building {tag}")
     with tempfile.TemporaryDirectory(prefix="reprise-image-") as scratch:
         make_wheels(Path(scratch), _python_of(client, base))
-        _build(client, Path(scratch), "Dockerfile", base, tag)
+        _build(client, Path(scratch), base, tag)
     client.images.get(tag).tag(NAME, "latest")
     _remove_old(client, tag)
     return tag
@@ -66,20 +66,7 @@ def present_image(client: DockerClient, base: str = "") -> str | None:
     current one.
     """
     known = known_base(client, base)
-    return _existing(client, known, "Dockerfile") if known else None
-
-
-def host_image(client: DockerClient, base: str, say: Callable[[str], None]) -> str:
-    """Return the tag of an image with Python and an SSH server: a test host for the world `ssh`."""
-    base = base_image(client, base, say)
-    tag = _existing(client, base, "Dockerfile.sshd")
-    if tag is not None:
-        return tag
-    tag = _tag(client, base, "Dockerfile.sshd")
-    say(f"building {tag}")
-    with tempfile.TemporaryDirectory(prefix="reprise-image-") as scratch:
-        _build(client, Path(scratch), "Dockerfile.sshd", base, tag)
-    return tag
+    return _existing(client, known) if known else None
 
 
 def program_files() -> list[Path]:
@@ -110,20 +97,15 @@ def _remove_old(client: DockerClient, newest: str) -> None:
                     client.images.remove(tag)
 
 
-def _existing(client: DockerClient, base: str, dockerfile: str) -> str | None:
-    tag = _tag(client, base, dockerfile)
+def _existing(client: DockerClient, base: str) -> str | None:
+    tag = _tag(client, base)
     return tag if has_image(client, tag) else None
 
 
-def _tag(client: DockerClient, base: str, dockerfile: str) -> str:
-    inputs = [IMAGE / dockerfile]
-    words = [content_hash(client.images.get(base).attrs)]
-    name = f"{NAME}-sshd"
-    if dockerfile == "Dockerfile":
-        inputs += [IMAGE / "pyproject.toml", *program_files()]
-        words += pins()
-        name = NAME
-    return f"{name}:{_hash_of(inputs, words)}"
+def _tag(client: DockerClient, base: str) -> str:
+    inputs = [IMAGE / "Dockerfile", IMAGE / "pyproject.toml", *program_files()]
+    words = [content_hash(client.images.get(base).attrs), *pins()]
+    return f"{NAME}:{_hash_of(inputs, words)}"
 
 
 def _hash_of(files: Iterable[Path], words: Iterable[str]) -> str:
@@ -149,10 +131,10 @@ def _python_of(client: DockerClient, base: str) -> ImagePython:
     return ImagePython(version, machine, int(glibc))
 
 
-def _build(client: DockerClient, context: Path, dockerfile: str, base: str, tag: str) -> None:
+def _build(client: DockerClient, context: Path, base: str, tag: str) -> None:
     from docker.errors import BuildError  # noqa: PLC0415 - an extra
 
-    shutil.copy(IMAGE / dockerfile, context / "Dockerfile")
+    shutil.copy(IMAGE / "Dockerfile", context / "Dockerfile")
     try:
         build = partial(
             client.images.build,

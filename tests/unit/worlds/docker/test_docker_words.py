@@ -92,12 +92,11 @@ def test_the_image_holds_all_of_a_node_and_nothing_of_its_worlds():
     assert packed <= parts
 
 
-@pytest.mark.parametrize("name", ["Dockerfile", "Dockerfile.sshd"])
-def test_any_builder_takes_the_dockerfiles(name):
+def test_any_builder_takes_the_dockerfile():
     """No mounts of RUN, no options of COPY that only BuildKit knows, no here-documents, no syntax
     line.
     """
-    text = (IMAGE / name).read_text()
+    text = (IMAGE / "Dockerfile").read_text()
 
     assert text.count("ARG BASE_IMAGE=") == 1
     for word in ("--mount", "--link", "--chmod", "<<", "# syntax"):
