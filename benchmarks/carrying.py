@@ -32,6 +32,7 @@ from reprise.commands.campaign.search.reference.bug_score import scenario_of, se
 from reprise.commands.campaign.subjects.known_names import known
 from reprise.commands.campaign.subjects.single_run import run_seed
 from reprise.harness.errors import RunFailed, RunStuck, UserMistake
+from reprise.harness.run_result import Reproduction
 from reprise.harness.store import Store, open_run
 
 BUGS = (
@@ -69,7 +70,7 @@ def found_and_shrunk(
     kept = run_seed(scenario_of(wrong, wrong.scenario, found.seed), store, f"found-{bug}")
     try:
         summary = shrink(
-            open_run(Path(kept["run"])), known(), budget_s=budget_s, jobs=1, progress=_silence
+            open_run(Path(kept.run)), known(), budget_s=budget_s, jobs=1, progress=_silence
         )
         return failure_for_world(open_run(Path(summary["scenario"]).parent), known(), world)
     except (CannotShrink, UserMistake) as reason:
@@ -89,7 +90,7 @@ def measure(bug: str, world: str, tries: int, budget_s: float, store: Store) -> 
         except (RunFailed, RunStuck) as reason:
             outcomes.append(f"no run: {reason}".splitlines()[0])
             continue
-        outcomes.append("again" if summary["again"] else _instead(summary))
+        outcomes.append("again" if summary.again else _instead(summary))
     return {
         "bug": bug,
         "carried": True,
@@ -104,9 +105,9 @@ def measure(bug: str, world: str, tries: int, budget_s: float, store: Store) -> 
     }
 
 
-def _instead(summary: dict[str, Any]) -> str:
-    others = [f"{one['checker']}: {one['anomaly']}" for one in summary["causes_there"][:2]]
-    return ", ".join(others) or f"valid: {summary['valid']}"
+def _instead(summary: Reproduction) -> str:
+    others = [f"{cause.checker}: {cause.anomaly}" for cause in summary.causes_there[:2]]
+    return ", ".join(others) or f"valid: {summary.valid}"
 
 
 def _silence(_tried: int, _words: str) -> None:

@@ -45,10 +45,10 @@ def measure(first: int, seeds: int) -> dict[str, Any]:
         cells.update(cells_of(finished.trace))
         folding_s += time.process_time() - folded_s
         results = finished.results
-        facts = results["facts"]
-        verdicts[str(results["valid"])] += 1
-        if results["valid"] is not True:
-            not_valid[seed] = results["evidence"][0]["what"]
+        facts = results.facts
+        verdicts[str(results.valid)] += 1
+        if results.valid is not True:
+            not_valid[seed] = results.evidence[0]["what"]
         hits.update(facts["crash_points_hit"])
         seen["replayed"] += facts["replayed_registrations"] > 0
         seen["lost power"] += facts["power_losses"] > 0

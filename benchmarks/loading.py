@@ -33,6 +33,7 @@ from reprise.harness.formats.catalogue import load_columns, load_operations
 from reprise.harness.history.columns import Columns
 from reprise.harness.history.conventions import independent
 from reprise.harness.history.operation import Operation
+from reprise.harness.run_result import RunResult
 from reprise.reports.page import ReportData, render
 from reprise.reports.results.plots import write_plots
 from reprise.reports.results.run_data import load
@@ -131,7 +132,7 @@ def measure(folder: Path, count: int, rounds: int) -> dict[str, Any]:
     frames_s, _ = best(rounds, lambda: load(folder).operations)
     run = load(folder)
     plots_s, _ = best(rounds, lambda: write_plots(run))
-    page = render(ReportData(results={"valid": True}, history=run.history))
+    page = render(ReportData(results=RunResult.from_json({"valid": True}), history=run.history))
     bare_convention = CONVENTIONS["register"]
     edn_s, _ = best(rounds, lambda: load_columns(edn, "edn", bare_convention))
     append_s, (operations, _) = best(rounds, lambda: load_operations(append, "edn"))

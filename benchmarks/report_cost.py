@@ -28,6 +28,7 @@ from system_runs import MS, write_logs
 
 from reprise.cluster.trace import Committed, Event, SnapshotTaken, Stopped
 from reprise.harness.history.operation import Operation
+from reprise.harness.run_result import RunResult
 from reprise.harness.store import RunFolder
 
 OPERATIONS = 100_000
@@ -107,7 +108,7 @@ def write_run(run: RunFolder, name: str) -> None:
         write_logs(run, dict.fromkeys(NODES, lines))
         results["system"] = "store"
     run.write_trace(sorted(trace, key=lambda one: one.at_ns))
-    run.write_results(results)
+    run.write_results(RunResult.from_json(results))
 
 
 def write_page(checkout: Path, run: Path, page: Path) -> float:

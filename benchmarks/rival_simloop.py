@@ -44,7 +44,7 @@ first, count = int(sys.argv[2]), int(sys.argv[3])
 simulation.run_benchmark(first)
 began = time.process_time()
 for seed in range(first, first + count):
-    assert simulation.run_benchmark(seed).results["valid"] is True, seed
+    assert simulation.run_benchmark(seed).results.valid is True, seed
 print(count / (time.process_time() - began))
 """
 

@@ -71,8 +71,8 @@ EXAMPLES = {
 
 def faults_of(summary: dict[str, str]) -> int:
     """Return the faults of all seeds of a search."""
-    totals = open_run(Path(summary["run"])).read_results()["search"]
-    return fault_count(RunResult.of({"facts": totals["facts"]}))
+    totals = open_run(Path(summary["run"])).read_results().search
+    return fault_count(RunResult.from_json({"facts": totals.facts}))
 
 
 def causes(given: argparse.Namespace) -> None:

@@ -65,7 +65,7 @@ def measure(bug: str, budget_s: float, jobs: int) -> dict[str, Any]:
         about = {"bug": bug, "found": True, "workload": scenario.workload, "seed": scenario.seed}
         try:
             summary = shrink(
-                open_run(Path(kept["run"])),
+                open_run(Path(kept.run)),
                 known(),
                 budget_s=budget_s,
                 jobs=jobs,
@@ -75,11 +75,11 @@ def measure(bug: str, budget_s: float, jobs: int) -> dict[str, Any]:
             return {**about, "shrunk": False, "why": str(reason)}
         text = Path(summary["scenario"]).read_text(encoding="utf-8")
         small_run = open_run(Path(summary["scenario"]).parent)
-        fingerprint = small_run.read_results()["fingerprint"]
+        fingerprint = small_run.read_results().fingerprint
     small = load_scenario(text, known())
     for _ in range(REPLAYS - summary["replays"]):
         summary["replays"] += 1
-        summary["identical"] += simulate(small).results["fingerprint"] == fingerprint
+        summary["identical"] += simulate(small).results.fingerprint == fingerprint
     clean = msgspec.structs.replace(small, bug="")
     cause = msgspec.convert(summary["cause"], Cause)
     names = (
@@ -98,7 +98,7 @@ def measure(bug: str, budget_s: float, jobs: int) -> dict[str, Any]:
         "shrunk": True,
         "cause": cause.words,
         **{name: summary[name] for name in names},
-        "clean": simulate(clean).results["valid"] is True,
+        "clean": simulate(clean).results.valid is True,
     }
 
 

@@ -184,9 +184,9 @@ def measure(run: Callable[[int], Finished], seeds: int) -> dict[str, Any]:
             start_s = time.process_time()
             finished = run(seed)
             cpu_s += time.process_time() - start_s
-            if finished.results["valid"] is not True:
+            if finished.results.valid is not True:
                 raise SystemExit(
-                    f"seed {seed}: {finished.results['valid']}, {finished.results['evidence']}"
+                    f"seed {seed}: {finished.results.valid}, {finished.results.evidence}"
                 )
             totals.update(_size_of(finished))
         rates.append(per_batch / cpu_s)
@@ -208,8 +208,8 @@ def _size_of(finished: Finished) -> dict[str, int]:
         "entries applied": sum(type(event) is Applied for event in finished.trace),
         "trace events": len(finished.trace),
         "operations": len(finished.history) // 2,
-        "kernel events": finished.results["events"],
-        "virtual ms": finished.results["duration_ns"] // MS,
+        "kernel events": finished.results.events,
+        "virtual ms": finished.results.duration_ns // MS,
     }
 
 

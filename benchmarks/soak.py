@@ -81,9 +81,9 @@ class Proof:
         try:
             finished = _finished(scenario, folder)
             store_run(finished, folder)
-            valid = str(finished.results["valid"]).lower()
-            evidence = [str(found.get("what"))[:300] for found in finished.results["evidence"][:3]]
-            self._count(finished.results["facts"])
+            valid = str(finished.results.valid).lower()
+            evidence = [str(found.get("what"))[:300] for found in finished.results.evidence[:3]]
+            self._count(finished.results.facts)
             if case.check is not None:
                 case.check(finished)
         except Exception:  # noqa: BLE001 - a harness that fails once must not end the night; it is told, and the exit code says so

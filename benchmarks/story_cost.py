@@ -38,7 +38,7 @@ def run_with_log(folder: Path, megabytes: int) -> ReportData:
             file.write(part)
     (folder / TIMES).write_bytes(marks.encoded(size, 0))
     verdict = {"valid": False, "evidence": [FOUND]}
-    results = RunResult.of({**verdict, "system": "shop", "checkers": {"set": verdict}})
+    results = RunResult.from_json({**verdict, "system": "shop", "checkers": {"set": verdict}})
     return ReportData(
         results=results, history=HISTORY, logs=[*filter(None, [NodeLog.read(folder)])]
     )

@@ -1,48 +1,91 @@
-"""The typed results of a checker, a run, a search and a ``reprise check``.
+"""The results of a run, a search and a ``reprise check``.
 
-Each is a `Record`: its fields are attributes, and it is also the dict that ``results.json`` and
-``--json`` hold. To store something new about a run, add a field with a default to `RunResult`.
+``results.json`` and ``--json`` hold them as flat objects; see `RunResult.as_json`. To store
+something new about a run, add a field with a default to `RunResult`.
 """
 
-# ruff: noqa: RUF012 - `Record` copies a default whenever it returns it
 from __future__ import annotations
 
 from collections.abc import Mapping
-from typing import Any, NamedTuple, Self
+from typing import Any, Final, NamedTuple, Self
 
 import msgspec
 
 from reprise.cluster.decoding import prepared
 from reprise.harness.checkers.acceptance import MASKED, Sighting
 from reprise.harness.checkers.checker import Valid
+from reprise.harness.checkers.checker_result import CheckerResult
 from reprise.harness.checkers.finding import STIMULUS, Finding
 from reprise.harness.checkers.run.cut_off import BUDGET
+from reprise.harness.checkers.signature import Cause
 from reprise.harness.checkers.stored_traits import stored_traits
-from reprise.harness.typed_record import Record
 from reprise.harness.version import FORMAT
 
+_OF_ANY_TEST: Final = (
+    "workload",
+    "world",
+    "seed",
+    "nodes",
+    "bug",
+    "compat",
+    "fingerprint",
+    "command",
+    "checkers",
+    "evidence",
+)
+_OF_ONE_RUN: Final = (
+    "format",
+    "plan",
+    "notes",
+    "duration_ns",
+    "started",
+    "stimuli",
+)
+_OF_A_SYSTEM: Final = (
+    "system_options",
+    "program",
+    "promise",
+    "promise_source",
+    "disk_rule",
+    "zeros",
+)
+_OF_ONE_RUN_OF_A_SYSTEM: Final = ("versions", "stepped_aside", "first_start_ns")
+_OF_A_COMPOSE_FILE: Final = ("node_groups", "idle_stores", "not_honoured")
+_OF_A_SEARCH: Final = (
+    "seeds_unknown",
+    "seeds_not_valid",
+    "causes",
+    "accepted",
+    "thin",
+    "runs",
+    "set_aside",
+    "cut_off",
+    "wall_s",
+    "interrupted",
+)
+"""Each of these groups is written whole where it applies, also the fields that are empty."""
+_LONG_FIELDS: Final = ("facts", "stimuli", "checkers", "evidence")
+"""They come last in JSON, so that a reader sees the others first."""
 
-class _Judged(Record):
-    """The fields of `harness.checkers.checker.Verdict`, which explains them."""
 
+class RunResult(msgspec.Struct, frozen=True, kw_only=True):
+    """The result of one test, which its ``results.json`` holds."""
+
+    # The verdict.
     valid: Valid = "unknown"
-    facts: dict[str, Any] = {}
+    checkers: dict[str, CheckerResult] = {}
     evidence: list[dict[str, Any]] = []
+    """The findings of all checkers, the first of each kind before the others."""
+    sightings: list[Sighting] = []
+    """All its causes, accepted or not."""
+    accepted: list[dict[str, Any]] = []
+    """The fields of a `harness.records.cause_groups.Group` for each accepted cause."""
+    is_read_back: bool = True
+    """Of a run with causes: whether its data was read after its faults."""
+    not_exercised: list[str] = []
+    """The guarantees about which a valid run says nothing."""
 
-
-class CheckerResult(_Judged):
-    """The verdict of one checker of a run."""
-
-    user_defined: bool = False
-    traits: dict[str, Any] = {}
-    """Read them with `harness.checkers.stored_traits.stored_traits`."""
-
-
-class RunResult(_Judged):
-    """The content of a run's ``results.json``. `evidence` has the findings of all checkers, the
-    first of each kind before the others.
-    """
-
+    # What was tested.
     format: int = FORMAT
     name: str = ""
     workload: str = ""
@@ -58,6 +101,12 @@ class RunResult(_Judged):
     """The versions of the code and of what it ran on."""
     release: str = ""
     """The number of Reprise with its commit, if that was known."""
+    commit: dict[str, Any] = {}
+    """The `harness.records.night_evidence.Commit` of what was tested, if it has one."""
+
+    # What happened.
+    facts: dict[str, Any] = {}
+    """The numbers that checkers and harness have counted."""
     notes: list[list[Any]] = []
     fingerprint: str = ""
     """A hash of everything that happened in a simulated run; empty for a real one."""
@@ -65,21 +114,16 @@ class RunResult(_Judged):
     slowdown: int = 1
     """How many real seconds each second of the run took, because its machine was slow."""
     events: int = 0
-    faults_struck: list[dict[str, Any]] = []
-    """The fields of a `harness.checkers.run.struck_faults.StruckFault` for each fault."""
+    faults_struck: list[dict[str, Any]] | None = None
+    """The fields of a `harness.checkers.run.struck_faults.StruckFault` for each fault that took
+    effect; None if that was not recorded.
+    """
     stimuli: list[dict[str, Any]] = []
-    checkers: dict[str, CheckerResult] = {}
-    accepted: list[dict[str, Any]] = []
-    """The fields of a `harness.records.cause_groups.Group` for each accepted cause."""
-    is_read_back: bool = True
-    """Of a run with causes: whether its data was read after its faults."""
-    not_exercised: list[str] = []
-    """The guarantees about which a valid run says nothing."""
+
+    # How it was stored.
     command: str = ""
     """The command that repeats the run."""
     started: str = ""
-    commit: dict[str, Any] = {}
-    """The `harness.records.night_evidence.Commit` of what was tested, if it has one."""
     search: Summary | None = None
     """The totals of the search that stored this run as its most interesting one."""
     job: dict[str, Any] = {}
@@ -94,12 +138,13 @@ class RunResult(_Judged):
     """Each further service, with what its program says about its version."""
     node_groups: dict[str, list[str]] = {}
     images: dict[str, str] = {}
+    """Of a compose file: the nodes of each service, and the image id of each node."""
     idle_stores: list[str] = []
     """The stores whose client supports none of the workloads."""
     how_to_separate: str = ""
     """Advice for services that were checked as one store, and may be several."""
     not_honoured: list[str] = []
-    """Of a compose file: the nodes of each service, the image id of each node, and its notes."""
+    """What a compose file or a fault has asked for, and the run could not do."""
     versions: dict[str, list[list[Any]]] = {}
     promise: str = ""
     promise_source: str = ""
@@ -124,11 +169,6 @@ class RunResult(_Judged):
     def code_version(self) -> str:
         """The version of the code that made the run."""
         return self.environment.get("code", "an unknown version")
-
-    @property
-    def sightings(self) -> list[Sighting]:
-        """All its causes, accepted or not."""
-        return msgspec.convert(self.get("sightings", []), prepared(list[Sighting]))
 
     @property
     def accepted_entries(self) -> list[str]:
@@ -186,29 +226,66 @@ class RunResult(_Judged):
             return {}
         return {name: one for name, one in self.checkers.items() if one.valid == "unknown"}
 
+    def replace(self, **changes: Any) -> Self:
+        """Return a copy with `changes`."""
+        return msgspec.structs.replace(self, **changes)
+
     @classmethod
-    def of(cls, fields: Mapping[str, Any]) -> Self:
-        """Return `fields` as a record of this class, with records for its checkers and
-        its search.
+    def from_json(cls, fields: Mapping[str, Any]) -> Self:
+        """Return the result with these `fields`; one that is missing or null has its default.
+
+        Raises msgspec.ValidationError if a field has the wrong type.
         """
-        if isinstance(fields, cls):
-            return fields
-        record = super().of(fields)
-        if checkers := fields.get("checkers"):
-            record["checkers"] = {name: CheckerResult.of(one) for name, one in checkers.items()}
-        if isinstance(search := fields.get("search"), Mapping):
-            record["search"] = Summary.of(search)
-        return record
+        given = {name: value for name, value in fields.items() if value is not None}
+        return msgspec.convert(given, prepared(cls))
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the object that is stored and printed. A field that has its default is left out,
+        unless results of this kind always have it.
+        """
+        always, blank = self._fields_always_written(), type(self)()
+        fields = msgspec.structs.asdict(self)
+        return {
+            name: _as_json(fields[name])
+            for name in sorted(fields, key=_LONG_FIELDS.__contains__)
+            if name in always or fields[name] != getattr(blank, name)
+        }
+
+    def _fields_always_written(self) -> set[str]:
+        is_one_run = not isinstance(self, Summary) or bool(self.name)
+        return {
+            *("valid", "facts"),
+            *(_OF_ANY_TEST if self.workload else ()),
+            *(_OF_ONE_RUN if is_one_run else ()),
+            *(_OF_A_SYSTEM if self.system else ()),
+            *(_OF_ONE_RUN_OF_A_SYSTEM if self.system and is_one_run else ()),
+            *(_OF_A_COMPOSE_FILE if self.images or self.node_groups else ()),
+            *(("is_read_back",) if self.sightings else ()),
+            *(("refused", "ignored") if self.refused or self.ignored else ()),
+        }
 
 
-class Summary(RunResult):
+def _as_json(value: Any) -> Any:
+    if isinstance(value, RunResult | CheckerResult):
+        return value.as_json()
+    if isinstance(value, Sighting | Cause):
+        return msgspec.to_builtins(value)
+    if isinstance(value, list):
+        return [*map(_as_json, value)]
+    if isinstance(value, dict):
+        return {name: _as_json(entry) for name, entry in value.items()}
+    return value
+
+
+class Summary(RunResult, frozen=True, kw_only=True):
     """What ``run`` and ``search`` print: a stored run with its folder, or the most interesting run
     of a search with the verdict and the totals of all seeds.
     """
 
     run: str = ""
     report: str = ""
-    seeds: int = 1
+    seeds: int | None = None
+    """How many seeds a search has tried; None for a single run."""
     seeds_unknown: int = 0
     seeds_not_valid: list[int] = []
     causes: list[dict[str, Any]] = []
@@ -226,8 +303,8 @@ class Summary(RunResult):
     never: list[str] = []
     never_yet: list[str] = []
     """The first sentences of `never`: those that more time would mend."""
-    gaps: list[str] = []
-    """The sentences of `never` that `everyday` does not say too."""
+    gaps: list[str] | None = None
+    """The sentences of `never` that `everyday` does not say too; None if nothing tells."""
     thin: dict[str, Any] = {}
     """Of a valid search that ended before each of its kinds of fault had struck: the ``missing``
     kinds, and a ``budget`` that should do. It may also have the ``untried`` entries, lack
@@ -240,7 +317,7 @@ class Summary(RunResult):
     """
     crash_states: dict[str, Any] = {}
     """Read it with `harness.records.cluster_states.counts_of`."""
-    confirmed: bool = False
+    confirmed: bool | None = None
     """Of a simulated failure: whether it was run again, and was the same."""
     error: str = ""
     """What went wrong in a search that had already found something."""
@@ -266,11 +343,23 @@ class Summary(RunResult):
     """
     interrupted: bool = False
     coverage: str = ""
+    failed: str = ""
+    """Of a part of a job: why it could not be run."""
+
+    @classmethod
+    def of_run(cls, results: RunResult, **more: Any) -> Self:
+        """Return the summary that has the fields of `results`, and `more`."""
+        return cls(**{**msgspec.structs.asdict(results), **more})
 
     @property
     def is_search(self) -> bool:
         """Whether this sums up a search, be it of one seed."""
-        return "seeds" in self
+        return self.seeds is not None
+
+    @property
+    def seed_count(self) -> int:
+        """How many seeds it stands for."""
+        return 1 if self.seeds is None else self.seeds
 
     @property
     def kept_runs(self) -> list[str]:
@@ -278,6 +367,33 @@ class Summary(RunResult):
         groups = (*self.causes, *self.violations, *self.accepted, *self.set_aside)
         others = [group["run"] for group in groups]
         return [run for run in dict.fromkeys([self.run, *others]) if run]
+
+    def _fields_always_written(self) -> set[str]:
+        is_failure = self.valid is False or bool(self.accepted)
+        return {
+            *super()._fields_always_written(),
+            *(_OF_A_SEARCH if self.runs else ()),
+            *(("violations",) if self.runs and is_failure else ()),
+            *(("happened", "never", "never_yet") if self.gaps is not None else ()),
+            *(("cells", "checked_twice", "seeds_with", "cpu_s") if self.coverage else ()),
+        }
+
+
+class Reproduction(Summary, frozen=True, kw_only=True):
+    """A run that was to repeat the failure of another, perhaps in another world."""
+
+    again: bool = False
+    """Whether it has failed for the same `cause`."""
+    cause: Cause = Cause("", "")
+    causes_there: list[Cause] = []
+    """Why it has failed."""
+    likeness: float = 0.0
+    """How similar the events of the two runs are, from 0 to 1."""
+    carried_from: str = ""
+    """The folder of the first run."""
+
+    def _fields_always_written(self) -> set[str]:
+        return {*super()._fields_always_written(), "again", "causes_there", "likeness"}
 
 
 class Guarantee(NamedTuple):
@@ -305,9 +421,10 @@ class UndecidedGuarantee(Guarantee):
     mark = "?"
 
 
-class CheckResult(_Judged):
+class CheckResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of ``reprise check`` for one history file."""
 
+    valid: Valid = "unknown"
     file: str = ""
     format: str = ""
     """The format of the history."""
@@ -323,3 +440,14 @@ class CheckResult(_Judged):
     wall_s: float = 0.0
     error: str = ""
     """Why the file could not be read."""
+    facts: dict[str, Any] = {}
+    evidence: list[dict[str, Any]] = []
+
+    def as_json(self) -> dict[str, Any]:
+        """Return the object that is stored and printed. A file that could not be read has only its
+        name and the error.
+        """
+        fields = msgspec.structs.asdict(self)
+        if self.error:
+            return {name: fields[name] for name in ("valid", "file", "error")}
+        return {name: value for name, value in fields.items() if name != "error"}

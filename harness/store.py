@@ -162,8 +162,8 @@ class RunFolder:
         except (FileNotFoundError, msgspec.MsgspecError) as error:
             raise NotARunFolder(f"{self.tape}: the tape cannot be read: {error}") from None
 
-    def write_results(self, results: dict[str, Any]) -> None:
-        encoded = msgspec.json.format(msgspec.json.encode(results), indent=2)
+    def write_results(self, results: RunResult) -> None:
+        encoded = msgspec.json.format(msgspec.json.encode(results.as_json()), indent=2)
         write_atomically(self.results, encoded + b"\n")
 
     def read_results(self) -> RunResult:
@@ -171,9 +171,16 @@ class RunFolder:
         because the run did not finish.
         """
         try:
+            return RunResult.from_json(self.read_results_as_json())
+        except msgspec.ValidationError as error:
+            raise NotARunFolder(f"{self.results} is damaged: {error}") from None
+
+    def read_results_as_json(self) -> dict[str, Any]:
+        """Like `read_results`, but return the JSON object, also with fields of other releases."""
+        try:
             found = msgspec.json.decode(self.results.read_bytes(), type=dict[str, Any])
             found = in_todays_form(found, self.path, migrated_results)
-            msgspec.convert(found, prepared(_Results))
+            msgspec.convert(found, prepared(_WithVerdict))
         except FileNotFoundError:
             raise NotARunFolder(
                 f"{self.path}: the run has no results.json: "
@@ -181,20 +188,14 @@ class RunFolder:
             ) from None
         except msgspec.MsgspecError as error:
             raise NotARunFolder(f"{self.results} is damaged: {error}") from None
-        return RunResult.of(found)
+        return found
 
 
-class _Results(msgspec.Struct):
-    """The fields of ``results.json`` whose types are checked when it is read."""
+class _WithVerdict(msgspec.Struct):
+    """The fields without which a ``results.json`` is damaged."""
 
     valid: bool | Literal["unknown"]
     format: int
-    facts: dict[str, Any] = {}
-    checkers: dict[str, dict[str, Any]] = {}
-    stimuli: list[dict[str, Any]] = []
-    evidence: list[dict[str, Any]] = []
-    environment: dict[str, str] = {}
-    duration_ns: int = 0
 
 
 class Store:

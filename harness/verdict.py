@@ -28,6 +28,7 @@ from reprise.harness.checkers.acceptance import (
     was_read_back,
 )
 from reprise.harness.checkers.checker import Checker, Run, Valid, Verdict, check_safely, merge_valid
+from reprise.harness.checkers.checker_result import CheckerResult
 from reprise.harness.checkers.composition import (
     HARNESS,
     OWN,
@@ -243,41 +244,40 @@ def _name_groups(verdicts: Iterable[Verdict]) -> None:
 def results(judgement: Judgement, **about_the_run: Any) -> RunResult:
     """Return the content of ``results.json``.
 
-    `about_the_run` comes before the facts and contains at least workload, world, seed and
+    `about_the_run` are further fields of `RunResult`: at least workload, world, seed and
     fingerprint. Evidence is listed with its checker, and again in one list for readers who want the
     findings only: the first of each kind, with the number of others ``alike``, then these.
     """
-    verdicts = judgement.verdicts
     checkers = {
-        name: {
-            "valid": verdict.valid,
-            "facts": verdict.facts,
-            "evidence": verdict.evidence,
-            **({"user_defined": True} if name in judgement.user_defined else {}),
-        }
-        for name, verdict in verdicts.items()
+        name: CheckerResult(
+            valid=verdict.valid,
+            facts=verdict.facts,
+            evidence=verdict.evidence,
+            user_defined=name in judgement.user_defined,
+            traits=_stored(judgement.traits.get(name, DEFAULT_TRAITS)),
+        )
+        for name, verdict in judgement.verdicts.items()
     }
-    for name, traits in judgement.traits.items():
-        if traits is not DEFAULT_TRAITS:
-            checkers[name]["traits"] = as_stored(traits)
-    fields = {
-        "valid": judgement.valid,
-        **about_the_run,
-        "facts": judgement.facts,
-        "stimuli": [
+    return RunResult(
+        valid=judgement.valid,
+        facts=judgement.facts,
+        stimuli=[
             {**msgspec.structs.asdict(stimulus), "met": stimulus.met}
             for stimulus in judgement.stimuli
         ],
-        "checkers": checkers,
-        "evidence": _in_order(checkers),
-    }
-    if judgement.sightings:
-        fields["sightings"] = msgspec.to_builtins(judgement.sightings)
-        fields["is_read_back"] = judgement.is_read_back
-    return RunResult.of(fields)
+        checkers=checkers,
+        evidence=_in_order(checkers),
+        sightings=[*judgement.sightings],
+        is_read_back=judgement.is_read_back or not judgement.sightings,
+        **about_the_run,
+    )
 
 
-def _in_order(checkers: Mapping[str, Any]) -> list[dict[str, Any]]:
+def _stored(traits: Traits) -> dict[str, Any]:
+    return {} if traits is DEFAULT_TRAITS else as_stored(traits)
+
+
+def _in_order(checkers: Mapping[str, CheckerResult]) -> list[dict[str, Any]]:
     """Return the findings of all checkers, the first of each kind before the others."""
     kinds = finding_kinds(checkers)
     first = [

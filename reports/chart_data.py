@@ -3,7 +3,6 @@
 from collections.abc import Sequence
 from typing import Any, Final
 
-from reprise.harness.checkers.run.struck_faults import STRUCK
 from reprise.harness.history.journal import without_collector
 from reprise.harness.run_result import RunResult
 from reprise.reports.catalogue import raft_logs
@@ -44,7 +43,7 @@ def chart_data(
     with without_collector():
         all_rows = rows(context.history, end_ns)
         replica_logs = raft_logs(context.trace, moments_us)
-    bands = collect_fault_spans(context.trace, context.history, end_ns, results.get(STRUCK))
+    bands = collect_fault_spans(context.trace, context.history, end_ns, results.faults_struck)
     return {
         "end_us": max(1, end_ns // 1000),
         "nodes": list(dict.fromkeys([*nodes, *(log.node for log in context.logs)])),

@@ -39,15 +39,12 @@ class _Finding(msgspec.Struct, frozen=True, kw_only=True):
     pictures: list[str]
 
 
-def render_check(
-    results: Mapping[str, Any], shown: Sequence[FindingOperations], command: str
-) -> str:
+def render_check(results: CheckResult, shown: Sequence[FindingOperations], command: str) -> str:
     """Return the HTML page.
 
     `results` is the object that ``--json`` prints, `shown` belongs to its evidence, and `command`
     repeats the check.
     """
-    results = CheckResult.of(results)
     evidence = results.evidence
     facts = {
         name: ", ".join(map(str, value)) or "none" if isinstance(value, list) else value

@@ -56,9 +56,9 @@ FAULT_NAMES: Final = {fault: noun for fault, (noun, _) in _NOUNS.items()}
 """Name of a fault in the trace -> its name in charts."""
 
 
-def faults_phrase(results: Iterable[Mapping[str, Any]]) -> str:
+def faults_phrase(results: Iterable[RunResult]) -> str:
     """Return the faults of runs or searches: ``3 kills (1 at a crash point), 1 pause``."""
-    facts = [RunResult.of(run).facts for run in results]
+    facts = [run.facts for run in results]
     struck, at_points = _summed(map(struck_counts, facts)), _table(facts, AT_POINTS)
     phrases = []
     for fault in filter(struck.get, _NOUNS):

@@ -9,12 +9,17 @@ from collections import Counter
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
+from reprise.harness.checkers.checker_result import CheckerResult
 from reprise.harness.checkers.run.accounts import unanswered_kinds, used_up_kinds
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.checkers.stored_traits import stored_traits
 from reprise.harness.checkers.traits import Tick
 from reprise.harness.records.cause_groups import signature_of
-from reprise.harness.run_result import CheckerResult, Guarantee, RunResult, UndecidedGuarantee
+from reprise.harness.run_result import (
+    Guarantee,
+    RunResult,
+    UndecidedGuarantee,
+)
 from reprise.reports.fault_counts import crashes_phrase
 from reprise.reports.wording import counted, fact_amount, fact_name
 
@@ -22,14 +27,12 @@ _USER_FACTS: Final = 3
 _FACT: Final = re.compile(r"\{(\w+)(?::([^{}]*))?\}")
 
 
-def guarantees(
-    results: Iterable[Mapping[str, Any]], causes: Sequence[Cause] = ()
-) -> list[Guarantee]:
+def guarantees(results: Iterable[RunResult], causes: Sequence[Cause] = ()) -> list[Guarantee]:
     """Return what the valid ones among runs or searches proved together; nothing if one
     is invalid. A rule that an accepted cause has broken is left out, and so is that of any of
     `causes`: the signatures of bugs that these runs may have missed.
     """
-    runs = [RunResult.of(one) for one in results]
+    runs = list(results)
     if any(run.valid is False for run in runs):
         return []
     broken = [*causes, *(cause for run in runs for cause in _violated(run))]

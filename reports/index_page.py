@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Iterable
 from contextlib import suppress
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 
 import msgspec
 
@@ -23,7 +23,7 @@ from reprise.harness.fault_names import fault_name
 from reprise.harness.migration.formats import NewerFormat
 from reprise.harness.records.job import JOB_PAGE, Job, JobPart, stored_job
 from reprise.harness.records.night_evidence import Commit
-from reprise.harness.run_result import CheckResult, RunResult
+from reprise.harness.run_result import RunResult
 from reprise.harness.store import (
     NotARunFolder,
     RunFolder,
@@ -35,6 +35,7 @@ from reprise.reports.page import render_template
 from reprise.reports.verdicts import planted_bug
 from reprise.reports.wording import counted, options_phrase, start_phrase, time_phrase
 
+_UNFINISHED = "unfinished"
 _FAULTS_MAX = 3
 
 _END_OF_TITLE = " \N{EN DASH} Reprise</title>".encode()
@@ -193,14 +194,15 @@ def write_index(store: Store) -> str:
 def _row(store: Store, folder: RunFolder) -> IndexRow:
     try:
         results = folder.read_results()
+        verdict: str = verdict_word(results.valid)
     except NotARunFolder:
-        results = RunResult.of(_planned(folder))
+        results, verdict = _planned(folder), _UNFINISHED
     row = IndexRow(
-        verdict=_verdict(results),
-        workload=str(results.workload),
+        verdict=verdict,
+        workload=results.workload,
         world=str(results.world),
-        seed=str(results.get("seed", "")),
-        duration=time_phrase(int(results.get("duration_ns", -1))),
+        seed=str(results.seed) if results.workload else "",
+        duration=time_phrase(results.duration_ns or -1),
         name=folder.test_name,
         started=folder.start_time,
         remark=_remark(results),
@@ -228,26 +230,36 @@ def _about(results: RunResult) -> str:
     """Return ``5 nodes, kill, partition``, with the most frequent faults. A search has its seeds
     instead, because the run that it has kept does not stand for the others.
     """
-    if results.search and results.search.seeds > 1:
-        return f"search of {counted(results.search.seeds, 'seed')}"
-    faults = Counter(fault_name(one["fault"]) for one in results.faults_struck)
+    if results.search and results.search.seed_count > 1:
+        return f"search of {counted(results.search.seed_count, 'seed')}"
+    faults = Counter(fault_name(fault["fault"]) for fault in results.faults_struck or ())
     words = [counted(len(results.nodes), "node")] if results.nodes else []
     words += [name for name, _ in faults.most_common(_FAULTS_MAX)]
     more = len(faults) - _FAULTS_MAX
     return ", ".join(words) + (f" and {more} more" if more > 0 else "")
 
 
+class _CheckResults(msgspec.Struct):
+    """What a row needs of the results of a check or an exploration."""
+
+    valid: bool | Literal["unknown"]
+    model: str = ""
+    file: str = ""
+    wall_s: float = -1.0
+    evidence: list[dict[str, Any]] = []
+
+
 def _check(store: Store, path: Path) -> IndexRow:
     """Return the row of a ``reprise check``."""
-    results = CheckResult.of(_read(path))
+    stored = _read_check(path)
+    results = stored or _CheckResults("unknown")
     evidence = results.evidence or [{}]
     report = path.with_name("report.html")
-    seconds = results.get("wall_s")
     return IndexRow(
         kind="check",
-        verdict=_verdict(results),
-        workload=str(results.model),
-        duration=time_phrase(int(seconds * 1e9)) if isinstance(seconds, (int, float)) else "",
+        verdict=verdict_word(results.valid) if stored else _UNFINISHED,
+        workload=results.model,
+        duration=time_phrase(int(results.wall_s * 1e9)),
         name=path.parent.parent.name,
         started=path.parent.name,
         remark=str(evidence[0].get("what", "") or results.file),
@@ -279,7 +291,7 @@ def _night(store: Store, path: Path) -> IndexRow:
     entries = [one for one in results.entries if one.get("grade") == "failed"]
     return IndexRow(
         kind="night",
-        verdict=verdict if results.ended else "unfinished",
+        verdict=verdict if results.ended else _UNFINISHED,
         name=path.parent.parent.name,
         started=path.parent.name,
         commits=_commits(results.commits),
@@ -293,28 +305,24 @@ def _commits(stored: Iterable[object]) -> tuple[Commit, ...]:
     return tuple(commit for commit in map(Commit.of, stored) if commit.id)
 
 
-def _verdict(results: RunResult | CheckResult) -> str:
-    finished = results.get("valid") in (True, False, "unknown")
-    return verdict_word(results.valid) if finished else "unfinished"
-
-
-def _read(path: Path) -> dict[str, Any]:
-    """Return the results of a check; nothing if they are damaged."""
+def _read_check(path: Path) -> _CheckResults | None:
+    """Return the results of a check; None if they are damaged."""
     try:
-        return read_check_or_exploration(path.parent)
-    except NotARunFolder:
-        return {}
+        return msgspec.convert(read_check_or_exploration(path.parent), prepared(_CheckResults))
+    except (NotARunFolder, msgspec.ValidationError):
+        return None
 
 
-def _planned(folder: RunFolder) -> dict[str, Any]:
+def _planned(folder: RunFolder) -> RunResult:
     """Return workload, world, seed and bug of a run without results, as far as its scenario can be
     read.
     """
     try:
         scenario = tomllib.loads(folder.read_scenario())
-    except (NotARunFolder, OSError, tomllib.TOMLDecodeError):
-        return {}
-    return {name: scenario.get(name, "") for name in ("workload", "world", "seed", "bug", "compat")}
+        names = ("workload", "world", "seed", "bug", "compat")
+        return RunResult.from_json({name: scenario.get(name) for name in names})
+    except (NotARunFolder, OSError, tomllib.TOMLDecodeError, msgspec.ValidationError):
+        return RunResult()
 
 
 def _remark(results: RunResult) -> str:

@@ -10,7 +10,6 @@ from reprise.cluster.decoding import prepared
 from reprise.cluster.worlds.activity import ACTIVITY, Activity
 from reprise.harness.records.coverage_files import coverage_file
 from reprise.harness.records.explanation import read_explanation
-from reprise.harness.run_result import RunResult
 from reprise.harness.store import RunFolder
 from reprise.reports.node_log import NodeLog
 from reprise.reports.page import ReportData
@@ -19,8 +18,9 @@ from reprise.reports.short_stories import short_stories
 
 def read_run(folder: RunFolder) -> ReportData:
     """Read a run. Raise NotARunFolder, and HistoryDamaged for a history that cannot be read."""
+    results = folder.read_results()
     return ReportData(
-        results=RunResult.of({"started": folder.start_time, **folder.read_results()}),
+        results=results.replace(started=results.started or folder.start_time),
         history=folder.read_history().operations if folder.history.exists() else (),
         trace=folder.read_trace() if folder.trace.exists() else (),
         scenario=folder.read_scenario(),

@@ -20,6 +20,7 @@ from reprise.cluster.node_names import first_service
 from reprise.cluster.trace import Event
 from reprise.cluster.worlds.activity import Activity
 from reprise.harness.checkers.checker import verdict_word
+from reprise.harness.checkers.checker_result import CheckerResult
 from reprise.harness.checkers.finding_order import after_meaning, summary
 from reprise.harness.checkers.run.struck_faults import STRUCK
 from reprise.harness.history.operation import Operation
@@ -31,7 +32,7 @@ from reprise.harness.records.cluster_states import crash_of
 from reprise.harness.records.explanation import Explanation
 from reprise.harness.records.job import JOB_PAGE, stored_job
 from reprise.harness.records.night_evidence import Commit
-from reprise.harness.run_result import CheckerResult, RunResult
+from reprise.harness.run_result import RunResult
 from reprise.harness.verdict import STIMULI
 from reprise.reports.accounts import group_phrase, happened_phrase, runs_phrase
 from reprise.reports.catalogue import halts_on_purpose, window_of
@@ -106,10 +107,6 @@ class ReportData(msgspec.Struct, frozen=True, kw_only=True):
     activity: Activity | None = None
     explanation: Explanation = Explanation()
     short_stories: Sequence[ShortStory] = ()
-
-    def __post_init__(self) -> None:
-        """Accept `results` as a plain dict too."""
-        msgspec.structs.force_setattr(self, "results", RunResult.of(self.results))
 
     @property
     def context(self) -> Context:
@@ -318,9 +315,8 @@ def _end_ns(data: ReportData) -> int:
 
 def _nodes(data: ReportData) -> list[str]:
     """Return the nodes in natural order (n2 before n10)."""
-    given = data.results.get("nodes")
-    if isinstance(given, (list, tuple)):
-        return [str(node) for node in given]
+    if data.results.nodes:
+        return data.results.nodes
     names = {event.node for event in data.trace if event.node}
     return sorted(names, key=lambda name: (len(name), name))
 
@@ -328,9 +324,9 @@ def _nodes(data: ReportData) -> list[str]:
 def _scope(results: RunResult) -> str:
     """Return what was tested, in the few words that stand beside the verdict."""
     tested = " on ".join(str(name) for name in (results.workload, results.system) if name)
-    seed = f"seed {results.seed}" if "seed" in results else ""
+    seed = f"seed {results.seed}" if results.workload else ""
     if results.search and results.search.valid is True:
-        seed = counted(results.search.seeds, "seed")
+        seed = counted(results.search.seed_count, "seed")
     return " · ".join(str(part) for part in (tested, results.world, seed) if part)
 
 
@@ -349,10 +345,10 @@ def _about(results: RunResult, nodes: int, end_ns: int) -> list[tuple[str, str]]
         ("model of the disk", results.disk_rule),
         ("limits", "; ".join(limit_phrases(results))),
         ("world", results.world),
-        ("seed", results.get("seed")),
+        ("seed", results.seed if results.workload else None),
         ("nodes", nodes or None),
         ("services", services_phrase(results)),
-        ("Raft groups", None if results.system else results.get("groups")),
+        ("Raft groups", results.groups if results.groups > 1 else None),
         ("duration", time_phrase(end_ns) if end_ns else None),
         ("fingerprint", results.fingerprint),
         ("started", start_phrase(str(results.started))),

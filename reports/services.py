@@ -6,7 +6,7 @@ from typing import Final
 from reprise.cluster.node_names import OWN, by_service
 from reprise.harness.checkers.run.unused_disks import TRUSTED_FILES, some_files
 from reprise.harness.list_entries import AFTER_FIRST_START
-from reprise.harness.run_result import RunResult
+from reprise.harness.run_result import RunResult, Summary
 from reprise.reports.wording import version_phrase
 
 _NODES_IN: Final = {
@@ -67,9 +67,10 @@ def limit_phrases(results: RunResult) -> list[str]:
 
 def _trusted_files(results: RunResult) -> list[str]:
     """Return which files of first starts no power loss could take. They explain no failure."""
+    everyday = results.everyday if isinstance(results, Summary) else {}
     phrases = []
     for service, files in results.facts.get(TRUSTED_FILES, {}).items():
-        state = results.get("everyday", {}).get(service, {}).get(AFTER_FIRST_START, "")
+        state = everyday.get(service, {}).get(AFTER_FIRST_START, "")
         if results.valid is not False and not state.startswith("tried"):
             start, role = ("", "all") if service == OWN else (f" of {service}", service)
             phrases.append(

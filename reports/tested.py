@@ -55,7 +55,7 @@ def table_of(search: Summary, results: RunResult) -> Table:
         rows += [Row(name, where, faults) for where, faults in places.items()]
     headings = [one for one in _HEADINGS.values() if any(one in row.faults for row in rows)]
     # A single run has no gaps.
-    gaps = search.gaps if "gaps" in search else in_vain(search.facts)
+    gaps = in_vain(search.facts) if search.gaps is None else search.gaps
     return Table(headings, rows, [*_first_gaps(search), *gaps])
 
 

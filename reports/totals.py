@@ -1,7 +1,7 @@
 """What the console and the page count alike: the totals of a run or a search, and its findings."""
 
 from collections.abc import Mapping
-from typing import Any, Final
+from typing import Final
 
 from reprise.harness.checkers.evidence import EVIDENCE_MAX
 from reprise.harness.checkers.finding_order import FindingKind, finding_kinds
@@ -27,10 +27,10 @@ def is_capped(results: RunResult, checker: str) -> bool:
     return checker in results.checkers and len(results.checkers[checker].evidence) == EVIDENCE_MAX
 
 
-def totals(summary: Mapping[str, Any]) -> list[tuple[str, str]]:
+def totals(summary: RunResult) -> list[tuple[str, str]]:
     """Return the counters of a run or a search that are not zero, and what they count."""
     lines = []
-    for name, value in RunResult.of(summary).facts.items():
+    for name, value in summary.facts.items():
         parts = value.values() if isinstance(value, Mapping) else [value]
         amount = sum(part for part in parts if type(part) in (int, float))
         if amount and not name.endswith("_ns") and name != "faults":

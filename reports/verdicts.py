@@ -5,9 +5,9 @@ The headline of a failed run is its first finding, in the words of the checker t
 
 import re
 import shlex
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 from reprise.cluster.command_name import REPRISE, as_called
 from reprise.cluster.node_names import first_service
@@ -25,17 +25,17 @@ _STORED_RUN: Final = re.compile(r"(/|/.*/)([^/]+/\d{8}T\d{6}[^/]*(?:/.*)?)")
 """The absolute path of a run, or of a file in it: its folder is named after the start time."""
 
 
-def stimuli(results: Mapping[str, Any]) -> list[Stimulus]:
+def stimuli(results: RunResult) -> list[Stimulus]:
     """Return the stimuli in results.json, missing ones first."""
     found = [
         Stimulus(fact=one["fact"], needed=one["needed"], seen=one["seen"])
-        for one in RunResult.of(results).stimuli
+        for one in results.stimuli
     ]
     return sorted(found, key=lambda stimulus: stimulus.met)
 
 
 def headline(
-    results: Mapping[str, Any],
+    results: RunResult,
     found: Sequence[Card],
     total: int,
     needed: Sequence[Stimulus],
@@ -43,15 +43,14 @@ def headline(
 ) -> str:
     """Return the sentence below the verdict, which says why it was reached."""
     missing = [fact_name(stimulus.fact) for stimulus in needed if not stimulus.met]
-    results = RunResult.of(results)
     checkers = results.checkers
     if results.valid is True:
         own_checkers = [name for name in checkers if name not in OWN]
         search = results.search
         violation = "new violation" if (search or results).accepted else "violation"
         passed = f"{counted(len(own_checkers), 'checker')} found no {violation}"
-        if search and search.valid is True and search.seeds > 1:
-            passed += f" in {counted(search.seeds - search.seeds_unknown, 'seed')}"
+        if search and search.valid is True and search.seed_count > 1:
+            passed += f" in {counted(search.seed_count - search.seeds_unknown, 'seed')}"
         if search and (lack := lack_phrase(search.thin)):
             return f"{lack[0].upper()}{lack[1:]}. So far, {passed}."
         return f"{passed}."
@@ -115,12 +114,11 @@ def portable_command(command: str) -> str:
     return as_called(shlex.join(words))
 
 
-def reproduce_command(results: Mapping[str, Any]) -> str:
+def reproduce_command(results: RunResult) -> str:
     """Return the command that repeats the run, or an empty string without a workload.
 
     ``command`` in the results takes precedence.
     """
-    results = RunResult.of(results)
     if results.command:
         return portable_command(str(results.command))
     if not results.workload:
@@ -128,10 +126,8 @@ def reproduce_command(results: Mapping[str, Any]) -> str:
     words = [REPRISE, "run", str(results.workload)]
     options = {
         "--world": results.world,
-        "--nodes": len(first_service(results.nodes))
-        if isinstance(results.get("nodes"), (list, tuple))
-        else None,
-        "--seed": results.get("seed"),
+        "--nodes": len(first_service(results.nodes)) if results.nodes else None,
+        "--seed": results.seed,
         "--bug": results.bug,
         "--compat": results.compat,
     }

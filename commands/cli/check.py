@@ -213,7 +213,8 @@ def command(files: tuple[Path, ...], json: bool, quiet: bool, **values: Any) -> 
             all_results.append(CheckResult(valid="unknown", file=str(path), error=message))
             click.echo(result_line(all_results[-1]))
             continue
-        checked.results["file"] = str(path)
+        named = msgspec.structs.replace(checked.results, file=str(path))
+        checked = msgspec.structs.replace(checked, results=named)
         all_results.append(checked.results)
         if len(files) > 1:
             click.echo(result_line(checked.results))
@@ -224,7 +225,8 @@ def command(files: tuple[Path, ...], json: bool, quiet: bool, **values: Any) -> 
             click.echo(from_here(f"  report: {page}"))
     valid = merge_valid([results.valid for results in all_results])
     if json:
-        output = all_results[0] if len(files) == 1 else {"valid": valid, "files": all_results}
+        of_files = [results.as_json() for results in all_results]
+        output = of_files[0] if len(files) == 1 else {"valid": valid, "files": of_files}
         click.echo(msgspec.json.encode(output, enc_hook=plain).decode())
     return max(worst, exit_for(valid))
 

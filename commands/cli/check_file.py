@@ -223,18 +223,16 @@ def _check_request(path: Path, options: CheckOptions, model: Judge) -> Question:
     )
 
 
-def result_line(results: Mapping[str, Any]) -> str:
+def result_line(results: CheckResult) -> str:
     """Return ``file<TAB>true``, as elle-cli and Knossos print it, or ``unreadable`` if the file has
     an error.
     """
-    results = CheckResult.of(results)
     valid = "unreadable" if results.error else results.valid
     return f"{results.file}\t{valid if isinstance(valid, str) else str(valid).lower()}"
 
 
-def print_check(results: Mapping[str, Any]) -> None:
+def print_check(results: CheckResult) -> None:
     """Print the verdict, time, facts and first findings of one file."""
-    results = CheckResult.of(results)
     size = f"{results.operations:,} operations ({results.format}) in {results.wall_s:.2f} s"
     facts = [f"  {_describe_fact(fact, value)}" for fact, value in results.facts.items()]
     notes = [f"  note: {note}" for note in results.notes]
@@ -302,7 +300,7 @@ def _report_files(checked: CheckedFile, command: str) -> dict[str, bytes]:
 
     results = checked.results
     evidence = results.evidence[:FINDINGS_MAX]
-    encoded = msgspec.json.encode(results, enc_hook=plain)
+    encoded = msgspec.json.encode(results.as_json(), enc_hook=plain)
     files = {"results.json": msgspec.json.format(encoded, indent=2) + b"\n"}
     counts: dict[str, int] = {}
     for finding in evidence:

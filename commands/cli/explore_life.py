@@ -92,5 +92,5 @@ def explore_life(
     with deferring_interrupts():  # the search is over, and its result must not be lost now
         finish(summary, quiet=json and quiet, all_runs=True)
     if json:
-        print_json(summary)
+        print_json(summary.as_json())
     return exit_for(summary.valid, interrupted=summary.interrupted)

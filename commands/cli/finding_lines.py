@@ -2,8 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from reprise.commands.cli.accepted_lines import CAUSES_SHOWN
 from reprise.commands.cli.fitting import Block, Need
@@ -27,9 +26,9 @@ FINDINGS_SHOWN = 3
 _LINES_OF_FIRST, _LINES_OF_OTHERS = 6, 3
 
 
-def finding_lines(results: Mapping[str, Any]) -> list[str]:
+def finding_lines(results: RunResult) -> list[str]:
     """Return the first finding of each kind, wrapped, with the number of others like it."""
-    return [line for block in finding_blocks(RunResult.of(results)) for line in block.lines]
+    return [line for block in finding_blocks(results) for line in block.lines]
 
 
 def finding_blocks(results: RunResult, card: Card | None = None) -> list[Block]:

@@ -54,9 +54,8 @@ from reprise.harness.checkers.run.unused_disks import NOT_FSYNCED
 from reprise.harness.history.shown import printable
 from reprise.harness.manual import with_installed_pages
 from reprise.harness.records.cause_groups import signature_of
-from reprise.harness.records.failure_cause import Cause
 from reprise.harness.records.job import JobPart, job_of
-from reprise.harness.run_result import Summary
+from reprise.harness.run_result import Reproduction, RunResult, Summary
 from reprise.harness.store import NotARunFolder, open_run
 from reprise.reports.accounts import (
     group_phrase,
@@ -96,13 +95,10 @@ _SIMULATED: Final = "sim, with simulated time, network and disks"
 _PART_ENDS: Final = {True: "passed", False: "failed", UNKNOWN: "gave no verdict"}
 
 
-def finish(
-    summary: Mapping[str, Any], *, quiet: bool, verbose: bool = False, all_runs: bool = False
-) -> None:
+def finish(summary: Summary, *, quiet: bool, verbose: bool = False, all_runs: bool = False) -> None:
     """Write the HTML reports of a run or search, and print its summary unless `quiet`."""
     from reprise.reports.loading import write_report
 
-    summary = Summary.of(summary)
     # A page for a run that was cut off is not worth more time after the budget.
     others = [group for group in summary.set_aside if group["outcome"] != "cut_off"]
     groups = [*summary.causes, *summary.violations, *summary.accepted, *others]
@@ -113,33 +109,29 @@ def finish(
         print_summary(summary, verbose=verbose, all_runs=all_runs)
 
 
-def print_reproduction(summary: Mapping[str, Any]) -> None:
+def print_reproduction(summary: Reproduction) -> None:
     """Print whether the failure of a run was reproduced in another run or world."""
-    summary = Summary.of(summary)
-    cause = Cause(**summary["cause"]).words
-    other_causes = [Cause(**other).words for other in summary["causes_there"]]
-    outcome = "reproduced" if summary["again"] else "not reproduced"
-    seeds = f", seed {summary.seed} of {summary.seeds} tried" if summary.is_search else ""
+    cause = summary.cause.words
+    other_causes = [other.words for other in summary.causes_there]
+    outcome = "reproduced" if summary.again else "not reproduced"
+    seeds = f", seed {summary.seed} of {summary.seed_count} tried" if summary.is_search else ""
     lines = [f"{summary.world}: {cause}: {outcome}{seeds}"]
-    if not summary["again"]:
+    if not summary.again:
         verdict = verdict_word(summary.valid)
         found = f": {', '.join(other_causes)}" if other_causes else ""
         lines.append(f"  this run is {verdict}{found}")
     lines += [
-        f"  similarity of the events: {summary['likeness']:.0%}",
+        f"  similarity of the events: {summary.likeness:.0%}",
         Verbatim(f"  report:    {summary.report}"),
         Verbatim(f"  reproduce: {as_called(summary.command)}"),
     ]
     _print_lines(narrowed(lines))
 
 
-def print_summary(
-    summary: Mapping[str, Any], *, verbose: bool = False, all_runs: bool = False
-) -> None:
+def print_summary(summary: Summary, *, verbose: bool = False, all_runs: bool = False) -> None:
     """Print the verdict of a run or search, what it proved or found, and what to do next. With
     `all_runs` a failure, too, comes with the runs that were set aside.
     """
-    summary = Summary.of(summary)
     if summary.valid is True and summary.is_search and summary.system and not verbose:
         _print_lines(_short_pass(summary))
         return
@@ -222,9 +214,9 @@ def _command_blocks(summary: Summary, card: Card | None) -> list[Block]:
 def _of_valid_seeds(summary: Summary, *, verbose: bool) -> list[str]:
     if summary.passed is None:
         return _went_through(summary, verbose=verbose) if summary.valid is True or verbose else []
-    passed = Summary.of(summary.passed).replace(system=summary.system)
+    passed = summary.passed.replace(system=summary.system)
     return [
-        f"  what the {counted(passed.seeds, 'valid seed')} showed:",
+        f"  what the {counted(passed.seed_count, 'valid seed')} showed:",
         *_tested(passed),
         *guarantee_lines([passed]),
         *_went_through(passed, verbose=verbose),
@@ -305,9 +297,9 @@ def account_lines(summary: Summary) -> list[str]:
     return lines
 
 
-def print_finding(results: Mapping[str, Any]) -> None:
+def print_finding(results: RunResult) -> None:
     """Print the verdict of a run or search with its findings, or with what it proved."""
-    summary = Summary.of(results)
+    summary = Summary.of_run(results)
     lines = [_headline(summary), *_tested(summary), *finding_lines(summary)]
     _print_lines([*narrowed(lines), *guarantee_lines([summary])])
 
@@ -327,7 +319,7 @@ def print_worlds(summaries: Sequence[Summary], places: Sequence[str], page: str 
 
     `places` say what ran in each part, and `page` shows them all.
     """
-    parts = [one for one in summaries if one.valid is not True and "failed" not in one]
+    parts = [one for one in summaries if one.valid is not True and not one.failed]
     if failed := [one for one in parts if one.valid is False]:
         verdict = narrowed(_job_lines(summaries, places, page, with_reason=False))
         blocks = _blocks(failed[0])[: -1 if page else None]  # the page links its report
@@ -356,7 +348,7 @@ def print_job_verdict(summaries: Sequence[Summary], places: Sequence[str], page:
 def _job_lines(
     summaries: Sequence[Summary], places: Sequence[str], page: str, *, with_reason: bool = True
 ) -> list[str]:
-    runs = [summary for summary in summaries if "failed" not in summary]
+    runs = [summary for summary in summaries if not summary.failed]
     if not runs:
         return []
     job = job_of(summaries, places)
@@ -388,7 +380,7 @@ def _job_lines(
     return [*lines, f"  report:    {page}"] if page else lines
 
 
-def guarantee_lines(results: Iterable[Mapping[str, Any]]) -> list[str]:
+def guarantee_lines(results: Iterable[RunResult]) -> list[str]:
     """Return a line for each guarantee that runs or searches proved together, with the sums of
     their evidence. Those that are unknown count for nothing; if one is invalid there are no lines.
     """
@@ -397,7 +389,9 @@ def guarantee_lines(results: Iterable[Mapping[str, Any]]) -> list[str]:
 
 def _counters(summary: Summary) -> list[str]:
     """Return the totals of a run or search, its coverage and its processor time."""
-    scope = f"all {summary.seeds:,} seeds" if summary.seeds_with and summary.seeds > 1 else ""
+    scope = (
+        f"all {summary.seed_count:,} seeds" if summary.seeds_with and summary.seed_count > 1 else ""
+    )
     lines = [f"  counted in {scope or f'seed {summary.seed}'}:"]
     lines += [f"  {amount:>8}  {label}" for amount, label in totals(summary)]
     if summary.coverage:
@@ -545,11 +539,11 @@ def _accepted_phrase(summaries: Iterable[Summary]) -> str:
 
 
 def _headline(summary: Summary) -> str:
-    where = f"{summary.workload} on {summary.get('system') or summary.world}"
+    where = f"{summary.workload} on {summary.system or summary.world}"
     accepted = _accepted_phrase([summary])
     if not summary.is_search:
         return headline(summary.valid, f"{where}, seed {summary.seed}{accepted}")
-    failed, seeds = len(summary.seeds_not_valid), summary.seeds
+    failed, seeds = len(summary.seeds_not_valid), summary.seed_count
     unknown = summary.seeds_unknown
     result = "all valid" if summary.valid is True else "each valid on its own"
     if summary.crash_state:

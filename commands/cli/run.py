@@ -148,13 +148,14 @@ def _run(request: Request) -> int:
         print_notice(write_accepted(request.accept, summaries))
     valid = job_of(summaries, [scenario.world for scenario in scenarios]).valid
     if request.json and len(scenarios) == 1:
-        print_json(summaries[0])
+        print_json(summaries[0].as_json())
     elif request.json:
         main = main_part(summaries)
-        stored = open_run(Path(main.run)).read_results() if main.run else {}
-        of_job = {"valid": valid, "runs": summaries, "comparison": compare(summaries)}
-        print_json({**stored, **main, **of_job})
-    if valid is not False and any("failed" in summary for summary in summaries):
+        stored = open_run(Path(main.run)).read_results().as_json() if main.run else {}
+        runs = [summary.as_json() for summary in summaries]
+        of_job = {"valid": valid, "runs": runs, "comparison": compare(summaries)}
+        print_json({**stored, **main.as_json(), **of_job})
+    if valid is not False and any(summary.failed for summary in summaries):
         return Exit.INTERNAL
     return exit_for(valid, interrupted=any(summary.interrupted for summary in summaries))
 
@@ -203,9 +204,7 @@ def _in_each_world(scenarios: list[Scenario], request: Request) -> list[Summary]
                 if len(scenarios) == 1:
                     raise
                 click.echo(f"reprise: {scenario.world}: {failure}", err=True)
-                summary = Summary(world=scenario.world, valid="unknown").replace(
-                    failed=str(failure)
-                )
+                summary = Summary(world=scenario.world, valid="unknown", failed=str(failure))
             summaries.append(summary)
             if summary.is_search:
                 places[number] = _seeds_phrase(summary)
@@ -225,9 +224,9 @@ def _in_each_world(scenarios: list[Scenario], request: Request) -> list[Summary]
 
 def _seeds_phrase(summary: Summary) -> str:
     """Return the seeds to which a search owes its verdict."""
-    seeds = counted(summary.seeds, "simulated seed")
+    seeds = counted(summary.seed_count, "simulated seed")
     invalid = len(summary.seeds_not_valid) - summary.seeds_unknown
-    return f"{invalid} of {seeds}" if 0 < invalid < summary.seeds else seeds
+    return f"{invalid} of {seeds}" if 0 < invalid < summary.seed_count else seeds
 
 
 def _store_job(store: Store, summaries: list[Summary], places: list[str]) -> str:

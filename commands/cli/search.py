@@ -232,7 +232,7 @@ def _conclude(summary: Summary, request: Request) -> int:
     if request.accept and request.accept_all:
         print_notice(write_accepted(request.accept, [summary]))
     if request.json:
-        print_json(summary)
+        print_json(summary.as_json())
     return exit_for(summary.valid, interrupted=summary.interrupted)
 
 

@@ -33,7 +33,7 @@ from reprise.commands.cli.output import (
 )
 from reprise.commands.cli.progress import progress
 from reprise.harness.errors import HarnessError, RunFailed, UserMistake
-from reprise.harness.run_result import Summary
+from reprise.harness.run_result import Reproduction
 from reprise.harness.scenario import load_scenario
 from reprise.harness.store import RunFolder, open_run
 
@@ -120,7 +120,7 @@ def conclude(
 
 
 def conclude_reproduction(
-    summary: Summary, *, json: bool, quiet: bool, copy: ProgramCopy | None = None
+    summary: Reproduction, *, json: bool, quiet: bool, copy: ProgramCopy | None = None
 ) -> int:
     """Write the report of a run that should fail like another, print whether it did, and return the
     exit code.
@@ -133,5 +133,5 @@ def conclude_reproduction(
         for line in copy.describe():
             click.echo(line)
     if json:
-        print_json({**summary, **copy.summary()})
-    return Exit.VALID if summary["again"] else Exit.UNKNOWN
+        print_json({**summary.as_json(), **copy.summary()})
+    return Exit.VALID if summary.again else Exit.UNKNOWN

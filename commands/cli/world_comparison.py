@@ -30,26 +30,25 @@ _FACTS: Final = (
 _NANOSECONDS: Final = 1e9
 
 
-def compare(summaries: Sequence[Mapping[str, Any]]) -> list[dict[str, Any]]:
+def compare(summaries: Sequence[Summary]) -> list[dict[str, Any]]:
     """Return a row for each summary: ``world, verdict, wall_s, facts, only_elsewhere, report``.
 
     `wall_s` is the duration of the run (simulated seconds for one seed in `sim`) or of the search.
     `only_elsewhere` lists facts that occurred only in other worlds. A summary with ``failed`` is a
     run that could not be carried out.
     """
-    runs = [Summary.of(summary) for summary in summaries]
-    seen = [_facts(run) for run in runs]
+    seen = [_facts(summary) for summary in summaries]
     anywhere = {fact for facts in seen for fact, amount in facts.items() if amount}
     return [
         {
             "world": summary.world,
-            "verdict": "failed" if "failed" in summary else verdict_word(summary.valid),
+            "verdict": "failed" if summary.failed else verdict_word(summary.valid),
             "wall_s": summary.wall_s or round(summary.duration_ns / _NANOSECONDS, 3),
             "facts": facts,
             "only_elsewhere": [fact for fact in _FACTS if fact in anywhere and not facts.get(fact)],
-            "report": summary.report or summary.get("failed", ""),
+            "report": summary.report or summary.failed,
         }
-        for summary, facts in zip(runs, seen, strict=True)
+        for summary, facts in zip(summaries, seen, strict=True)
     ]
 
 

@@ -10,6 +10,7 @@ from typing import Any, Final
 
 import msgspec
 
+from reprise.harness.checkers.checker_result import CheckerResult
 from reprise.harness.checkers.finding import STIMULUS, Finding
 from reprise.harness.checkers.invariant_names import named_finding
 from reprise.harness.checkers.signature import Cause, cause_in
@@ -31,17 +32,17 @@ class FindingKind(msgspec.Struct, frozen=True):
     others: list[Finding]
 
 
-def finding_kinds(checkers: Mapping[str, Mapping[str, Any]]) -> list[FindingKind]:
+def finding_kinds(checkers: Mapping[str, CheckerResult]) -> list[FindingKind]:
     """Return the findings of ``checkers`` in results.json; those of failed checkers come first."""
     ordered: list[tuple[tuple[Any, ...], FindingKind]] = []
-    every = [found for checker in checkers.values() for found in checker.get("evidence") or ()]
+    every = [found for checker in checkers.values() for found in checker.evidence]
     has_accepted = any(Finding.of(found).is_accepted for found in every)
     for name, checker in checkers.items():
-        if not checker.get("evidence"):
+        if not checker.evidence:
             continue
-        valid, traits = checker.get("valid"), stored_traits(name, checker)
+        valid, traits = checker.valid, stored_traits(name, checker)
         severity = 0 if valid is False else 1 if valid == "unknown" else 2
-        evidence = in_order(name, checker["evidence"], traits)
+        evidence = in_order(name, checker.evidence, traits)
         gravity = PROMISES.index(traits.promise)
         for number, kind in enumerate(alike(evidence)):
             is_minor = not (is_cause(kind.first) if valid is False else traits.explains_unknown)

@@ -1,6 +1,5 @@
 """The traits of a checker in the results of a run."""
 
-from collections.abc import Mapping
 from contextlib import suppress
 from functools import cache
 from typing import Any, Final
@@ -8,6 +7,7 @@ from typing import Any, Final
 import msgspec
 
 from reprise.cluster.decoding import prepared
+from reprise.harness.checkers.checker_result import CheckerResult
 from reprise.harness.checkers.traits import DEFAULT_TRAITS, Traits
 
 _OF_OWN_VERDICTS: Final = {
@@ -17,10 +17,11 @@ _OF_OWN_VERDICTS: Final = {
 """The harness gives these two verdicts itself, so no checker declares their traits."""
 
 
-def stored_traits(name: str, result: Mapping[str, Any]) -> Traits:
+def stored_traits(name: str, result: CheckerResult) -> Traits:
     """Return the traits of the checker that has this `name` and `result` in ``results.json``."""
-    with suppress(KeyError, msgspec.ValidationError):
-        return msgspec.convert(result["traits"], prepared(Traits))
+    if result.traits:
+        with suppress(msgspec.ValidationError):
+            return msgspec.convert(result.traits, prepared(Traits))
     return _OF_OWN_VERDICTS.get(name, DEFAULT_TRAITS)
 
 

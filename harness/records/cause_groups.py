@@ -50,15 +50,13 @@ def signature_of(group: Mapping[str, Any]) -> Cause:
     return Cause(**group["signature"])
 
 
-def cause_of(results: Mapping[str, Any]) -> str:
-    """Return why a run with these results is not valid, as it is stored; "" if it is valid."""
-    run = RunResult.of(results)
+def cause_of(run: RunResult) -> str:
+    """Return why a run is not valid, as it is stored; "" if it is valid."""
     return "" if run.valid is True else (main_cause(run) or _undecided(run)).stored
 
 
-def signatures_in(results: Mapping[str, Any]) -> list[Cause]:
+def signatures_in(run: RunResult) -> list[Cause]:
     """Return what a search groups a run by: the signature of each cause, the main one first."""
-    run = RunResult.of(results)
     if run.valid is True:
         return []
     return [cause.signature for cause in causes_of(run)] or [_undecided(run)]

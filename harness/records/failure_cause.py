@@ -7,8 +7,9 @@ Some checkers conclude from what is missing at the end of a history, and assume 
 asked for everything. `PRESUMED` has their condition, because shrinking leaves operations out.
 """
 
-from collections.abc import Callable, Mapping, Sequence
-from typing import Any
+from collections.abc import Callable, Sequence
+
+from msgspec.structs import replace
 
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.finding_order import FindingKind, finding_kinds, is_cause
@@ -31,24 +32,24 @@ __all__ = [
 ]
 
 
-def causes_of(results: Mapping[str, Any]) -> list[Cause]:
+def causes_of(results: RunResult) -> list[Cause]:
     """Return the causes for which a run with these results is invalid, one for each signature; none
     if it is not invalid.
     """
     return [cause_in(kind.first) for kind in _causing(results)]
 
 
-def signatures_of(results: Mapping[str, Any]) -> list[str]:
+def signatures_of(results: RunResult) -> list[str]:
     """Return the signatures of `causes_of` in words."""
     return [cause.signature.words for cause in causes_of(results)]
 
 
-def main_cause(results: Mapping[str, Any]) -> Cause | None:
+def main_cause(results: RunResult) -> Cause | None:
     """Return the first cause of a run with these results, None if it is not invalid."""
     return next(iter(causes_of(results)), None)
 
 
-def findings_of(cause: Cause, results: Mapping[str, Any]) -> list[Finding]:
+def findings_of(cause: Cause, results: RunResult) -> list[Finding]:
     """Return the findings of a run that have `cause`.
 
     Those that follow from another cause count, since their bug may be there too.
@@ -58,46 +59,45 @@ def findings_of(cause: Cause, results: Mapping[str, Any]) -> list[Finding]:
     return [found for found in findings if cause.is_shown_by(found)]
 
 
-def followers_of(results: Mapping[str, Any]) -> list[Cause]:
+def followers_of(results: RunResult) -> list[Cause]:
     """Return the signatures that would be causes of an invalid run, but for an earlier one."""
     return [cause_in(kind.first).signature for kind in _following(results)]
 
 
-def fails_for(cause: Cause, results: Mapping[str, Any], history: Sequence[Operation]) -> bool:
+def fails_for(cause: Cause, results: RunResult, history: Sequence[Operation]) -> bool:
     """Return whether a run with these results and this history fails for `cause`, and its checker
     may conclude so.
     """
     if not findings_of(cause, results):
         return False
-    traits = stored_traits(cause.checker, results["checkers"][cause.checker])
+    traits = stored_traits(cause.checker, results.checkers[cause.checker])
     return traits.presumes not in PRESUMED or PRESUMED[traits.presumes](history)
 
 
-def other_causes(cause: Cause, results: Mapping[str, Any]) -> list[str]:
+def other_causes(cause: Cause, results: RunResult) -> list[str]:
     """Return the signatures of a run that should have failed for `cause`, if it has failed in
     another way; else none.
     """
     return [] if findings_of(cause.signature, results) else signatures_of(results)
 
 
-def _causing(results: Mapping[str, Any]) -> list[FindingKind]:
+def _causing(results: RunResult) -> list[FindingKind]:
     """Return the findings of each cause. An invalid run has one, whatever its checkers wrote."""
-    if results.get("accepted") and results["valid"] is not False:
+    if results.accepted and results.valid is not False:
         return []
     failed = {
-        name: checker.replace(evidence=checker.evidence or [{}])
-        for name, checker in RunResult.of(results).checkers.items()
+        name: replace(checker, evidence=checker.evidence or [{}])
+        for name, checker in results.checkers.items()
         if checker.valid is False
     }
     kinds = finding_kinds(failed)
     return [kind for kind in kinds if is_cause(kind.first)] or kinds[:1]
 
 
-def _following(results: Mapping[str, Any]) -> list[FindingKind]:
-    run = RunResult.of(results)
-    if run.valid is not False:
+def _following(results: RunResult) -> list[FindingKind]:
+    if results.valid is not False:
         return []
-    return [kind for kind in finding_kinds(run.checkers) if kind.first.follows]
+    return [kind for kind in finding_kinds(results.checkers) if kind.first.follows]
 
 
 def _ends_drained(history: Sequence[Operation]) -> bool:

@@ -10,6 +10,7 @@ from collections.abc import Collection, Mapping
 from typing import Any, Final, Literal
 
 from reprise.cluster.telling_line import without_particulars
+from reprise.harness.checkers.checker_result import CheckerResult
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.run.assertions import Assertions
 from reprise.harness.checkers.run.crash_facts import has_struck_alike, struck_kinds
@@ -87,7 +88,7 @@ def _was_evaluated(
     """
     if cause.checker == Assertions.name and _has_reached(failed.facts, cause, failed.nodes):
         return _has_reached(facts, cause, failed.nodes)
-    checker: Mapping[str, Any] = failed.checkers.get(cause.checker, {})
+    checker = failed.checkers.get(cause.checker, CheckerResult())
     ticks = stored_traits(cause.checker, checker).ticks
     own = [tick for tick in ticks if tick.invariant == cause.anomaly]
     ticks = tuple(own) or (() if is_neighbour else ticks)
@@ -96,7 +97,7 @@ def _was_evaluated(
         return any(map(facts.get, counted))
     if own:  # it has failed without a count, so it only has to exist
         return all(name in facts for name in counters)
-    return not checker.get("user_defined") or cause.checker in user_checkers
+    return not checker.user_defined or cause.checker in user_checkers
 
 
 def _has_reached(facts: Mapping[str, Any], assertion: Cause, nodes: list[str]) -> bool:

@@ -5,10 +5,10 @@ Each world is a *part* with a run of its own. The results of each of these runs 
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Sequence
 from itertools import zip_longest
 from pathlib import Path
-from typing import Any, Final
+from typing import Final
 
 import msgspec
 
@@ -16,7 +16,7 @@ from reprise.cluster.decoding import prepared
 from reprise.harness.checkers.checker import UNKNOWN, Valid, merge_valid
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.finding_order import summary as summary_of
-from reprise.harness.run_result import Summary
+from reprise.harness.run_result import RunResult, Summary
 from reprise.harness.store import RunFolder, Store
 
 JOB_PAGE: Final = "summary.html"
@@ -85,7 +85,7 @@ def _part(summary: Summary | None, place: str) -> JobPart:
         world=summary.world,
         run=Path(summary.run).name,
         other_runs=tuple(Path(run).name for run in summary.kept_runs[1:]),
-        reason="" if valid is True else summary.get("failed", reason),
+        reason="" if valid is True else summary.failed or reason,
     )
 
 
@@ -100,9 +100,9 @@ def store_job(store: Store, summaries: Sequence[Summary], places: Sequence[str])
             store.point_latest_at(folder.path)
 
 
-def stored_job(results: Mapping[str, Any]) -> Job | None:
+def stored_job(results: RunResult) -> Job | None:
     """Return the job that a run with these results was part of, if any."""
     try:
-        return msgspec.convert(results.get("job"), prepared(Job))
+        return msgspec.convert(results.job, prepared(Job))
     except msgspec.ValidationError:
         return None

@@ -169,26 +169,25 @@ def given_up(attempts: int) -> Outcome | None:
     return Outcome(state="given-up", wall_s=0.0, words=words)
 
 
-def run_line(summary: dict[str, Any], latencies_ns: Sequence[int] = ()) -> RunLine:
+def run_line(summary: Summary, latencies_ns: Sequence[int] = ()) -> RunLine:
     """Return the line for the summary of a run or a search (`commands.campaign.search.job`).
 
     `latencies_ns` are those of its successful operations, in ascending order.
     """
-    summary = Summary.of(summary)
     evidence = summary.evidence
     of_search = [signature_of(group).words for group in summary.causes if group["valid"] is False]
     causes = [*dict.fromkeys([*signatures_of(summary), *of_search])]
     count = len(latencies_ns)
     words = f"{evidence[0]['checker']}: {summary_of(evidence[0])}" if evidence else ""
     if summary.passed is not None:
-        words += f"; {summary.passed['seeds']:,} of {summary.seeds:,} seeds were valid"
+        words += f"; {summary.passed.seed_count:,} of {summary.seed_count:,} seeds were valid"
     return RunLine(
         world=summary.world,
         workload=summary.workload,
         seed=summary.seed,
-        seeds=summary.seeds,
+        seeds=summary.seed_count,
         valid=summary.valid,
-        wall_s=summary.wall_s if "wall_s" in summary else summary.duration_ns / 1e9,
+        wall_s=summary.wall_s if summary.is_search else summary.duration_ns / 1e9,
         words=words,
         report=summary.report,
         command=summary.command,

@@ -1,8 +1,5 @@
 """`Sign`: what a search carries of a finding, so that nobody has to look for it in the results."""
 
-from collections.abc import Mapping
-from typing import Any
-
 import msgspec
 
 from reprise.harness.checkers.finding import Finding
@@ -38,9 +35,8 @@ class Sign(msgspec.Struct, frozen=True, omit_defaults=True):
         return self.follows or self.signature.stored
 
 
-def signs_of(results: Mapping[str, Any]) -> tuple[Sign, ...]:
+def signs_of(run: RunResult) -> tuple[Sign, ...]:
     """Return the causes of a run, then those that are accepted or follow from another."""
-    run = RunResult.of(results)
     failed = {name: checker for name, checker in run.checkers.items() if checker.valid is False}
     return tuple(
         Sign(

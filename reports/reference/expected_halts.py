@@ -4,8 +4,8 @@ The entry is found with the reference model of the writer registry, and counts a
 the run planted one (``plan.poison`` in the results).
 """
 
-from collections.abc import Mapping, Sequence
-from typing import Any, Final
+from collections.abc import Sequence
+from typing import Final
 
 from reprise.cluster.trace import Event
 from reprise.harness.checkers.reference.registry.halts import completed_halts
@@ -21,9 +21,9 @@ from reprise.reports.wording import counted
 _REASONS: Final = {"kek": "it needs a key that no node has", "malformed": "it is malformed"}
 
 
-def planned_halts(results: Mapping[str, Any], trace: Sequence[Event]) -> list[PlannedHalt]:
+def planned_halts(results: RunResult, trace: Sequence[Event]) -> list[PlannedHalt]:
     """Return the halts that the run planned and saw."""
-    poison = str(RunResult.of(results).plan.get("poison") or "none").split("-", maxsplit=1)[0]
+    poison = str(results.plan.get("poison") or "none").split("-", maxsplit=1)[0]
     if poison == "none":
         return []
     planned = []

@@ -21,6 +21,7 @@ from reprise.harness.history.columns import Events
 from reprise.harness.history.operation import Operation
 from reprise.harness.records.failure_cause import signatures_of
 from reprise.harness.records.job import stored_job
+from reprise.harness.run_result import RunResult
 from reprise.harness.store import (
     NotARunFolder,
     RunFolder,
@@ -52,8 +53,14 @@ class Result:
         if not self._files.results.exists():
             return {}
         if self._files.scenario.exists():
-            return self._files.read_results()
+            return self._files.read_results_as_json()
         return read_check_or_exploration(self._files.path)
+
+    @cached_property
+    def run_result(self) -> RunResult:
+        """`data` as a typed value; empty for a check, and if the run did not finish."""
+        is_run = self._files.results.exists() and self._files.scenario.exists()
+        return self._files.read_results() if is_run else RunResult()
 
     @property
     def valid(self) -> Valid | None:
@@ -61,8 +68,8 @@ class Result:
         finish. The run that stands for a job has the verdict of the whole job.
         """
         found: Valid | None = self.data.get("valid")
-        job = stored_job(self.data)
-        if job and job.main_run == self.data.get("started"):
+        job = stored_job(self.run_result)
+        if job and job.main_run == self.run_result.started:
             found = job.valid
         return UNKNOWN if found == "unknown" else found
 
@@ -74,7 +81,7 @@ class Result:
     @property
     def causes(self) -> list[str]:
         """The signature of each cause for which the run is invalid, the main one first."""
-        return signatures_of(self.data)
+        return signatures_of(self.run_result)
 
     @property
     def facts(self) -> Mapping[str, Any]:

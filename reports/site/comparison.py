@@ -9,7 +9,6 @@ import msgspec
 from reprise.harness.checkers.checker import verdict_word
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.records.night_evidence import Commit
-from reprise.harness.run_result import RunResult
 from reprise.reports.columns import rows
 from reprise.reports.facts import single_facts, tables
 from reprise.reports.results.run_data import Result
@@ -98,7 +97,7 @@ def _facts(run: Result) -> dict[str, str]:
 def _verdicts(run: Result) -> dict[str, str]:
     if run.valid is None:
         return {"run": "unfinished"}
-    checkers = RunResult.of(run.data).checkers
+    checkers = run.run_result.checkers
     return {
         "run": verdict_word(run.valid),
         **{name: verdict_word(checker.valid) for name, checker in checkers.items()},

@@ -36,7 +36,7 @@ def line_of(workload, seed):
     digest = blake2b(history.getvalue(), digest_size=16)
     digest.update(msgspec.msgpack.encode(finished.trace))
     digest.update(msgspec.msgpack.encode(finished.draws))
-    return f"{workload} {seed} {finished.results['fingerprint']} {digest.hexdigest()}"
+    return f"{workload} {seed} {finished.results.fingerprint} {digest.hexdigest()}"
 
 
 def main(seeds):

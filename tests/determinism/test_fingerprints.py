@@ -47,13 +47,13 @@ def test_a_run_leaves_nothing_behind_in_its_process():
     """The same short scenario twice, with another one between, has one fingerprint."""
     scenario = Scenario(workload="registry", seed=5, time_limit_s=1.5, options={"poison": "none"})
     other = Scenario(workload="set", seed=6, time_limit_s=1.0)
-    first = simulate(scenario).results["fingerprint"]
+    first = simulate(scenario).results.fingerprint
     simulate(other)
-    assert simulate(scenario).results["fingerprint"] == first
+    assert simulate(scenario).results.fingerprint == first
 
 
 @pytest.mark.slow
 def test_another_seed_is_another_run():
     """Otherwise equal fingerprints would prove nothing."""
     runs = [Scenario(workload="registry", seed=seed, time_limit_s=1.0) for seed in (1, 2)]
-    assert len({simulate(scenario).results["fingerprint"] for scenario in runs}) == 2
+    assert len({simulate(scenario).results.fingerprint for scenario in runs}) == 2

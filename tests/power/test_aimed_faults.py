@@ -40,7 +40,7 @@ def simulated(seed, parts=None, compat="", **options):
 
 
 def broken(results):
-    lines = job_guarantees([Summary.of(results)], ["one seed"])
+    lines = job_guarantees([Summary.from_json(results)], ["one seed"])
     return [line.words for line in lines if line.mark == "✗"]
 
 
@@ -101,6 +101,8 @@ def test_only_the_aimed_power_loss_shows_entries_that_were_silently_not_synced()
         results = simulated(seed, parts, snapshot_threshold=1000)
 
         assert (spared.valid, results.valid) == (True, False)
-        marks = {line.words: line.mark for line in job_guarantees([Summary.of(results)], ["it"])}
+        marks = {
+            line.words: line.mark for line in job_guarantees([Summary.from_json(results)], ["it"])
+        }
         assert marks["synced writes survived"] != "✓"
         assert results.duration_ns < 30 * 10**9

@@ -27,7 +27,7 @@ from reprise.commands.campaign.reference.simulation import simulate
 
 def run(scenario, seed):
     finished = simulate(msgspec.structs.replace(scenario, seed=seed))
-    assert finished.results["valid"] is True, (seed, finished.results["evidence"])
+    assert finished.results.valid is True, (seed, finished.results.evidence)
     return finished
 
 
@@ -71,7 +71,7 @@ def test_a_scenario_is_valid_and_catches_its_bug(name):
     run(example(name), 0)
     planted = msgspec.structs.replace(example(name), bug=bug)
     assert any(
-        simulate(msgspec.structs.replace(planted, seed=seed)).results["valid"] is False
+        simulate(msgspec.structs.replace(planted, seed=seed)).results.valid is False
         for seed in range(10)
     )
 
@@ -147,7 +147,7 @@ def test_concurrent_registrations_halt_nothing(thorough):
     changed = 0
     for seed in seeds:
         finished = run(scenario, seed)
-        facts = finished.results["facts"]
+        facts = finished.results.facts
         changed += facts["leader_changes"] > 0
         assert facts["halts"] == 0
     assert changed >= 0.9 * len(seeds)
@@ -169,4 +169,4 @@ def test_the_snapshot_window_is_crossed_at_every_point():
     registered = sum(op.f == "register" and op.type == "ok" for op in finished.history)
     written = sum(op.f == "write" and op.type == "ok" for op in finished.history)
     assert 0.65 <= registered / (registered + written) <= 0.75
-    assert finished.results["facts"]["snapshot_hashes_compared"] > 100
+    assert finished.results.facts["snapshot_hashes_compared"] > 100

@@ -20,7 +20,7 @@ def test_every_acknowledged_write_is_there(name, bug):
     """Without the bug nothing is lost, even in a scenario made to show it."""
     results = run(name, 1)
 
-    assert results["valid"] is True, results["evidence"]
+    assert results.valid is True, results.evidence
 
 
 @pytest.mark.slow
@@ -31,9 +31,9 @@ def test_the_hazard_loses_acknowledged_writes(name, bug, thorough):
     """
     lost = 0
     for seed in range(10):
-        assert run(name, seed)["valid"] is True
-        found = run(name, seed, bug)["checkers"]["timestamp reads"]
-        lost += any(one["invariant"] == "I17" for one in found["evidence"])
+        assert run(name, seed).valid is True
+        found = run(name, seed, bug).checkers["timestamp reads"]
+        lost += any(one["invariant"] == "I17" for one in found.evidence)
 
         if lost and not thorough:
             return

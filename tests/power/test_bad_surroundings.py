@@ -19,9 +19,9 @@ def _run(workload: str, nemesis: list[str], seeds: int) -> tuple[int, dict[str, 
     for seed in range(seeds):
         scenario = Scenario(workload=workload, seed=seed, time_limit_s=6.0, nemesis=nemesis)
         results = simulate(scenario).results
-        assert results["valid"] is True, (seed, results["evidence"][:2])
-        ended += results["facts"]["error_exits"]
-        for action, times in results["facts"]["faults"].items():
+        assert results.valid is True, (seed, results.evidence[:2])
+        ended += results.facts["error_exits"]
+        for action, times in results.facts["faults"].items():
             actions[action] = actions.get(action, 0) + times
     return ended, actions
 

@@ -18,7 +18,7 @@ def test_a_seed_of_the_benchmark_is_a_whole_run():
     spec.loader.exec_module(module)
     results = module.run_benchmark(0).results
 
-    assert results["valid"] is True
-    assert results["facts"]["faults"]["cut"] == 3
-    assert results["facts"]["kills"] == 1
-    assert {"raft", "registry", "agreement", "durability"} <= set(results["checkers"])
+    assert results.valid is True
+    assert results.facts["faults"]["cut"] == 3
+    assert results.facts["kills"] == 1
+    assert {"raft", "registry", "agreement", "durability"} <= set(results.checkers)

@@ -90,5 +90,5 @@ def test_a_few_deaths_at_any_operation_lose_nothing(workload, monkeypatch):
     """One seed of each workload, of the sixty in ``test_many_seeds.py``."""
     results, deaths = crash(workload, 1, monkeypatch)
 
-    assert results["valid"] is True, results["evidence"][:2]
+    assert results.valid is True, results.evidence[:2]
     assert deaths.total() > 10

@@ -19,7 +19,7 @@ def test_rows_that_a_replica_lost_are_named(tmp_path):
     results = run_seed(
         scenario_of(bug, bug.scenario, SEED), Store(tmp_path), "20260101T000000.000Z"
     )
-    first = results["checkers"]["agreement"]["evidence"][0]
+    first = results.checkers["agreement"].evidence[0]
     [row] = first["rows"]
     assert row["key"] == "set"
     assert set(row["expected"]) - set(row["actual"])

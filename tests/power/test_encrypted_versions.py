@@ -15,7 +15,7 @@ def test_a_life_cycle_with_versions_is_valid(seed):
     """Cutovers, rotations, faults and the deletion of old versions at once."""
     results = simulate(Scenario(workload="lifecycle", seed=seed, options=VERSIONS)).results
 
-    assert results["valid"] is True, results["evidence"]
+    assert results.valid is True, results.evidence
 
 
 @pytest.mark.long("bugs")
@@ -27,7 +27,7 @@ def test_versions_in_cleartext_are_found():
         scenario = Scenario(
             workload="lifecycle", seed=seed, bug="E-1", nemesis=["kill"], options=options
         )
-        found = simulate(scenario).results["evidence"]
+        found = simulate(scenario).results.evidence
         if any("version|" in one["what"] for one in found if one.get("invariant") == "I15"):
             return
     pytest.fail("no version in cleartext was found")

@@ -55,7 +55,7 @@ def test_a_busy_cluster_is_no_livelock(size: dict[str, Any]) -> None:
     """
     results = simulate(Scenario(workload="register", nemesis=["none"], **size)).results
 
-    assert results["valid"] is True, results["evidence"]
+    assert results.valid is True, results.evidence
 
 
 def test_requests_that_wait_do_not_excuse_a_livelock_for_ever() -> None:
@@ -84,8 +84,8 @@ def test_a_livelock_is_a_finding_about_the_cluster() -> None:
 
     results = simulate(scenario).results
 
-    assert results["valid"] is False
-    assert "AppendReply from" in results["checkers"]["livelock"]["evidence"][0]["what"]
+    assert results.valid is False
+    assert "AppendReply from" in results.checkers["livelock"].evidence[0]["what"]
 
 
 @pytest.mark.slow
@@ -101,10 +101,10 @@ def test_a_named_fault_strikes_or_the_run_is_unknown() -> None:
     both = simulate(scenario).results
     short = simulate(msgspec.structs.replace(scenario, time_limit_s=0.4)).results
 
-    assert both["valid"] is True
-    assert min(both["facts"]["named_faults"].values()) > 0
-    assert short["valid"] == "unknown"
-    named = [one["what"] for one in short["checkers"]["named-faults"]["evidence"]]
+    assert both.valid is True
+    assert min(both.facts["named_faults"].values()) > 0
+    assert short.valid == "unknown"
+    named = [one["what"] for one in short.checkers["named-faults"].evidence]
     assert ["'kill'" in named[0], "'partition'" in named[1]] == [True, True]
 
 
@@ -123,7 +123,7 @@ def test_named_faults_all_strike_in_a_short_run_with_frequent_faults(seed: int) 
         options={"interval_s": 0.1},
     )
 
-    assert min(simulate(scenario).results["facts"]["named_faults"].values()) > 0
+    assert min(simulate(scenario).results.facts["named_faults"].values()) > 0
 
 
 class _Text(Query, frozen=True):
@@ -147,6 +147,6 @@ def test_a_node_that_answers_nonsense_is_invalid() -> None:
 
     results = simulate_plan(msgspec.structs.replace(plan, parts=parts), tape).results
 
-    assert results["valid"] is False
-    assert results["checkers"]["harness"]["valid"] is True
-    assert "'nonsense'" in results["checkers"]["answers"]["evidence"][0]["what"]
+    assert results.valid is False
+    assert results.checkers["harness"].valid is True
+    assert "'nonsense'" in results.checkers["answers"].evidence[0]["what"]

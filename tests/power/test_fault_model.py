@@ -21,10 +21,10 @@ def check(name: str, seed: int) -> None:
     scenario, right = fault_model(name)
     finished = simulate(msgspec.structs.replace(scenario, seed=seed))
     results = finished.results
-    assert str(results["valid"]).lower() == right, (seed, results["evidence"][:3])
-    assert results["facts"]["lost_sync_writes"] == 0
+    assert str(results.valid).lower() == right, (seed, results.evidence[:3])
+    assert results.facts["lost_sync_writes"] == 0
     if right == "unknown":
-        assert {found["invariant"] for found in results["evidence"]} == {"outside the fault model"}
+        assert {found["invariant"] for found in results.evidence} == {"outside the fault model"}
     ends = [e for e in finished.trace if type(e) is Stopped and e.cause in ("error", "halt")]
     hit = {
         fault.target for fault in finished.trace if getattr(fault, "action", "").startswith("disk-")

@@ -40,11 +40,11 @@ def test_a_group_that_only_reads_after_a_while_is_invalid(workload, groups):
         make_plan(scenario, tape), parts=Components(replica=StopsWriting)
     )
 
-    verdict = simulate_plan(plan, tape).results["checkers"]["availability"]
+    verdict = simulate_plan(plan, tape).results.checkers["availability"]
 
-    assert verdict["valid"] is False
-    assert verdict["evidence"][0]["what"].endswith("leads and answers: never again")
-    assert verdict["evidence"][0]["group"] == groups - 1
+    assert verdict.valid is False
+    assert verdict.evidence[0]["what"].endswith("leads and answers: never again")
+    assert verdict.evidence[0]["group"] == groups - 1
 
 
 def test_a_cutover_that_was_refused_is_not_waited_for():
@@ -54,8 +54,8 @@ def test_a_cutover_that_was_refused_is_not_waited_for():
     correct = Scenario(workload="lifecycle", nemesis=["membership"], options=options, **size)
     planted = msgspec.structs.replace(correct, bug="E-3")
 
-    assert simulate(correct).results["valid"] is True
-    assert simulate(planted).results["checkers"]["availability"]["valid"] is False
+    assert simulate(correct).results.valid is True
+    assert simulate(planted).results.checkers["availability"].valid is False
 
 
 def test_a_cutover_that_lost_its_place_in_the_log_is_not_waited_for():
@@ -71,7 +71,7 @@ def test_a_cutover_that_lost_its_place_in_the_log_is_not_waited_for():
     plan = make_plan(scenario_of(bug, bug.scenario, 0), tape)
     plan = msgspec.structs.replace(plan, parts=Components(replica=HadACutover))
 
-    assert simulate_plan(plan, tape).results["valid"] is True
+    assert simulate_plan(plan, tape).results.valid is True
 
 
 def test_a_seed_with_an_old_copy_of_data_keys_can_earn_a_pass():
@@ -81,4 +81,4 @@ def test_a_seed_with_an_old_copy_of_data_keys_can_earn_a_pass():
     for scenario in (fresh_attempt(usual, seed, MIXED).scenario for seed in range(3)):
         assert "stale" in {fault.f for fault in scenario.faults}
         results = simulate(scenario).results
-        assert results["valid"] is True, results["evidence"]
+        assert results.valid is True, results.evidence

@@ -23,8 +23,8 @@ def test_a_life_cycle_is_valid(seed):
     """Both cutovers happen, keys are rotated, and no checker finds anything."""
     results = simulate(Scenario(workload="lifecycle", seed=seed, time_limit_s=6)).results
 
-    assert results["valid"] is True, results["evidence"]
-    assert results["facts"]["epochs_begun"] > 0
+    assert results.valid is True, results.evidence
+    assert results.facts["epochs_begun"] > 0
 
 
 def content(disk, path=""):
@@ -76,7 +76,7 @@ def finished_run(tmp_path, keys=NodeKeys):
     store_finished(finished, folder)
     write_report(folder)
     disks = [(f"disk {number}", content(disk)) for number, disk in enumerate(nodes, start=1)]
-    return finished.results["valid"], late_values(finished.history), files_of(folder.path) + disks
+    return finished.results.valid, late_values(finished.history), files_of(folder.path) + disks
 
 
 @pytest.mark.slow
@@ -112,6 +112,6 @@ def test_a_member_that_is_lost_for_ever_excuses_refused_cutovers():
     )
     results = simulate(scenario).results
 
-    assert results["valid"] == "unknown"
-    assert results["checkers"]["data keys"]["valid"] == "unknown"
-    assert results["facts"]["storage_cutovers"] == 0
+    assert results.valid == "unknown"
+    assert results.checkers["data keys"].valid == "unknown"
+    assert results.facts["storage_cutovers"] == 0

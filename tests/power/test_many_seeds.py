@@ -90,11 +90,11 @@ def test_deaths_at_any_operation_lose_nothing(workload, monkeypatch):
     passed = 0
     for seed in range(60):
         results, died = crash(workload, seed, monkeypatch)
-        assert results["valid"] is not False, (seed, results["evidence"][:2])
-        passed += results["valid"] is True
+        assert results.valid is not False, (seed, results.evidence[:2])
+        passed += results.valid is True
         deaths += died
-        facts["installs"] += results["facts"]["installs"]
-        facts["snapshots"] += results["facts"]["snapshots"]
+        facts["installs"] += results.facts["installs"]
+        facts["snapshots"] += results.facts["snapshots"]
 
     assert passed > 40
     assert set(deaths) == {

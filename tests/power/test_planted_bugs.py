@@ -53,7 +53,7 @@ def first_failure(bug="", compat=""):
     for seed in SEEDS:
         scenario = Scenario(workload="registry", seed=seed, bug=bug, compat=compat)
         results = simulate(scenario).results
-        if results["valid"] is False:
+        if results.valid is False:
             return seed, results
     raise AssertionError(f"{bug or compat} was not found in {len(SEEDS)} seeds")
 
@@ -61,7 +61,7 @@ def first_failure(bug="", compat=""):
 def complete_findings(results, invariants):
     return [
         finding
-        for finding in results["evidence"]
+        for finding in results.evidence
         if finding["invariant"] in invariants and all(name in finding for name in NAMED)
     ]
 
@@ -93,7 +93,7 @@ def test_bugs_are_found_and_named(bug):
 def test_bugs_without_a_row_are_found(bug):
     """Within twenty seeds; the evidence names the entry."""
     _, results = first_failure(bug)
-    findings = [one for one in results["evidence"] if one["invariant"] in ABOUT_NO_ROW[bug]]
+    findings = [one for one in results.evidence if one["invariant"] in ABOUT_NO_ROW[bug]]
     assert findings
     assert all(finding["index"] and "crash_point" in finding for finding in findings)
 
@@ -119,7 +119,7 @@ def test_the_original_behaviour_ends_in_a_restart_loop():
     assert any(
         finding["invariant"] == "L4"
         for scenario in scenarios
-        for finding in simulate(scenario).results["evidence"]
+        for finding in simulate(scenario).results.evidence
     )
 
 
@@ -161,7 +161,7 @@ def test_a_run_with_a_bug_is_the_clean_run_until_the_bug_matters(bug):
     differing = [(before, after) for before, after in pairs if before != after]
     if not differing:
         assert bug in UNSEEN
-        assert planted.results["fingerprint"] == clean(seed).results["fingerprint"]
+        assert planted.results.fingerprint == clean(seed).results.fingerprint
         return
     (_, first) = differing[0]
     assert type(first) in (Applied, FalseClaim)

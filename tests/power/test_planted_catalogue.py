@@ -113,7 +113,7 @@ def check_found(bug_id):
 def check_finding(found, scenario):
     assert found.what
     clean = simulate(msgspec.structs.replace(scenario, bug="")).results
-    assert clean["valid"] is not False, clean["evidence"][:1]
+    assert clean.valid is not False, clean.evidence[:1]
 
 
 @pytest.mark.slow

@@ -54,10 +54,10 @@ def names_found(bug, workload, seed, checker, **scenario):
     violation.
     """
     results = simulate(Scenario(workload=workload, seed=seed, bug=bug, **scenario)).results
-    if results["checkers"][checker]["valid"] is not False:
+    if results.checkers[checker].valid is not False:
         return set()
-    assert results["valid"] is False
-    return {one["invariant"] for one in results["checkers"][checker]["evidence"]}
+    assert results.valid is False
+    return {one["invariant"] for one in results.checkers[checker].evidence}
 
 
 def test_every_bug_of_the_store_is_placed():
@@ -107,4 +107,4 @@ def test_the_same_seeds_are_valid_without_a_mistake(workload, thorough):
     scenarios = [row[4] for row in FOUND if row[1] == workload]
     for seed, scenario in enumerate(scenarios * 2 if thorough else scenarios[-1:]):
         found = simulate(Scenario(workload=workload, seed=seed, **scenario)).results
-        assert found["valid"] is True, found["evidence"][:1]
+        assert found.valid is True, found.evidence[:1]

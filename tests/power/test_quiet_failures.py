@@ -67,15 +67,15 @@ def test_a_registry_that_is_dead_in_the_end_is_invalid(seed: int) -> None:
     """Its nodes still show their rows when asked, and that is no recovery."""
     results = verdict_of("registry", seed, Dead, options={"poison": "none"})
 
-    assert results["valid"] is False
-    assert results["checkers"]["availability"]["valid"] is False
+    assert results.valid is False
+    assert results.checkers["availability"].valid is False
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("workload", ["register", "set"])
 def test_other_workloads_do_not_pass_on_a_dead_cluster(workload: str) -> None:
     """No operation succeeds any more: no pass."""
-    assert verdict_of(workload, 1, Dead)["valid"] is not True
+    assert verdict_of(workload, 1, Dead).valid is not True
 
 
 @pytest.mark.slow
@@ -88,5 +88,5 @@ def test_a_node_that_refuses_a_single_start_is_invalid(workload: str) -> None:
     results = verdict_of(workload, 5, failing_once(Counter(), victims), options=options)
 
     assert len(victims) == 1
-    assert results["valid"] is False
-    assert [found["node"] for found in results["checkers"]["errors"]["evidence"]] == victims
+    assert results.valid is False
+    assert [found["node"] for found in results.checkers["errors"].evidence] == victims

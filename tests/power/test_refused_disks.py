@@ -38,7 +38,9 @@ def simulated(journal, seed=0, nodes=3, **options):
 
 
 def crosses(results):
-    return [one.words for one in job_guarantees([Summary.of(results)], ["it"]) if one.mark == "✗"]
+    return [
+        one.words for one in job_guarantees([Summary.from_json(results)], ["it"]) if one.mark == "✗"
+    ]
 
 
 class ForgetsOldSegments(Journal):

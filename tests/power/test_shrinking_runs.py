@@ -65,7 +65,7 @@ def stopping_at(number: int) -> Callable[[int, str], None]:
 
 
 def recorded(scenario: Scenario, store: Path) -> Path:
-    return Path(run_seed(scenario, Store(store), "begun")["run"])
+    return Path(run_seed(scenario, Store(store), "begun").run)
 
 
 def shrunk(run: Path, progress: Callable[[int, str], None] = quietly) -> dict[str, Any]:
@@ -107,7 +107,7 @@ def test_a_lost_update_needs_three_transactions(whole: Path) -> None:
     assert (about.replays, about.identical) == (100, 100)
     assert about.cause == cause
     assert cause in causes_of(simulate(scenario).results)
-    assert simulate(msgspec.structs.replace(scenario, bug="")).results["valid"] is True
+    assert simulate(msgspec.structs.replace(scenario, bug="")).results.valid is True
 
 
 @pytest.mark.long("variants")
@@ -135,7 +135,7 @@ def test_shrinking_leaves_a_run_that_replays_and_a_page(whole: Path) -> None:
 
     assert main(["replay", str(folder.run.path)]) == 0
     assert main(["replay", str(folder.passing)]) == 0
-    assert open_run(folder.passing).read_results()["valid"] is not False
+    assert open_run(folder.passing).read_results().valid is not False
     assert sibling is not None
     assert f"Without {sibling.left_out} there is no violation" in page
     assert "became leader of term" in page
@@ -210,7 +210,7 @@ def test_closing_operations_earn_a_pass_after_any_listed_ones(workload: str, kep
 
     results = simulate(msgspec.structs.replace(small, options=options)).results
 
-    assert results["valid"] is True, results["evidence"]
+    assert results.valid is True, results.evidence
 
 
 @pytest.mark.parametrize("writer", COLLIDING)

@@ -24,7 +24,7 @@ def test_clients_use_both_groups(workload: str) -> None:
     scenario = Scenario(workload=workload, seed=1, groups=2, time_limit_s=3.0)
     done = simulate(scenario)
 
-    assert done.results["valid"] is True, done.results["evidence"][:2]
+    assert done.results.valid is True, done.results.evidence[:2]
     logs = committed_logs(done.trace)
     assert sorted(logs) == [0, 1]
     for log in logs.values():
@@ -45,8 +45,8 @@ def test_members_join_and_leave_both_groups() -> None:
     )
     done = simulate(scenario)
 
-    assert done.results["valid"] is True, done.results["evidence"][:2]
-    assert done.results["facts"]["joins_by_snapshot"] >= 2
+    assert done.results.valid is True, done.results.evidence[:2]
+    assert done.results.facts["joins_by_snapshot"] >= 2
 
 
 @pytest.mark.slow
@@ -60,8 +60,8 @@ def test_a_halt_in_one_group_spares_the_other(workload: str, poison: str) -> Non
     scenario = Scenario(workload=workload, seed=5, groups=2, time_limit_s=3.0, options=options)
     done = simulate(scenario)
 
-    assert done.results["valid"] is True, done.results["evidence"][:2]
-    assert done.results["facts"]["halted_exits"] >= 5
+    assert done.results.valid is True, done.results.evidence[:2]
+    assert done.results.facts["halted_exits"] >= 5
     assert {event.group for event in done.trace if type(event) is Halted} == {0}
     assert done.history[-1].f == "write-beside"
     assert done.history[-1].type == "ok"
@@ -74,6 +74,6 @@ def test_a_finding_names_its_group() -> None:
     assert bug.scenario is not None
     results = simulate(scenario_of(bug, bug.scenario, 0)).results
 
-    found = results["checkers"]["data keys"]["evidence"][0]
+    found = results.checkers["data keys"].evidence[0]
     assert found["group"] == 1
     assert found["what"].startswith("group 1: ")

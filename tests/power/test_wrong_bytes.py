@@ -19,8 +19,8 @@ def test_a_node_refuses_a_disk_that_returns_too_little_and_starts_later() -> Non
 
     results = simulate(scenario).results
 
-    assert results["valid"] is True
-    assert results["facts"]["errors_forced"] > 0
+    assert results.valid is True
+    assert results.facts["errors_forced"] > 0
 
 
 @pytest.mark.slow
@@ -37,6 +37,6 @@ def test_a_misdirected_write_is_found_at_the_next_start() -> None:
 
     results = simulate(Scenario(workload="set", time_limit_s=6.0, faults=faults)).results
 
-    assert results["valid"] is True
-    assert results["facts"]["faults"]["disk-misdirect"] == 1
-    assert results["facts"]["errors_forced"] > 0
+    assert results.valid is True
+    assert results.facts["faults"]["disk-misdirect"] == 1
+    assert results.facts["errors_forced"] > 0

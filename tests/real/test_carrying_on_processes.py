@@ -55,8 +55,7 @@ def test_a_failure_is_reproduced_on_processes_and_again_in_simulation(
     found = run_seed(FAILING, Store(tmp_path), "20260101T000000.000Z")
 
     assert (
-        main(["replay", found["run"], "--world", "local", "--store", store, "--json", "--quiet"])
-        == 0
+        main(["replay", found.run, "--world", "local", "--store", store, "--json", "--quiet"]) == 0
     )
     there = json.loads(capsys.readouterr().out.splitlines()[-1])
     assert (there["again"], there["world"]) == (True, "local")

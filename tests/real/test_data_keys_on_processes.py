@@ -39,7 +39,7 @@ def test_a_life_cycle_on_processes_leaves_no_secret(tmp_path):
     files = files_of(folder.path)
     late = late_values(finished.history)
 
-    assert finished.results["valid"] is True, finished.results["evidence"]
+    assert finished.results.valid is True, finished.results.evidence
     assert len(files) > 10
     assert late
     assert readable(files, [*late, *KEYS]) == []

@@ -133,9 +133,9 @@ def test_a_missing_fsync_is_found_in_containers(tmp_path: Path, require: Any) ->
 
     results = run_scenario(scenario, tmp_path, "docker", time_limit_s=60.0)[0].results
 
-    assert results["valid"] is False
-    assert {found["invariant"] for found in results["evidence"]} == {"I12"}
-    assert "not fsynced" in results["evidence"][0]["missing"]
-    found = results["checkers"]["durability"]["evidence"]
+    assert results.valid is False
+    assert {found["invariant"] for found in results.evidence} == {"I12"}
+    assert "not fsynced" in results.evidence[0]["missing"]
+    found = results.checkers["durability"].evidence
     by_ledger = {one["crash_point"]: one for one in found if "record" in one["what"]}
     assert "g0/store/db-wal: bytes" in by_ledger["reg.after_set"]["missing"]

@@ -89,7 +89,7 @@ def test_a_stale_disk_is_refused_in_containers(tmp_path):
     """
     scenario, right = fault_model("stale-disk-is-refused")
     finished, _ = run_scenario(scenario, tmp_path, "docker", time_limit_s=TIME_LIMIT_S)
-    assert str(finished.results["valid"]).lower() == right, finished.results["evidence"]
+    assert str(finished.results.valid).lower() == right, finished.results.evidence
 
 
 def test_the_disk_of_a_container_holds_what_its_ledger_says(tmp_path, require):

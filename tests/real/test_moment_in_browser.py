@@ -10,6 +10,7 @@ from log_traces import appended, kill_and_replay, started
 from system_runs import MS, stored_run, write_logs
 
 from reprise.harness.history.operation import Operation
+from reprise.harness.run_result import RunResult
 from reprise.reports.loading import read_run
 from reprise.reports.page import render
 
@@ -35,7 +36,7 @@ def report(tmp_path_factory: pytest.TempPathFactory) -> Path:
     verdict = {"valid": False, "evidence": [found]}
     data = msgspec.structs.replace(
         read_run(run),
-        results={**verdict, "checkers": {"registry": verdict}},
+        results=RunResult.from_json({**verdict, "checkers": {"registry": verdict}}),
         history=history,
         trace=sorted([*kill_and_replay(), *busy], key=lambda event: event.at_ns),
     )

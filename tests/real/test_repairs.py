@@ -9,6 +9,7 @@ import pytest
 
 import reprise
 from reprise.commands.cli.output import print_summary
+from reprise.harness.run_result import Summary
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
@@ -204,7 +205,7 @@ def outlives_an_outage(tmp_path, delay_s, last_words):
 def test_a_pass_shows_the_message_of_each_allowed_exit(tmp_path, capsys):
     """The worker takes half a second to sign off."""
     result = outlives_an_outage(tmp_path, 0.5, "stopped with 17 jobs left")
-    print_summary(result.data)
+    print_summary(Summary.of_run(result.run_result))
 
     assert result.valid is True
     assert "1 of worker: stopped with N jobs left" in capsys.readouterr().out

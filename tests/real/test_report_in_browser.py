@@ -16,6 +16,7 @@ from synthetic_runs import synthetic_run
 
 from reprise.cluster.trace import Fault, Started, Stopped
 from reprise.harness.history.operation import Operation
+from reprise.harness.run_result import RunResult
 from reprise.reports.columns import rows
 from reprise.reports.index_page import IndexRow, render_index
 from reprise.reports.page import ReportData, render
@@ -80,7 +81,9 @@ def test_commands_work_in_every_folder(browser: Browser, tmp_path: Path) -> None
     """
     data = synthetic_run(False)
     command = "./reprise replay /old/store/registry/20261224T111651.239Z"
-    data = msgspec.structs.replace(data, results={**data.results, "command": command})
+    data = msgspec.structs.replace(
+        data, results=RunResult.from_json({**data.results.as_json(), "command": command})
+    )
     file = tmp_path / "my store" / "registry" / "20261224T111651.239Z" / "report.html"
     file.parent.mkdir(parents=True)
     file.write_text(render(data), encoding="utf-8")
@@ -106,7 +109,7 @@ def test_nothing_of_a_failure_is_cut_off(opened: Callable[..., Page], width: int
 def test_the_picture_of_crashes_is_readable_on_a_phone(opened: Callable[..., Page]) -> None:
     """No heading reaches into the next, and the shaded row ends with the verdict's count."""
     by_point = {"none": {"kills": 9, "kills_before_snapshot": 7}}
-    results = {"valid": True, "facts": {"crashes_by_point": by_point}}
+    results = RunResult(valid=True, facts={"crashes_by_point": by_point})
     page = opened(render(ReportData(results=results)), width=390)
 
     assert page.evaluate(
@@ -327,7 +330,7 @@ def test_large_history_draws(opened: Callable[..., Page]) -> None:
         for number in range(100_000)
         for end in (0, 1)
     ]
-    page = opened(render(ReportData(results={"valid": True}, history=history)))
+    page = opened(render(ReportData(results=RunResult.from_json({"valid": True}), history=history)))
     counts = page.evaluate("REPRISE")
 
     assert page.problems == []

@@ -18,6 +18,7 @@ from synthetic_runs import synthetic_run
 from reprise.harness.records.night_folder import open_night
 from reprise.harness.records.night_plan import NightPlan, Step
 from reprise.harness.records.night_progress import Done, Outcome, RunLine
+from reprise.harness.run_result import RunResult
 from reprise.harness.store import Store
 from reprise.reports.night_page import write_pages
 from reprise.reports.site.server import make_server
@@ -34,12 +35,16 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
     store = Store(root)
     for start, valid in (("20260101T000000.000Z", True), ("20260102T000000.000Z", False)):
         data = synthetic_run(valid, operations=200)
-        checkers = data.results["checkers"]
+        checkers = data.results.checkers
         if valid is False:
-            checkers["registry"]["evidence"][0]["what"] = HOSTILE
+            checkers["registry"].evidence[0]["what"] = HOSTILE
         folder = store.create("crash-replay", start)
         folder.write_scenario(data.scenario)
-        folder.write_results({**data.results, "facts": {**data.results["facts"], HOSTILE: 1}})
+        folder.write_results(
+            RunResult.from_json(
+                {**data.results.as_json(), "facts": {**data.results.facts, HOSTILE: 1}}
+            )
+        )
         folder.write_trace(data.trace)
         folder.history.write_text(
             "".join(

@@ -29,8 +29,8 @@ def test_transactions_and_sessions_survive_kills_of_processes(tmp_path, workload
     )
     folder = Store(tmp_path).create(workload, "20260101T000000.000Z")
     results = execute(scenario, folder).results
-    assert results["valid"] is True, results["evidence"]
-    assert results["facts"][fact] > 0
+    assert results.valid is True, results.evidence
+    assert results.facts[fact] > 0
 
 
 @pytest.mark.long("variants")

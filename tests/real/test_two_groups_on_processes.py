@@ -31,6 +31,6 @@ def test_nodes_serve_a_group_beside_one_that_halted(tmp_path: Path) -> None:
     )
     finished = execute(scenario, folder)
 
-    assert finished.results["valid"] is True, finished.results["evidence"]
-    assert finished.results["facts"]["halted_exits"] == 3
+    assert finished.results.valid is True, finished.results.evidence
+    assert finished.results.facts["halted_exits"] == 3
     assert (finished.history[-1].f, finished.history[-1].type) == ("write-beside", "ok")

@@ -40,8 +40,8 @@ def run_example(name: str, store: Path, world: str = "local", mode: str = "data"
         stimuli=stimuli,
         time_limit_s=TIME_LIMIT_S if ends else slower * scenario.time_limit_s,
     )
-    assert finished.results["valid"] is True, finished.results["evidence"]
-    assert finished.results["world"] == world
+    assert finished.results.valid is True, finished.results.evidence
+    assert finished.results.world == world
     assert_operations(folder.path)
     return finished
 
@@ -51,5 +51,5 @@ def run_replay_variant(variant, store: Path) -> None:
     a registration.
     """
     finished, _ = run_scenario(equal_epoch_replay(*variant), store, time_limit_s=TIME_LIMIT_S)
-    assert finished.results["valid"] is True, finished.results["evidence"]
-    assert finished.results["facts"]["replayed_registrations"] >= 1
+    assert finished.results.valid is True, finished.results.evidence
+    assert finished.results.facts["replayed_registrations"] >= 1

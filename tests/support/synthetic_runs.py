@@ -25,6 +25,7 @@ from reprise.cluster.trace import (
     Stopped,
 )
 from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.run_result import RunResult
 from reprise.reports.page import ReportData
 
 NODES = ("n1", "n2", "n3", "n4", "n5")
@@ -61,7 +62,12 @@ def synthetic_run(valid: Any, *, operations: int = 1_700) -> ReportData:
     """
     trace = _trace(halting=valid is False, crashing=valid != "unknown")
     history = _history(operations)
-    return ReportData(results=_results(valid), history=history, trace=trace, scenario=SCENARIO)
+    return ReportData(
+        results=RunResult.from_json(_results(valid)),
+        history=history,
+        trace=trace,
+        scenario=SCENARIO,
+    )
 
 
 def _history(operations: int) -> list[Operation]:

@@ -16,6 +16,7 @@ from reprise.harness.checkers.checker import Run
 from reprise.harness.checkers.objects.set_full import SetFull
 from reprise.harness.checkers.run.circumstances import WithCircumstances
 from reprise.harness.history.operation import Operation
+from reprise.harness.run_result import RunResult
 from reprise.harness.store import RunFolder
 
 MS = 1_000_000
@@ -66,7 +67,7 @@ def stored_run(
     folder.history.write_bytes(msgspec.json.Encoder().encode_lines(history))
     folder.write_trace(trace)
     about = {"system": "mine", "world": world, "nodes": NODES, "checkers": {"set": verdict}}
-    folder.write_results({**verdict, **about})
+    folder.write_results(RunResult.from_json({**verdict, **about}))
     return folder
 
 

@@ -26,7 +26,7 @@ from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.subjects.single_run import prepare, run_seed
 from reprise.harness.errors import RunStuck, UserMistake
 from reprise.harness.records.failure_cause import Cause, causes_of, fails_for
-from reprise.harness.run_result import Summary
+from reprise.harness.run_result import Reproduction, Summary
 from reprise.harness.scenario import Known, Scenario, load_scenario
 from reprise.harness.store import RunFolder, Store, open_run
 
@@ -80,7 +80,7 @@ def reproduce_failure(
     start_time: str,
     say: Say,
     reach: SshAccess | None = None,
-) -> Summary:
+) -> Reproduction:
     """Run `failure` once in the world of its scenario, store the run and return its summary. Raises
     RunFailed, UserMistake.
 
@@ -98,7 +98,7 @@ def search_reproduction(
     seeds: int | None,
     budget_s: float | None,
     progress: Callable[[int], None],
-) -> Summary:
+) -> Reproduction:
     """Simulate `failure` with one seed after the other until a run fails alike, and store that run.
 
     Ends after `seeds` runs or `budget_s` seconds; only the first run is never cut off. Returns the
@@ -134,14 +134,15 @@ def _fails_alike(failure: FailureToReproduce, seed: int, interrupt: Callable[[],
     return fails_for(failure.cause, finished.results, finished.history)
 
 
-def _compared(failure: FailureToReproduce, summary: Summary) -> Summary:
+def _compared(failure: FailureToReproduce, summary: Summary) -> Reproduction:
     """Return the `summary` of a run with its comparison to the first run."""
     folder = open_run(Path(summary.run))
     history = folder.read_history().operations
-    return summary.replace(
+    return Reproduction.of_run(
+        summary,
         again=fails_for(failure.cause, summary, history),
-        cause=msgspec.to_builtins(failure.cause),
-        causes_there=msgspec.to_builtins(causes_of(summary)),
+        cause=failure.cause,
+        causes_there=causes_of(summary),
         likeness=round(similarity_of(failure.events, main_events(history, folder.read_trace())), 3),
         carried_from=failure.run,
     )

@@ -35,13 +35,13 @@ from reprise.cluster.worlds.tape import Tape
 from reprise.commands.campaign.reference.plan import make_plan
 from reprise.commands.campaign.reference.simulation import simulate_plan
 from reprise.commands.campaign.run.outcome import Finished
+from reprise.harness.checkers.checker_result import CheckerResult
 from reprise.harness.checkers.reference.raft.committed_log import (
     GroupLog,
     committed_logs,
     kv_requests,
 )
 from reprise.harness.checkers.reference.run_keys import revealed
-from reprise.harness.run_result import CheckerResult
 
 ROWS_MAX: Final = 20
 """Rows that a finding shows; ``rows_differing`` counts all."""

@@ -93,7 +93,6 @@ class _RealNodesTestbed(Testbed[Finished]):
     def check_history(self) -> Finished:
         world = self._world
         self.journal.facts |= world.facts()
-        slowed: dict[str, Any] = {"slowdown": world.slowdown} if world.slowdown > 1 else {}
         return judge_run(
             plan=self._plan,
             journal=self.journal,
@@ -108,5 +107,5 @@ class _RealNodesTestbed(Testbed[Finished]):
             unmet_faults=world.unmet_faults,
             fingerprint="",
             duration_ns=world.now_ns(),
-            **slowed,
+            slowdown=world.slowdown,
         )

@@ -38,7 +38,6 @@ from reprise.harness.run_result import RunResult
 from reprise.harness.scenario import Scenario, dump_scenario
 from reprise.harness.store import RunFolder
 from reprise.harness.verdict import Annotate, Explain, judge, results
-from reprise.harness.version import FORMAT
 
 __all__ = ["Finished", "environment", "final_state", "judge_run", "store_run", "store_stacks"]
 
@@ -65,10 +64,6 @@ class Finished(msgspec.Struct, frozen=True, kw_only=True):
     stacks: Sequence[CrashStack] | None = None
     """Those at its armed crashes, if they were taken."""
     places: CodePlaces | None = None
-
-    def __post_init__(self) -> None:
-        """Accept `results` as a plain dict too."""
-        msgspec.structs.force_setattr(self, "results", RunResult.of(self.results))
 
 
 def judge_run(
@@ -119,13 +114,12 @@ def judge_run(
         scenario=_for_replays(scenario, judgement.valid),
         results=results(
             judgement,
-            format=FORMAT,
             name=plan.test.name,
             workload=scenario.workload,
             world=scenario.world,
             seed=scenario.seed,
             nodes=list(plan.test.nodes),
-            **({"groups": scenario.groups} if scenario.groups > 1 else {}),
+            groups=scenario.groups,
             plan=plan.drawn,
             bug=scenario.bug,
             compat=scenario.compat,

@@ -62,7 +62,7 @@ def store_finished(
     if commit.id:
         results = results.replace(commit=msgspec.to_builtins(commit))
     store_run(msgspec.structs.replace(finished, results=results), folder)
-    summary = Summary.of(results).replace(run=str(folder.path), report=str(folder.report))
+    summary = Summary.of_run(results, run=str(folder.path), report=str(folder.report))
     if summary.accepted:
         summary = summary.replace(accepted=[one | {"run": summary.run} for one in summary.accepted])
     return with_cpu_parts(summary, [finished.cpu_parts])

@@ -22,7 +22,6 @@ from reprise.harness.run_result import Summary
 from reprise.harness.scenario import Scenario
 from reprise.harness.store import RunFolder
 from reprise.harness.verdict import judge, results
-from reprise.harness.version import FORMAT
 
 
 def store_unfinished(
@@ -50,7 +49,6 @@ def without_verdict(
     facts = {"harness_errors": 1} if error else {}
     found = results(
         judge(checkers, run, stimuli={}, harness_facts=facts, harness_error=error),
-        format=FORMAT,
         name=folder.test_name,
         workload=scenario.workload,
         world=scenario.world,
@@ -58,7 +56,7 @@ def without_verdict(
         nodes=list(nodes),
         fingerprint="",
         duration_ns=0,
-        **({"system": system} if system else {}),
+        system=system,
     )
     used = Used(deployment=deployment_in(kind), secrets=secrets)
     return Finished(scenario=scenario, results=found, history=[], trace=[], draws={}, used=used)

@@ -20,6 +20,7 @@ from reprise.commands.campaign.judge.run_record import (
 from reprise.commands.campaign.search.attempt import Attempt
 from reprise.commands.campaign.search.joint_workloads import is_excused
 from reprise.commands.campaign.systems.lives.life import Life
+from reprise.harness.checkers.checker_result import CheckerResult
 from reprise.harness.checkers.finding_order import summary
 from reprise.harness.records.coverage import Cell
 from reprise.harness.run_result import RunResult
@@ -31,7 +32,7 @@ class AttemptResult(msgspec.Struct, frozen=True):
     attempt: Attempt
     record: RunRecord
     cells: list[Cell]
-    checkers: dict[str, Any] = {}
+    checkers: dict[str, CheckerResult] = {}
     took_s: float = 0.0
     archive: bytes = b""
     """The files of a run that is on its way from another machine."""

@@ -9,7 +9,7 @@ from __future__ import annotations
 import os
 import time
 from collections import Counter
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from functools import partial
 from math import inf
@@ -33,6 +33,7 @@ from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.subjects.interface import Subject
 from reprise.commands.campaign.subjects.searching import Searching
 from reprise.commands.campaign.subjects.single_run import run_seed
+from reprise.harness.checkers.checker_result import CheckerResult
 from reprise.harness.errors import HarnessError, RunFailed
 from reprise.harness.records.coverage_files import Coverage, coverage_file, page_file
 from reprise.harness.run_result import Summary
@@ -208,7 +209,7 @@ def _summary(
     searching: Searching, scenario: Scenario, found: Search, mode: SearchMode, folder: RunFolder
 ) -> Summary:
     """Return the results of the run in `folder`, with the verdict and the runs of the search."""
-    summary = Summary.of(folder.read_results())
+    summary = Summary.of_run(folder.read_results())
     if scenario.simulated:
         summary = _of_all_seeds(summary, found, folder)
     summary = summary.replace(
@@ -249,7 +250,7 @@ def _summary(
 
 def _of_all_seeds(shown: Summary, found: Search, folder: RunFolder) -> Summary:
     """Return the facts and the coverage of all seeds in place of the details of one run."""
-    summary = Summary.of({name: shown[name] for name in _SHOWN if name in shown}).replace(
+    summary = _part_of(shown, _SHOWN).replace(
         cells=dict(Counter(str(cell[0]) for cell in found.cells)),
         checked_twice=sum(record.checked for record in found.records) + found.confirmed,
         facts=found.facts,
@@ -309,7 +310,7 @@ def _passed_workloads(found: Search) -> set[str]:
     return {name for one in found.passed for name in workloads_in(one)}
 
 
-def _checkers(found: Search) -> dict[str, Any]:
+def _checkers(found: Search) -> dict[str, CheckerResult]:
     """Return the checkers of all workloads that have passed."""
     runs = found.passed.values()
     return {name: checker for run in runs for name, checker in run.items()}
@@ -317,11 +318,17 @@ def _checkers(found: Search) -> dict[str, Any]:
 
 def _store_totals(summary: Summary, found: Search, folder: RunFolder) -> None:
     """Add the verdict and the totals of a search to the run that it shows."""
-    totals = {name: summary[name] for name in _OF_ALL_SEEDS if name in summary}
-    totals |= {"facts": found.facts, "seeds_with": found.seeds_with}
+    totals = _part_of(summary, _OF_ALL_SEEDS).replace(
+        facts=found.facts, seeds_with=found.seeds_with
+    )
     folder.write_results(folder.read_results().replace(search=totals))
     if summary.coverage:
         write_coverage(folder, found)
+
+
+def _part_of(summary: Summary, fields: Sequence[str]) -> Summary:
+    """Return the summary that has only these `fields`."""
+    return Summary(**{name: getattr(summary, name) for name in fields})
 
 
 def write_coverage(folder: RunFolder, found: Search) -> None:

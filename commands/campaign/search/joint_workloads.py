@@ -11,11 +11,12 @@ that fails is a failure of the search, unless its history shows the shared data.
 from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
-from typing import Any, Final
+from typing import Final
 
 from reprise.cluster.systems.catalogue import is_known_program
 from reprise.commands.campaign.seeds.seed_plan import in_turns, turn_of
 from reprise.harness.checkers.checker import Valid
+from reprise.harness.checkers.checker_result import CheckerResult
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.run.shared_data import DISTURBED, READ_BY_OTHERS
 from reprise.harness.checkers.run.stats import NEVER_SUCCEEDED
@@ -60,7 +61,9 @@ class WorkloadTurns:
         """The workloads that take turns, without a joint run that still needs its trial."""
         return [workload for workload in self._workloads if workload != self.untried]
 
-    def learn(self, valid: Valid, checkers: Mapping[str, Any], next_number: int) -> Sequence[str]:
+    def learn(
+        self, valid: Valid, checkers: Mapping[str, CheckerResult], next_number: int
+    ) -> Sequence[str]:
         """Take the result of a trial, and return the workloads that run alone from now on."""
         joint, self.untried = self.untried, ""
         if valid is True:
@@ -92,11 +95,11 @@ def is_excused(results: RunResult) -> bool:
     return bool(disturbed) and named <= disturbed and losing <= read_by_others
 
 
-def _findings(checkers: Mapping[str, Any]) -> list[Finding]:
-    return [Finding.of(found) for one in checkers.values() for found in one["evidence"]]
+def _findings(checkers: Mapping[str, CheckerResult]) -> list[Finding]:
+    return [Finding.of(found) for checker in checkers.values() for found in checker.evidence]
 
 
-def _failed(checkers: Mapping[str, Any]) -> set[str]:
+def _failed(checkers: Mapping[str, CheckerResult]) -> set[str]:
     """Return the workloads that a finding names, and those with an operation that never worked.
 
     A finding about the whole run names ``""``.

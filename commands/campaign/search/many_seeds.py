@@ -32,6 +32,7 @@ from reprise.commands.campaign.search.runner import Runner
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.systems.testbed import OF_REAL_RUNS
 from reprise.harness.checkers.checker import Valid
+from reprise.harness.checkers.checker_result import CheckerResult
 from reprise.harness.records.cause_groups import Group
 from reprise.harness.records.cluster_states import StateCounts
 from reprise.harness.records.coverage import Cell
@@ -79,7 +80,7 @@ class Search(msgspec.Struct, frozen=True, kw_only=True):
     accepted: list[Group] = []
     cells: dict[Cell, int]
     """Cell -> number of runs that covered it."""
-    passed: dict[str, dict[str, Any]] = {}
+    passed: dict[str, dict[str, CheckerResult]] = {}
     """See `Planner.passed`."""
     valid_example: tuple[RunRecord, Attempt] | None = None
     confirmed: bool = False

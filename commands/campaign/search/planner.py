@@ -30,6 +30,7 @@ from reprise.commands.campaign.seeds.seed_plan import Place, plan_trial
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.subjects.interface import Subject
 from reprise.commands.campaign.subjects.searching import Searching
+from reprise.harness.checkers.checker_result import CheckerResult
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.run.episode_facts import ENTRIES_BEGUN
 from reprise.harness.records.coverage import Cell
@@ -126,7 +127,7 @@ class Planner:
         self._number = max([len(earlier), *(record.seed - scenario.seed + 1 for record in earlier)])
         self.runs_by_cell = Counter(cell for record in earlier for cell in record.opened)
         """How many seeds have reached each cell. Of earlier attempts only the first is known."""
-        self.passed: dict[str, dict[str, Any]] = {}
+        self.passed: dict[str, dict[str, CheckerResult]] = {}
         """Workload -> the checkers' verdicts on its newest run that passed."""
         self._turns = WorkloadTurns(mode.workloads, scenario.system)
         self._workloads: dict[int, str] = {}
@@ -284,8 +285,8 @@ class Planner:
         else:
             found = [
                 Finding.of(fields)
-                for each in result.checkers.values()
-                for fields in each.get("evidence", ())
+                for checker in result.checkers.values()
+                for fields in checker.evidence
             ]
             # Where an exit is a finding itself, the run has not waited in the first place.
             lasting = [

@@ -14,7 +14,7 @@ from reprise.commands.campaign.shrink.recorded_schedule import are_timed, moment
 from reprise.commands.campaign.shrink.smaller_scenarios import RATE_MIN_HZ, trimmed
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.run.circumstances import UNSYNCED
-from reprise.harness.checkers.run.struck_faults import STRUCK, StruckFault
+from reprise.harness.checkers.run.struck_faults import StruckFault
 from reprise.harness.generator import SECOND_NS
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.records.stuck_nodes import waits_in
@@ -41,7 +41,7 @@ def blamed_s(
     for wait in waits_in(found):
         if wait.is_stuck and wait.power_lost_ns is not None:
             return wait.power_lost_ns / SECOND_NS
-    struck = msgspec.convert(results.get(STRUCK) or [], prepared(list[StruckFault]))
+    struck = msgspec.convert(results.faults_struck or [], prepared(list[StruckFault]))
     struck = [one for one in struck if one.at_ns < end_s * SECOND_NS]
     losses = [one for one in struck if one.fault == "power" and found.get(UNSYNCED)]
     times_ns = [one.at_ns for one in losses or struck]

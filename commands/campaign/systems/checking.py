@@ -73,14 +73,15 @@ def judge_system(
         **_about_services(system, plan, observed),
     )
     if observed.spent_ms and plan.scenario.kind:
-        finished.results["facts"][SPENT] = observed.spent_ms
+        finished.results.facts[SPENT] = observed.spent_ms
     if observed.wait and not (observed.is_cut_off or plan.scenario.simulated):
-        finished.results["facts"][WAITED] = round(observed.wait.duration_ns / 1e9, 1)
+        finished.results.facts[WAITED] = round(observed.wait.duration_ns / 1e9, 1)
     if finished.results.valid is True and (waits := _waits_sat_out(run, plan, observed)):
-        finished.results["facts"][WAITED_OUT] = dict.fromkeys(waits, 1)
+        finished.results.facts[WAITED_OUT] = dict.fromkeys(waits, 1)
     deployment = deployment_in(system)
     if deployment and (advice := how_to_separate(system, finished.results, finished.history)):
-        finished.results["how_to_separate"] = advice
+        results = finished.results.replace(how_to_separate=advice)
+        finished = msgspec.structs.replace(finished, results=results)
     used = Used(
         commands=observed.commands,
         deployment=deployment,

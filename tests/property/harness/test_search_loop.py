@@ -71,7 +71,7 @@ class Run(NamedTuple):
         facts = {"faults_struck": {"kill": 1}, DISTURBED: ["set"] if self.ends == "shared" else []}
         facts |= {NEEDS_CONTROL: 1} if self.needs_control else {}
         about = {"seed": scenario.seed, "fingerprint": self.ends if scenario.simulated else ""}
-        return RunResult.of(
+        return RunResult.from_json(
             {"valid": valid, "checkers": checkers, "evidence": evidence, "facts": facts, **about}
         )
 
@@ -209,7 +209,7 @@ def searched(folder, subject, runs, *, jobs=2, interrupt_s=inf, **options) -> Sc
             request = SimpleNamespace(json=True, quiet=False, verbose=False, accept=None)
             script.code = command._conclude(found, request)
     script.text, _, data = output.getvalue().rstrip().rpartition("\n")
-    script.summary = job.Summary.of(json.loads(data))
+    script.summary = job.Summary.from_json(json.loads(data))
     return script
 
 

@@ -10,6 +10,7 @@ from named_checkers import with_traits
 import reprise
 from reprise.commands.campaign.systems.services import excusing_exits
 from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.checker_result import CheckerResult
 from reprise.harness.checkers.composition import compose_checkers
 from reprise.harness.checkers.evidence import finding, obstructed, untested
 from reprise.harness.checkers.run.joint import ForEachWorkload
@@ -99,7 +100,7 @@ def test_any_evidence_gives_a_cause_that_can_be_stored_and_shown(evidence):
 
     found = judged(Says("own", Verdict(valid=False, facts=facts, evidence=evidence)))
 
-    assert msgspec.json.decode(msgspec.json.encode(found)) == found
+    assert msgspec.json.decode(msgspec.json.encode(found.as_json())) == found.as_json()
     assert (found.facts["1"], found.facts["gap"], len(signatures_of(found))) == (2, None, 1)
     assert cards(found.evidence, Context(history=[], trace=[]))[0].checker == "own"
 
@@ -201,7 +202,7 @@ def test_only_a_run_in_which_too_little_happened_may_be_replaced(checker, errors
 
 def test_a_history_that_was_too_hard_to_check_is_not_replaced():
     """The violation may be in it."""
-    gave_up = {"valid": "unknown", "evidence": [finding("linearizable", "linearizability", "")]}
+    gave_up = CheckerResult(evidence=[finding("linearizable", "linearizability", "")])
 
     found = judged().replace(checkers={"linearizable": gave_up})
 

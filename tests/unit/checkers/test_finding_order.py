@@ -1,10 +1,16 @@
 """Findings are ordered by what they mean, and grouped by kind."""
 
+from named_checkers import with_traits
+
 from reprise.harness.checkers.finding_order import finding_kinds, summary
 
 
 def checker(*evidence, valid=False):
     return {"valid": valid, "evidence": list(evidence)}
+
+
+def kinds_of(checkers):
+    return finding_kinds(with_traits(checkers))
 
 
 def found(invariant, time_ns=0, **fields):
@@ -13,7 +19,7 @@ def found(invariant, time_ns=0, **fields):
 
 def test_what_clients_lost_comes_first_and_each_failing_checker_is_listed():
     """A flood of findings by one checker hides no other checker."""
-    kinds = finding_kinds(
+    kinds = kinds_of(
         {
             "raft": checker(found("R1", 1), found("R2", 2)),
             "agreement": checker(*(found("I6", at) for at in range(99))),
@@ -32,7 +38,7 @@ def test_what_clients_lost_comes_first_and_each_failing_checker_is_listed():
 
 def test_the_decision_that_broke_a_rule_comes_before_what_followed():
     """The earliest finding in the nodes is nearest to the cause, whichever checker has it."""
-    kinds = finding_kinds(
+    kinds = kinds_of(
         {
             "agreement": checker(found("I6", 9)),
             "raft": checker(found("election safety", 5), found("election by quorum", 5)),
@@ -49,7 +55,7 @@ def test_the_decision_that_broke_a_rule_comes_before_what_followed():
 
 def test_all_that_follows_from_a_divergence_is_one_kind():
     """A wrong snapshot of a state that differed before is no finding of its own."""
-    [kind] = finding_kinds({"agreement": checker(found("I25", 7), found("I6", 3))})
+    [kind] = kinds_of({"agreement": checker(found("I25", 7), found("I6", 3))})
     assert (kind.first["time_ns"], kind.others[0]["invariant"]) == (3, "I25")
 
 
@@ -63,7 +69,7 @@ def test_a_summary_is_one_sentence():
 
 def test_causes_come_before_consequences_and_these_before_doubts():
     """A consequence is later than even the second cause of a checker."""
-    kinds = finding_kinds(
+    kinds = kinds_of(
         {
             "set": checker(found("a remark"), valid=True),
             "bank": checker(found("a doubt"), valid="unknown"),
@@ -78,5 +84,5 @@ def test_causes_come_before_consequences_and_these_before_doubts():
 def test_the_cut_of_a_run_comes_before_what_it_left_untested():
     """It is the reason."""
     untested = checker(found("stimulus"), valid="unknown")
-    kinds = finding_kinds({"set": untested, "budget": untested})
+    kinds = kinds_of({"set": untested, "budget": untested})
     assert [kind.first["checker"] for kind in kinds] == ["budget", "set"]

@@ -16,6 +16,7 @@ from reprise.harness.checkers.signature import Cause
 from reprise.harness.migration.causes import signature_from_text
 from reprise.harness.records.cause_groups import cause_of
 from reprise.harness.records.failure_cause import main_cause
+from reprise.harness.run_result import RunResult
 from reprise.harness.store import Store
 from reprise.reports.loading import write_report
 
@@ -42,7 +43,9 @@ def test_checkers_report_invariants_by_name() -> None:
 def test_a_finding_is_stored_by_code_and_shown_by_name(given: str) -> None:
     """Name and code make the same finding, whose cause is stored with the code."""
     found = finding("registry", given, "halted", crash_point="reg.after_set")
-    results = {"valid": False, "checkers": {"registry": {"valid": False, "evidence": [found]}}}
+    results = RunResult.from_json(
+        {"valid": False, "checkers": {"registry": {"valid": False, "evidence": [found]}}}
+    )
 
     assert cause_of(results) == "registry: I1, after reg.after_set"
     assert main_cause(results).words == (

@@ -27,6 +27,7 @@ from reprise.harness.checkers.run.unexpected_exits import UnexpectedExits
 from reprise.harness.checkers.stored_traits import as_stored
 from reprise.harness.checkers.traits import Traits
 from reprise.harness.history.operation import Operation
+from reprise.harness.run_result import RunResult
 from reprise.harness.runner.node_states import keep_changing
 from reprise.reports.guarantees import guarantees
 
@@ -201,7 +202,9 @@ def test_a_state_that_has_not_changed_with_the_writes_earns_no_tick():
     verdict = NodeAgreement().check(run_of(history, [stop(4), start(5)]))
     checkers = {"nodes": {"valid": True, "traits": as_stored(NodeAgreement.traits)}}
 
-    lines = guarantees([{"valid": True, "facts": verdict.facts, "checkers": checkers}])
+    lines = guarantees(
+        [RunResult.from_json({"valid": True, "facts": verdict.facts, "checkers": checkers})]
+    )
 
     assert [line.mark for line in lines] == ["–", "–"]
     assert all("a local_state that changes with the writes" in line.words for line in lines)
@@ -227,7 +230,7 @@ def test_no_pass_says_that_synced_writes_survived_if_a_loss_was_accepted(is_lost
         "synced writes": {"valid": True, "traits": as_stored(SyncedWrites.traits)},
     }
 
-    lines = guarantees([{"valid": True, "facts": facts, "checkers": checkers}])
+    lines = guarantees([RunResult.from_json({"valid": True, "facts": facts, "checkers": checkers})])
 
     assert [words for words, _ in lines] == ([] if is_lost else ["synced writes survived"])
 

@@ -11,6 +11,7 @@ import pytest
 from reprise.commands.campaign.subjects.single_run import run_seed
 from reprise.commands.cli import main
 from reprise.commands.cli.output import print_reproduction
+from reprise.harness.run_result import Reproduction
 from reprise.harness.scenario import Scenario
 from reprise.harness.store import Store
 
@@ -19,7 +20,7 @@ from reprise.harness.store import Store
 def valid(tmp_path_factory: pytest.TempPathFactory) -> str:
     """A short run in which nothing is invalid."""
     scenario = Scenario(workload="set", nodes=1, nemesis=["none"], time_limit_s=0.5)
-    return str(run_seed(scenario, Store(tmp_path_factory.mktemp("store")), "begun")["run"])
+    return str(run_seed(scenario, Store(tmp_path_factory.mktemp("store")), "begun").run)
 
 
 @pytest.mark.parametrize(
@@ -49,16 +50,18 @@ def test_what_cannot_be_carried_is_refused(
 def test_what_came_instead_is_reported(capsys: pytest.CaptureFixture[str]) -> None:
     """Another failure is named, and does not count."""
     print_reproduction(
-        {
-            "world": "docker",
-            "cause": {"checker": "set", "anomaly": "I22", "code_point": ""},
-            "causes_there": [{"checker": "raft", "anomaly": "I6", "code_point": "kill"}],
-            "again": False,
-            "valid": False,
-            "likeness": 0.5,
-            "report": "report.html",
-            "command": "./reprise",
-        }
+        Reproduction.from_json(
+            {
+                "world": "docker",
+                "cause": {"checker": "set", "anomaly": "I22", "code_point": ""},
+                "causes_there": [{"checker": "raft", "anomaly": "I6", "code_point": "kill"}],
+                "again": False,
+                "valid": False,
+                "likeness": 0.5,
+                "report": "report.html",
+                "command": "./reprise",
+            }
+        )
     )
 
     assert capsys.readouterr().out.splitlines()[:3] == [

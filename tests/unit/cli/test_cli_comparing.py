@@ -7,17 +7,20 @@ from typing import Any
 import pytest
 
 from reprise.commands.cli.world_comparison import compare, print_comparison
+from reprise.harness.run_result import Summary
 
 
-def summary(world: str, valid: Any, **facts: Any) -> dict[str, Any]:
+def summary(world: str, valid: Any, **facts: Any) -> Summary:
     """What a run came to."""
-    return {
-        "world": world,
-        "valid": valid,
-        "duration_ns": 2_500_000_000,
-        "facts": facts,
-        "report": f"/store/{world}/report.html",
-    }
+    return Summary.from_json(
+        {
+            "world": world,
+            "valid": valid,
+            "duration_ns": 2_500_000_000,
+            "facts": facts,
+            "report": f"/store/{world}/report.html",
+        }
+    )
 
 
 def test_worlds_that_agree() -> None:
@@ -37,7 +40,9 @@ def test_worlds_that_do_not_agree(capsys: pytest.CaptureFixture[str]) -> None:
     """A fact that another world has seen is named; a run that could not be carried out is no
     verdict.
     """
-    failed = {"world": "docker", "valid": "unknown", "failed": "no daemon\nat all"}
+    failed = Summary.from_json(
+        {"world": "docker", "valid": "unknown", "failed": "no daemon\nat all"}
+    )
     rows = compare([summary("sim", True, kills=2), summary("local", "unknown", kills=0), failed])
 
     assert [row["verdict"] for row in rows] == ["valid", "unknown", "failed"]

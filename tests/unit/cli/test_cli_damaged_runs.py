@@ -22,7 +22,7 @@ def whole(tmp_path_factory: pytest.TempPathFactory) -> Path:
     """A small run that ended."""
     store = Store(tmp_path_factory.mktemp("store"))
     scenario = Scenario(workload="registry", nodes=3, time_limit_s=0.5, nemesis=["none"])
-    return Path(run_seed(scenario, store, "20260102T030405.678Z")["run"])
+    return Path(run_seed(scenario, store, "20260102T030405.678Z").run)
 
 
 @pytest.fixture

@@ -5,6 +5,7 @@ from __future__ import annotations
 import pytest
 
 from reprise.commands.cli.output import print_summary
+from reprise.harness.run_result import Summary
 
 
 @pytest.mark.parametrize(
@@ -29,7 +30,11 @@ def test_a_failure_that_unsynced_files_can_explain_names_them_without_an_excuse(
     found = {"checker": "set", "invariant": "I22", "what": "lost"}
     evidence = [{**found, "unsynced": files} for files in unsynced]
     rest = {"evidence": evidence, "world": world, "report": "", "command": "./reprise"}
-    print_summary({"valid": valid, "facts": {"power_losses": 1}, **of_system, **about, **rest})
+    print_summary(
+        Summary.from_json(
+            {"valid": valid, "facts": {"power_losses": 1}, **of_system, **about, **rest}
+        )
+    )
     printed = " ".join(capsys.readouterr().out.split())
 
     assert "limit:" not in printed

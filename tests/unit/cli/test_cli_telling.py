@@ -9,6 +9,7 @@ import pytest
 from reprise.commands.cli.output import print_summary
 from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.run.stats import Stats
+from reprise.harness.run_result import Summary
 from reprise.harness.verdict import judge, results
 
 
@@ -37,7 +38,7 @@ def test_many_seeds_in_one_line(
     usual = {"workload": "set", "world": "sim", "seed": 0, "seeds_not_valid": [], "wall_s": 2.5}
     usual["interrupted"] = False
     rest = {"facts": {}, "evidence": [], "report": "report.html", "command": "./reprise"}
-    print_summary({**usual, **rest, **summary})
+    print_summary(Summary.from_json({**usual, **rest, **summary}))
 
     assert capsys.readouterr().out.splitlines()[0] == line
 
@@ -47,7 +48,15 @@ def test_the_result_names_the_options_of_the_system(capsys: pytest.CaptureFixtur
     of_system = {"promise": "", "promise_source": "", "program": "", "stepped_aside": []}
     about = {"workload": "set", "system": "consul", "seed": 0, "disk_rule": "ext4", "report": ""}
     print_summary(
-        {"valid": True, "evidence": [], **about, **of_system, "system_options": {"reads": "stale"}}
+        Summary.from_json(
+            {
+                "valid": True,
+                "evidence": [],
+                **about,
+                **of_system,
+                "system_options": {"reads": "stale"},
+            }
+        )
     )
 
     assert capsys.readouterr().out.splitlines()[2] == "  options:   reads=stale"
@@ -68,8 +77,8 @@ def test_the_numbers_of_a_users_checker_are_listed(capsys: pytest.CaptureFixture
     """With ``--verbose``, unless they are zero. Their names are the labels."""
     run = Run(nodes=("n1",), history=[], trace=[], options={}, final_state={})
     judged = judge([Stats(), Ids()], run, stimuli={}, harness_facts={"harness_errors": 0})
-    about = {"workload": "ids.py", "world": "sim", "seed": 0, "report": "", "command": ""}
-    print_summary(results(judged, **about), verbose=True)
+    about = {"workload": "ids.py", "world": "sim", "seed": 0}
+    print_summary(Summary.of_run(results(judged, **about)), verbose=True)
 
     lines = [line for line in capsys.readouterr().out.splitlines() if line.startswith("   ")]
     assert lines == ["     1,234  ids seen", "       0.5  share"]

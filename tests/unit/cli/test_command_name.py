@@ -10,6 +10,7 @@ import pytest
 from reprise.cluster import command_name
 from reprise.cluster.command_name import as_called
 from reprise.commands.cli.output import print_summary
+from reprise.harness.run_result import Summary
 
 
 @pytest.mark.parametrize(
@@ -41,7 +42,9 @@ def test_a_stored_command_is_printed_as_it_works_here(
     """Runs store the same command, wherever the program was called; only the output differs."""
     monkeypatch.setattr(command_name, "CALLED", "tools/reprise")
     summary = {"valid": "unknown", "workload": "set", "world": "sim", "seed": 1, "evidence": []}
-    print_summary({**summary, "report": "", "command": "./reprise replay /s/reprise run"})
+    print_summary(
+        Summary.from_json({**summary, "report": "", "command": "./reprise replay /s/reprise run"})
+    )
 
     assert "  reproduce: tools/reprise replay /s/reprise run\n" in capsys.readouterr().out
     assert as_called("reprise run set") == "tools/reprise run set"

@@ -20,6 +20,7 @@ from reprise.commands.cli.fitting import (
     narrowed,
 )
 from reprise.commands.cli.wrapping import WIDTH
+from reprise.harness.run_result import CheckResult
 
 
 def test_the_least_needed_lines_are_left_out_and_counted():
@@ -100,7 +101,7 @@ def test_a_check_counts_all_findings_however_many_fit(capsys):
     """Only two of these do."""
     evidence = [{"what": "a cycle" + "\nstep" * 8}] * 7
 
-    print_check({"valid": False, "file": "h.edn", "evidence": evidence})
+    print_check(CheckResult(valid=False, file="h.edn", evidence=evidence))
 
     output = capsys.readouterr().out
     assert (output.count("a cycle"), output.count("7 findings in all")) == (2, 1)

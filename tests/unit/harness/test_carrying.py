@@ -194,5 +194,5 @@ def test_a_carried_run_fails_alike_in_simulation():
 
     again = simulate(scenario_by_events(plan, finished.history, finished.trace, "sim"))
 
-    assert finished.results["valid"] is False
-    assert again.results["checkers"]["agreement"]["valid"] is False
+    assert finished.results.valid is False
+    assert again.results.checkers["agreement"].valid is False

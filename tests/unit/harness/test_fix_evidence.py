@@ -20,7 +20,7 @@ FACTS = {"paid": 3, "listed": 9, "faults_struck": {"kill": 1}, "disk_crashes": 1
 
 
 def run(facts, checkers=SHOP) -> RunResult:
-    return RunResult.of({"facts": facts, "checkers": checkers})
+    return RunResult.from_json({"facts": facts, "checkers": checkers})
 
 
 def lack(*, exact=True, **changes):

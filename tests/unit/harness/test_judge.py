@@ -44,7 +44,7 @@ def results(outcome, *, promise="data", waited_s=0.0, **more):
     }[outcome]
     facts = {"faults_struck": {"kill": 1}, STAGES_PASSED: {"load": 1}, WAITED: waited_s}
     fields = {**checker, "checkers": {name: checker}, "sightings": seen, "facts": facts}
-    return RunResult.of({**fields, "first_start_ns": 2_000_000_000, **more})
+    return RunResult.from_json({**fields, "first_start_ns": 2_000_000_000, **more})
 
 
 def attempt(kind, outcome, **more):

@@ -44,7 +44,9 @@ def night(root: Path, opened: list[str], *known: Contents, image="", began_ns=0)
     used = Used(watched=watched, is_observed=bool(opened), began_ns=began_ns)
     scenario = Scenario(workload="set", system=str(root / "chaos/db.toml"))
     gatherer = Gatherer(known, [root / "store"])
-    gatherer.add_run(RunResult.of({"system": "db"}), project_of(scenario, used, root / "store/run"))
+    gatherer.add_run(
+        RunResult.from_json({"system": "db"}), project_of(scenario, used, root / "store/run")
+    )
     if image:
         gatherer.add_images({ImageSource(dockerfile=str(root / "Dockerfile")): image})
     return gatherer.contents()

@@ -40,7 +40,7 @@ from reprise.harness.records.night_plan import NightPlan
 from reprise.harness.records.night_progress import Done
 from reprise.harness.run_result import RunResult
 from reprise.harness.scenario import At, FaultEntry, Scenario
-from reprise.harness.store import Store
+from reprise.harness.store import RunFolder, Store
 from reprise.reports.night_page import write_pages
 from reprise.reports.site.server import make_app
 from tests.unit.reports.test_night_pages import done, step
@@ -142,8 +142,10 @@ def test_a_promise_with_an_accepted_cause_has_no_tick(tmp_path, checker, has_tic
     """Tonight's run has missed the bug, which is still there."""
     run = Store(tmp_path).create("set", "t")
     run.write_scenario('workload = "set"\n')
-    checkers = {"counter": {"valid": True}}
-    run.write_results({"valid": True, "checkers": checkers, "facts": {"counter_reads": 9}})
+    checkers = with_traits({"counter": {"valid": True}})
+    run.write_results(
+        RunResult.from_json({"valid": True, "checkers": checkers, "facts": {"counter_reads": 9}})
+    )
     whole_night(tmp_path, 1, SeenCause(cause=Cause(checker, "rule"), is_accepted=True))
     night = whole_night(tmp_path, 2)
 
@@ -165,7 +167,7 @@ def test_pruning_spares_the_reproducer_of_an_accepted_cause(tmp_path):
     for day in (1, 2):
         run = Store(tmp_path).create("set", str(day))
         run.write_scenario('workload = "set"\n')
-        run.write_results({"valid": True})
+        run.write_results(RunResult.from_json({"valid": True}))
         whole_night(
             tmp_path, day, msgspec.structs.replace(TORN, run=f"set/{day}", is_accepted=True)
         )
@@ -309,9 +311,9 @@ def test_a_reproducer_shows_a_cause_that_an_earlier_finding_of_its_checker_expla
     """Its rate was 0, so that no number of clean runs in a night showed the fix."""
     evidence = [{"invariant": "I6", "time_ns": 1}, {"invariant": "I25", "time_ns": 2}]
     checkers = with_traits({"agreement": {"valid": False, "evidence": evidence}})
-    results = {"format": 1, "valid": False, "seed": 1, "facts": {}, "checkers": checkers}
-    (tmp_path / "results.json").write_text(json.dumps(results))
-    record = record_of(RunResult.of(results), str(tmp_path))
+    results = RunResult(valid=False, seed=1, checkers=checkers)
+    RunFolder(tmp_path).write_results(results)
+    record = record_of(results, str(tmp_path))
     known = [
         SimpleNamespace(state="new", example=SeenCause(cause=Cause("agreement", one)))
         for one in ("I25", "I99")

@@ -75,7 +75,7 @@ def test_a_plain_search_runs_the_seeds_of_the_scenario() -> None:
     assert [record.seed for record in found.records] == [40, 41, 42]
     for record in found.records:
         again = simulate(msgspec.structs.replace(SHORT, seed=record.seed))
-        assert again.results["fingerprint"] == record.fingerprint
+        assert again.results.fingerprint == record.fingerprint
 
 
 @pytest.mark.slow
@@ -92,20 +92,18 @@ def test_one_run_of_each_cause_is_kept_and_can_be_replayed(tmp_path: Path) -> No
         mode=WIDE,
     )
 
-    causes = summary["causes"]
+    causes = summary.causes
     counts = [group["runs"] for group in causes]  # a run counts for each of its causes
-    assert summary["valid"] is False
-    assert max(counts) <= len(summary["seeds_not_valid"]) <= sum(counts)
-    assert (
-        len({group["cause"] for group in causes}) == len(causes) < len(summary["seeds_not_valid"])
-    )
+    assert summary.valid is False
+    assert max(counts) <= len(summary.seeds_not_valid) <= sum(counts)
+    assert len({group["cause"] for group in causes}) == len(causes) < len(summary.seeds_not_valid)
     folders = [open_run(Path(group["run"])) for group in causes]
     kept = {run.path for run in Store(tmp_path).runs()}
     assert kept == {folder.path for folder in folders}
     assert all(replay(folder, known(), simulate)["identical"] for folder in folders)
-    coverage = read_coverage(open_run(Path(summary["run"])))
+    coverage = read_coverage(open_run(Path(summary.run)))
     assert coverage is not None
-    assert sum(coverage.opened) == len(coverage.cells) == sum(summary["cells"].values())
+    assert sum(coverage.opened) == len(coverage.cells) == sum(summary.cells.values())
 
 
 @pytest.mark.slow

@@ -55,7 +55,7 @@ def result(outcome, attempt, *, shared=False, is_cut_off=False):
     }
     facts = {DISTURBED: ["set"] if shared else []}
     fields = {**OUTCOMES[outcome], "checkers": checkers, "facts": facts, "fingerprint": "ab"}
-    return result_of(attempt, RunResult.of(fields))
+    return result_of(attempt, RunResult.from_json(fields))
 
 
 @pytest.mark.parametrize(
@@ -172,7 +172,7 @@ def test_a_wait_counts_unless_an_accepted_cause_explains_it(reasons, waited_s):
     checkers = dict.fromkeys(reasons, OUTCOMES["too little"])
     fields = {**OUTCOMES["too little"], "checkers": checkers, "facts": {WAITED: 60.0}}
 
-    assert result_of(Attempt(0, SCENARIO), RunResult.of(fields)).record.waited_s == waited_s
+    assert result_of(Attempt(0, SCENARIO), RunResult.from_json(fields)).record.waited_s == waited_s
 
 
 ENTRIES = [Goal("short"), Goal("long", cost_s=3)]

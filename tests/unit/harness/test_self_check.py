@@ -49,7 +49,7 @@ def test_equal_runs_pass() -> None:
     run, steps = watched(ATTEMPT)
 
     check_determinism(ATTEMPT, plain)
-    assert run.results["fingerprint"] == plain.results["fingerprint"]
+    assert run.results.fingerprint == plain.results.fingerprint
     assert len(steps) > len(plain.trace)
     assert first_difference(ATTEMPT, plain) is None
 

@@ -21,6 +21,7 @@ from reprise.commands.campaign.shrink.passes import fewer_nodes, plainer_faults
 from reprise.commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of
 from reprise.harness.history.operation import Operation
 from reprise.harness.records.failure_cause import Cause, causes_of, fails_for, main_cause
+from reprise.harness.run_result import RunResult
 from reprise.harness.scenario import At, FaultEntry, Scenario
 from reprise.workloads.exact import ExactStep
 
@@ -155,13 +156,15 @@ def test_shrinking_only_simplifies_a_fault() -> None:
 
 
 def results(**checkers: Any) -> dict[str, Any]:
-    return {
-        "valid": False,
-        "checkers": {
-            name: {"valid": valid, "evidence": evidence}
-            for name, (valid, evidence) in checkers.items()
-        },
-    }
+    return RunResult.from_json(
+        {
+            "valid": False,
+            "checkers": {
+                name: {"valid": valid, "evidence": evidence}
+                for name, (valid, evidence) in checkers.items()
+            },
+        }
+    )
 
 
 def test_the_cause_is_the_earliest_finding_of_what_is_invalid() -> None:
@@ -194,8 +197,8 @@ def test_what_was_never_asked_for_is_not_lost() -> None:
     """An element is missing only when a dequeue behind every enqueue found nothing; without that a
     smaller run proves nothing.
     """
-    found = results(**{"total-queue": (False, [{"invariant": "lost"}])})
-    found["checkers"] = with_traits(found["checkers"])
+    lost = {"valid": False, "evidence": [{"invariant": "lost"}]}
+    found = RunResult(valid=False, checkers=with_traits({"total-queue": lost}))
     cause = Cause("total-queue", "lost")
     put = Operation(process=0, f="enqueue", value=1)
     ask = Operation(process=1, f="dequeue")

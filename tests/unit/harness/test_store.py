@@ -11,8 +11,8 @@ from reprise.cluster.trace import Applied, Event, Stopped
 from reprise.harness.errors import UserMistake
 from reprise.harness.history.journal import Journal
 from reprise.harness.history.operation import Operation
+from reprise.harness.run_result import RunResult
 from reprise.harness.store import NotARunFolder, RunFolder, Store, open_run
-from reprise.harness.version import FORMAT
 
 START = "20260102T030405.678Z"
 
@@ -157,7 +157,7 @@ class TestFiles:
     def test_results_come_back(self, tmp_path: Path) -> None:
         """Plain data, readable by people."""
         folder = finished(Store(tmp_path))
-        results = {"valid": "unknown", "facts": {"reads": 3}, "format": FORMAT}
+        results = RunResult(valid="unknown", facts={"reads": 3})
         folder.write_results(results)
 
         assert folder.read_results() == results

@@ -191,7 +191,7 @@ def test_a_fault_strikes_where_its_event_happened() -> None:
 
     assert killed.node == third.node
     assert 0 <= killed.at_ns - third.at_ns < 2_000_000
-    assert done.results["checkers"]["exact-faults"]["valid"] is True
+    assert done.results.checkers["exact-faults"].valid is True
     asked = [one.f for one in done.history if one.process == NEMESIS and one.f in ("kill", "start")]
     assert asked[:4] == ["kill", "kill", "start", "start"]
 
@@ -202,8 +202,8 @@ def test_a_moment_that_never_came_leaves_the_run_unknown() -> None:
     when = OnEvent(event="halted", on="n2", after=Trigger(event="leader-changed", nth=9))
     done = finished(FaultEntry(f="kill", targets=["n1"], when=when))
 
-    assert done.results["valid"] == "unknown"
-    [missing] = done.results["checkers"]["exact-faults"]["evidence"]
+    assert done.results.valid == "unknown"
+    [missing] = done.results.checkers["exact-faults"].evidence
     assert missing["what"].endswith(
         "waited for halted number 1 on n2, after leader-changed number 9"
     )

@@ -8,6 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from reprise.harness.checkers.checker import Run, Valid, Verdict, verdict_word
+from reprise.harness.run_result import RunResult
 from reprise.harness.verdict import FactCollision, judge, results
 
 RUN = Run(nodes=("n1",), history=[], trace=[], options={}, final_state={})
@@ -145,7 +146,7 @@ def test_results_hold_everything() -> None:
 
     made = results(judged, workload="register", world="sim", seed=7, fingerprint="ab")
 
-    assert made == {
+    expected = {
         "sightings": [
             {
                 "cause": "b: violation (b)",
@@ -176,6 +177,8 @@ def test_results_hold_everything() -> None:
         },
         "evidence": [{"checker": "b", "what": "b"}],
     }
+    assert made == RunResult.from_json(expected)
+    assert {name: made.as_json()[name] for name in expected} == expected
 
 
 def test_each_verdict_has_its_word() -> None:

@@ -123,6 +123,6 @@ def test_a_checker_that_raises_is_quoted_with_the_line_of_its_file(tmp_path):
 @pytest.mark.parametrize(("accepted", "causes"), [([], 1), ([{"signature": "set: broken"}], 0)])
 def test_a_failed_checker_of_an_unknown_run_is_a_cause_unless_one_was_accepted(accepted, causes):
     """The verdict of the run alone does not decide that."""
-    stored = {**results(judged(Says("set", valid=False))), "valid": "unknown", "accepted": accepted}
+    stored = results(judged(Says("set", valid=False))).replace(valid="unknown", accepted=accepted)
 
     assert len(causes_of(stored)) == causes

@@ -13,6 +13,7 @@ from reprise.cluster.worlds.linux import sparse_files
 from reprise.cluster.worlds.linux.archives import unpack
 from reprise.commands.campaign.run.outcome import Finished, store_run
 from reprise.commands.cli import main
+from reprise.harness.run_result import RunResult
 from reprise.harness.scenario import Scenario
 from reprise.harness.store import RunFolder, Store
 
@@ -26,7 +27,7 @@ def stored(store: Store, *, valid: Any = True, keep_disks: bool = False) -> RunF
     (folder.node("n1") / "data" / "wal").write_bytes(bytes(MIB) + b"used" + bytes(2 * MIB))
     (folder.node("n1") / "node.log").touch()
     scenario = Scenario(workload="set", world="local", keep_disks=keep_disks)
-    results = {"valid": valid}
+    results = RunResult(valid=valid)
     store_run(Finished(scenario=scenario, results=results, history=[], trace=[], draws={}), folder)
     return folder
 

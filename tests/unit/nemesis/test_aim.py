@@ -92,5 +92,5 @@ def test_the_history_says_whose_leader_was_hit() -> None:
         and event.group == 1
         and event.at_ns < killed.time_ns
     ]
-    assert done.results["valid"] is True, done.results["evidence"][:2]
+    assert done.results.valid is True, done.results.evidence[:2]
     assert completed.value == {"group": 1, "targets": ["leader"], "nodes": [leaders[-1]]}

@@ -14,6 +14,6 @@ def test_every_fault_works_without_a_follower(workload, seed):
     """Every fault finds a node to hit, or does nothing."""
     done = simulate(Scenario(workload=workload, seed=seed, nodes=1, time_limit_s=6.0))
 
-    assert [text for _, text in done.results["notes"] if "nemesis" in text] == []
-    assert done.results["facts"]["harness_errors"] == 0
-    assert done.results["valid"] is not False
+    assert [text for _, text in done.results.notes if "nemesis" in text] == []
+    assert done.results.facts["harness_errors"] == 0
+    assert done.results.valid is not False

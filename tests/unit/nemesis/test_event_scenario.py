@@ -32,7 +32,7 @@ def test_the_second_renamed_snapshot_of_a_follower_after_the_leader_changed(seed
     ]
     powerless = [event for event in done.trace if type(event) is Stopped and event.cause == "power"]
 
-    assert done.results["valid"] is True
+    assert done.results.valid is True
     assert [event.node for event in powerless] == [passed[1].node] * 2
     assert 0 <= powerless[0].at_ns - passed[1].at_ns <= 2_000_000
     assert [event.node for event in done.trace if type(event) is HitPoint] == [passed[1].node]

@@ -33,7 +33,7 @@ def finished(*faults, nodes=3):
         faults=[*faults],
     )
     done = simulate(scenario)
-    assert done.results["facts"]["harness_errors"] == 0
+    assert done.results.facts["harness_errors"] == 0
     return done
 
 
@@ -135,7 +135,7 @@ def test_a_partition_cuts_the_targets_off_and_heals():
         if len(apart & {*pair}) == 1
     }
     assert {tuple(link.split(">")) for link in cut.split()} == across
-    assert done.results["valid"] is True
+    assert done.results.valid is True
 
 
 FAULT = {"target": "one", "order": ["n1", "n2", "n3"]}
@@ -199,7 +199,7 @@ def test_drawn_faults_may_be_written_down_again():
     for name in sorted(NEMESES):
         scenario = Scenario(workload="registry", seed=2, nodes=3, time_limit_s=4.0, nemesis=[name])
         done = simulate(scenario)
-        nodes = done.results["nodes"]
+        nodes = done.results.nodes
         operations = [op for op in done.history if op.process == NEMESIS]
         drawn = [op for op in operations[::2] if op.value]
         assert drawn, name
@@ -231,9 +231,9 @@ def test_a_fault_whose_moment_never_came_earns_no_pass():
         fault("start", "n1", after_s=1.5),
         FaultEntry(f="kill", targets=["n1"], when=After(f="register", nth=99)),
     )
-    assert done.results["valid"] == "unknown"
-    assert done.results["facts"]["exact_faults"] == 2
-    (evidence,) = done.results["checkers"]["exact-faults"]["evidence"]
+    assert done.results.valid == "unknown"
+    assert done.results.facts["exact_faults"] == 2
+    (evidence,) = done.results.checkers["exact-faults"].evidence
     assert evidence["what"] == (
         "the run ended before the fault 'kill', which waited for register (ok) number 99"
     )

@@ -31,7 +31,7 @@ def run(*faults: FaultEntry, **fields: Any) -> Finished:
     )
     check_requirements(scenario)
     done = simulate(scenario)
-    assert done.results["facts"]["harness_errors"] == 0
+    assert done.results.facts["harness_errors"] == 0
     return done
 
 
@@ -60,8 +60,8 @@ def test_a_bumped_clock_is_seen_by_its_node_and_stays_until_it_is_reset() -> Non
     assert abs(after["wall_ns"] - before["wall_ns"] + hour_ns) < 1_000_000_000
     assert after["stamp_ns"] > before["stamp_ns"]
     assert [action for action, _ in reported(done)[:2]] == ["clock-set", "clock-right"]
-    assert done.results["valid"] is True
-    facts = done.results["facts"]
+    assert done.results.valid is True
+    facts = done.results.facts
     assert (facts["clock_jumps"], facts["clock_steps_back"], facts["stamps_back"]) == (2, 1, 0)
 
 
@@ -83,7 +83,7 @@ def test_a_strobe_flickers_and_ends_right() -> None:
     assert len(acts) >= 6
     assert last == "clock-right"
     assert acts == ["clock-set", "clock-right"] * (len(acts) // 2)
-    assert done.results["facts"]["clock_jumps"] == len(acts)
+    assert done.results.facts["clock_jumps"] == len(acts)
 
 
 def reading(stamp_ns: int, wall_ns: int = 0, *, at_ns: int = 0, life: int = 1) -> dict[str, Any]:
@@ -137,8 +137,8 @@ def test_clients_are_cut_off_until_healed() -> None:
     done = run(fault("cut-clients", "all"), fault("heal", after_s=2.0))
 
     assert reported(done)[:3] == [("cut-clients", "n1 n2 n3"), ("dropped", "clients"), ("heal", "")]
-    assert done.results["facts"]["packets_dropped"] > 0
-    assert done.results["valid"] is True
+    assert done.results.facts["packets_dropped"] > 0
+    assert done.results.valid is True
 
 
 @pytest.mark.slow
@@ -150,7 +150,7 @@ def test_links_stay_bad_until_healed() -> None:
     )
 
     assert [action for action, _ in reported(done)[:3]] == ["degrade", "dropped", "heal"]
-    assert done.results["facts"]["packets_dropped"] > 0
+    assert done.results.facts["packets_dropped"] > 0
 
 
 def test_a_skew_may_stay() -> None:
@@ -176,7 +176,7 @@ def test_a_flipped_bit_in_the_log_is_refused_by_its_node() -> None:
     assert ("disk-flip", "n1") in reported(done)
     causes = [e.cause for e in done.trace if isinstance(e, Stopped) and e.node == "n1"]
     assert causes[:2] == ["kill", "error"]
-    assert done.results["facts"]["errors_unforced"] == 0
+    assert done.results.facts["errors_unforced"] == 0
 
 
 def test_damage_to_a_running_node_is_no_pass() -> None:
@@ -185,8 +185,8 @@ def test_damage_to_a_running_node_is_no_pass() -> None:
         Scenario(workload="set", seed=1, nodes=3, time_limit_s=3.0, faults=[fault("wipe", "n1")])
     )
 
-    assert done.results["valid"] == "unknown"
-    assert done.results["facts"]["harness_errors"] == 1
+    assert done.results.valid == "unknown"
+    assert done.results.facts["harness_errors"] == 1
 
 
 @pytest.mark.parametrize(
@@ -222,7 +222,7 @@ def test_random_schedules_survive(name: str) -> None:
     """Nothing that a random schedule does to clocks, clients and links breaks a promise."""
     done = simulate(Scenario(workload="register", seed=5, nemesis=[name]))
 
-    assert done.results["valid"] is True
+    assert done.results.valid is True
 
 
 def test_partial_partitions_have_their_shapes() -> None:

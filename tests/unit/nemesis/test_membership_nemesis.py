@@ -35,8 +35,8 @@ def calm(*faults, nodes=3, seed=1, **options):
 
 def finished(*faults, **about):
     done = simulate(calm(*faults, **about))
-    assert done.results["facts"]["harness_errors"] == 0
-    assert done.results["valid"] is True, done.results["evidence"]
+    assert done.results.facts["harness_errors"] == 0
+    assert done.results.valid is True, done.results.evidence
     return done
 
 
@@ -57,7 +57,7 @@ def test_a_node_joins_by_snapshot_and_leads():
         snapshot_threshold=8,
         log_entries_kept=0,
     )
-    facts = done.results["facts"]
+    facts = done.results.facts
     assert reported(done, "join") == [(["n4"], "ok")]
     assert reported(done, "transfer") == [(["n4"], "ok")]
     assert facts["membership_changes"] == 2
@@ -78,7 +78,7 @@ def test_every_step_by_itself():
     assert reported(done, "add-learner") == reported(done, "promote") == [(["n4"], "ok")]
     ((removed,), outcome) = reported(done, "remove")[0]
     assert outcome == "ok"
-    assert done.results["facts"]["membership_changes"] == 3
+    assert done.results.facts["membership_changes"] == 3
     assert removed in ("n1", "n2", "n3")
 
 
@@ -108,7 +108,7 @@ def test_what_the_cluster_cannot_spare_stays():
 def test_a_learner_that_is_left_is_settled_at_the_end():
     """The end of a run leaves nobody half way: the learner has become a voter."""
     done = finished(fault("add-learner", "n4", after_s=3.5))
-    assert done.results["facts"]["membership_changes"] == 2
+    assert done.results.facts["membership_changes"] == 2
 
 
 def test_words_for_targets_mean_members():
@@ -150,10 +150,8 @@ def invalid(peer, *faults, seeds):
         plan = make_plan(calm(*faults, seed=seed, election_timeout_ms=800), tape)
         plan = msgspec.structs.replace(plan, parts=Components(raft=peer))
         results = simulate_plan(plan, tape).results
-        if results["valid"] is False:
-            return [
-                found["invariant"] for found in results["evidence"] if found["checker"] == "raft"
-            ]
+        if results.valid is False:
+            return [found["invariant"] for found in results.evidence if found["checker"] == "raft"]
     return []
 
 
@@ -183,6 +181,6 @@ def test_random_changes_break_no_promise(workload, names, thorough):
     facts = {"membership_changes": 0, "leader_transfers": 0, "joins_by_snapshot": 0}
     for seed in range(12 if thorough else 3):
         results = simulate(Scenario(workload=workload, seed=seed, nemesis=names)).results
-        assert results["valid"] is True, (seed, results["evidence"])
-        facts = {name: count + results["facts"][name] for name, count in facts.items()}
+        assert results.valid is True, (seed, results.evidence)
+        facts = {name: count + results.facts[name] for name, count in facts.items()}
     assert min(facts.values()) > 0, facts

@@ -33,7 +33,7 @@ def finished(*faults: FaultEntry) -> Any:
             options={"poison": "none", "snapshot_threshold": 8, "durability": "data"},
         )
     )
-    assert done.results["facts"]["harness_errors"] == 0
+    assert done.results.facts["harness_errors"] == 0
     return done
 
 
@@ -59,7 +59,7 @@ def test_a_restart_loop_strikes_as_often_as_it_says() -> None:
 
     assert incarnations == [1, 2, 3, 4, 5]
     assert causes == ["power"] * 4 + ["stop"]
-    assert done.results["facts"]["restarts"] == 4
+    assert done.results.facts["restarts"] == 4
 
 
 @pytest.mark.slow
@@ -72,7 +72,7 @@ def test_a_node_keeps_the_configuration_it_was_started_with_anew() -> None:
     taken = [event for event in done.trace if type(event) is SnapshotTaken and event.at_ns > 1.1e9]
 
     assert {event.node for event in taken} == {"n2", "n3"}
-    assert done.results["valid"] is True
+    assert done.results.valid is True
 
 
 @pytest.mark.parametrize(

@@ -37,7 +37,9 @@ def kill(at_ns: int, node: str = "n1", message: str = "") -> Stopped:
 def test_faults_that_merely_came_earlier_are_in_no_headline(stored, shown):
     """Findings of every release have them in the field ``circumstances``."""
     found = {"checker": "set", "what": "7 is lost", "circumstances": stored}
-    results = {"valid": False, "checkers": {"set": {"valid": False, "evidence": [found]}}}
+    results = RunResult.from_json(
+        {"valid": False, "checkers": {"set": {"valid": False, "evidence": [found]}}}
+    )
 
     shown_cards = cards([found], Context(history=[], trace=[]))
 
@@ -79,7 +81,9 @@ def test_shrinking_that_ran_out_of_time_blames_no_fault(tmp_path, is_complete):
     """It has not tried to do without each fault that is left."""
     exact = Scenario(workload="set", faults=[FaultEntry(f="kill", when=At(time_s=0))])
     history = [Operation(index=0, time_ns=5, process=NEMESIS, type="info", f="kill")]
-    results = {"valid": False, "checkers": {"set": {"valid": False, "evidence": [{"what": "x"}]}}}
+    results = RunResult.from_json(
+        {"valid": False, "checkers": {"set": {"valid": False, "evidence": [{"what": "x"}]}}}
+    )
     finished = Finished(scenario=exact, results=results, history=history, trace=[kill(2)], draws={})
     store_run(finished, RunFolder(tmp_path))
 

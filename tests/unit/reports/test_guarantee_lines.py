@@ -13,7 +13,7 @@ from reprise.commands.cli.output import finding_lines, guarantee_lines, print_wo
 from reprise.commands.cli.wrapping import WIDTH
 from reprise.harness.checkers.checker import check_safely
 from reprise.harness.checkers.evidence import EVIDENCE_MAX
-from reprise.harness.run_result import Summary
+from reprise.harness.run_result import RunResult, Summary
 from reprise.harness.scenario import Scenario
 from reprise.reports.accounts import happened_phrase
 from reprise.reports.fault_counts import faults_phrase
@@ -25,7 +25,7 @@ def registry(*, valid: Any = True, **facts: Any) -> Summary:
     """A run of the registry with these facts."""
     checkers = with_traits({"registry": {"valid": valid}, "durability": {"valid": True}})
     about = {"workload": "registry", "report": "report.html", "command": "./reprise"}
-    return Summary.of({"valid": valid, "checkers": checkers, "facts": facts, **about})
+    return Summary.from_json({"valid": valid, "checkers": checkers, "facts": facts, **about})
 
 
 def test_the_evidence_of_several_results_is_summed() -> None:
@@ -64,7 +64,9 @@ def test_every_workload_has_a_guarantee_of_its_own(workload: str) -> None:
 def test_a_checker_of_a_user_has_a_line_with_its_numbers() -> None:
     """Its name stands for its guarantee."""
     checker = {"valid": True, "user_defined": True, "facts": {"ids_seen": 1234}}
-    run = {"valid": True, "checkers": {"ids": checker}, "facts": checker["facts"]}
+    run = RunResult.from_json(
+        {"valid": True, "checkers": {"ids": checker}, "facts": checker["facts"]}
+    )
 
     assert guarantees([run]) == [("ids found no violation", "1,234 ids seen")]
 
@@ -121,7 +123,7 @@ def test_a_finding_is_wrapped_and_names_the_limit_that_it_reached(count: int) ->
     """Findings about one entry count one by one, as on the page."""
     found = {"invariant": "lost", "index": 1, "what": "an element was lost " * 9}
     checkers = {"set": {"valid": False, "evidence": [found] * count}}
-    lines = finding_lines({"valid": False, "checkers": checkers})
+    lines = finding_lines(RunResult.from_json({"valid": False, "checkers": checkers}))
     text = " ".join(" ".join(lines).split())
 
     assert max(map(len, lines)) <= WIDTH
@@ -154,7 +156,7 @@ def test_a_checker_that_crashed_is_named_beside_one_that_failed():
         "mine": {"valid": crashed.valid, "evidence": crashed.evidence},
     }
 
-    first, second, *_ = finding_lines({"valid": False, "checkers": checkers})
+    first, second, *_ = finding_lines(RunResult.from_json({"valid": False, "checkers": checkers}))
 
     assert first == "  ! set: 7 was lost"
     assert second.startswith("  ! mine: the checker itself failed")

@@ -4,6 +4,7 @@ import re
 from pathlib import Path
 
 import pytest
+from msgspec.structs import replace
 
 from reprise.commands.campaign.judge.run_record import RunRecord
 from reprise.commands.campaign.search.accounts import violations_of
@@ -39,7 +40,7 @@ def failed(**findings):
     }
     for name, evidence in findings.items():
         checkers[name] = {**checkers.get(name, {}), "valid": False, "evidence": evidence}
-    return Summary.of({"valid": False, "facts": FACTS, "checkers": checkers})
+    return Summary.from_json({"valid": False, "facts": FACTS, "checkers": checkers})
 
 
 def marks(summary):
@@ -66,7 +67,7 @@ def test_a_cause_beside_the_guarantees_gets_a_line_of_its_own():
 def test_a_checker_without_a_verdict_gives_no_tick():
     """Its facts show only what it has counted."""
     summary = failed(registry=[NO_HALT])
-    summary.checkers["durability"]["valid"] = "unknown"
+    summary.checkers["durability"] = replace(summary.checkers["durability"], valid="unknown")
 
     assert marks(summary) == "✓✓✗?"
 
@@ -91,7 +92,9 @@ def test_a_store_that_has_lost_data_gets_no_tick_for_synced_writes(files, mark):
     }
     facts = {"writes_before_power_losses": 5, "power_losses_of_majorities": 1}
 
-    assert marks(Summary.of({"valid": False, "facts": facts, "checkers": checkers}))[0] == mark
+    assert (
+        marks(Summary.from_json({"valid": False, "facts": facts, "checkers": checkers}))[0] == mark
+    )
 
 
 def test_a_broken_guarantee_says_what_went_wrong():

@@ -5,6 +5,7 @@ from __future__ import annotations
 from synthetic_runs import synthetic_run
 
 from reprise.cluster.trace import Halted, RoleChanged
+from reprise.harness.run_result import RunResult
 from reprise.reports.key_steps import STEPS_MAX, key_steps
 from reprise.reports.page import ReportData
 from reprise.reports.totals import shown_kinds
@@ -37,4 +38,7 @@ def test_routine_in_the_instant_of_a_finding_is_not_its_last_step() -> None:
     ]
     found = {"what": "halted", "node": "n1", "time_ns": 5_000}
 
-    assert key_steps(found, ReportData(results={}, trace=trace)).steps[-1].sign == "halted"
+    assert (
+        key_steps(found, ReportData(results=RunResult.from_json({}), trace=trace)).steps[-1].sign
+        == "halted"
+    )

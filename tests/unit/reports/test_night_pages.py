@@ -18,6 +18,7 @@ from reprise.harness.migration.runs import with_signature
 from reprise.harness.records.night_folder import NightFolder, open_night
 from reprise.harness.records.night_plan import NightPlan, Step
 from reprise.harness.records.night_progress import Done, Ended, Outcome, RunLine, run_line
+from reprise.harness.run_result import Summary
 from reprise.harness.store import Store
 from reprise.reports.index_page import index_rows
 from reprise.reports.night_page import write_pages
@@ -235,7 +236,9 @@ def test_a_new_cause_behind_a_known_one_is_new(tmp_path: Path) -> None:
     ]
     news = []
     for day, more in enumerate(further, 1):
-        line = run_line({"valid": False, "causes": [*map(with_signature, known + more)]})
+        line = run_line(
+            Summary.from_json({"valid": False, "causes": [*map(with_signature, known + more)]})
+        )
         night = night_with(tmp_path, day, *line.causes)
         news.append("[new]" in night.summary.read_text())
 

@@ -12,6 +12,7 @@ import pytest
 from synthetic_runs import synthetic_run
 
 from reprise.harness.records.coverage_files import Coverage, coverage_file, page_file
+from reprise.harness.run_result import RunResult
 from reprise.harness.store import NotARunFolder, RunFolder, Store
 from reprise.reports.index_page import index_rows, render_index, write_index
 from reprise.reports.loading import read_run, write_report
@@ -67,7 +68,9 @@ def test_a_failing_run_that_can_be_replayed_can_be_shrunk(
     command: str, valid: bool, named: bool
 ) -> None:
     """The page names both commands, with the run as the store names it."""
-    page = words(render(ReportData(results={"valid": valid, "command": command})))
+    page = words(
+        render(ReportData(results=RunResult.from_json({"valid": valid, "command": command})))
+    )
 
     assert ("./reprise shrink set-redis/20260102T030405.678Z" in page) is named
 
@@ -104,12 +107,14 @@ def test_markup_in_data_is_escaped() -> None:
     """Text from the system under test can neither end the data block nor start an element."""
     hostile = "</script><script>alert(1)</script><!--"
     data = synthetic_run(False, operations=5)
-    results = {**data.results, "workload": hostile}
+    results = {**data.results.as_json(), "workload": hostile}
     results["checkers"] = {
         "registry": {"valid": False, "evidence": [{"what": hostile, "node": hostile}]}
     }
     history = [msgspec.structs.replace(operation, value=hostile) for operation in data.history]
-    page = render(ReportData(results=results, history=history, trace=data.trace))
+    page = render(
+        ReportData(results=RunResult.from_json(results), history=history, trace=data.trace)
+    )
 
     assert "<script>alert" not in page
     assert hostile in embedded(page)["operations"]["texts"][0]
@@ -117,7 +122,7 @@ def test_markup_in_data_is_escaped() -> None:
 
 def test_bare_results_make_a_page() -> None:
     """A verdict alone is enough: what is missing is not shown."""
-    page = words(render(ReportData(results={"valid": "unknown"})))
+    page = words(render(ReportData(results=RunResult.from_json({"valid": "unknown"}))))
 
     assert "Inconclusive: a checker could not decide." in page
     assert "No facts were recorded." in page
@@ -141,7 +146,9 @@ def test_harness_failure_is_not_counted_as_a_checker() -> None:
         },
     }
 
-    assert "1 checker found no violation" in words(render(ReportData(results=results)))
+    assert "1 checker found no violation" in words(
+        render(ReportData(results=RunResult.from_json(results)))
+    )
 
 
 @pytest.fixture
@@ -155,7 +162,7 @@ def store(tmp_path: Path) -> Store:
         run.history.write_bytes(msgspec.json.Encoder().encode_lines(data.history))
         if valid is not None:
             run.write_trace(data.trace)
-            run.write_results(dict(data.results))
+            run.write_results(data.results)
     return store
 
 
@@ -180,7 +187,7 @@ def test_coverage_is_linked_where_it_was_recorded(store: Store) -> None:
     """
     run = run_named(store, 1)
     search = {"seeds": 3, "valid": True, "seeds_not_valid": [], "causes": [], "facts": {}}
-    run.write_results({**run.read_results(), "search": search})
+    run.write_results(RunResult.from_json({**run.read_results().as_json(), "search": search}))
     write_report(run)
     assert "All 3 seeds" in run.report.read_text()
     assert "coverage.html" not in run.report.read_text()
@@ -236,7 +243,7 @@ def test_index_says_why_a_run_proved_nothing(store: Store) -> None:
     """Unknown needs its reason as much as invalid does."""
     run = store.create("crash-replay", "20261124T041000.000Z")
     run.write_scenario("")
-    run.write_results(dict(synthetic_run("unknown", operations=20).results))
+    run.write_results(synthetic_run("unknown", operations=20).results)
 
     assert index_rows(store)[0].remark.startswith("No registration was replayed")
 
@@ -252,7 +259,7 @@ def test_runs_of_a_system_with_different_options_can_be_told_apart(store: Store)
     }
     run = store.create("set-consul", "20261124T041000.000Z")
     run.write_scenario("")
-    run.write_results({"valid": True, "system_options": options})
+    run.write_results(RunResult.from_json({"valid": True, "system_options": options}))
     shown = "reads=stale, binary=/opt/xxxxxxx…xxxxxxxx/consul-1.20, a=1, b=1, c=1 and 3 more"
 
     assert shown in words(render(ReportData(results=run.read_results())))
@@ -262,7 +269,7 @@ def test_runs_of_a_system_with_different_options_can_be_told_apart(store: Store)
 def test_unknown_is_headed_by_its_reason() -> None:
     """Whoever reads one sentence learns what was missing, not that something was."""
     data = synthetic_run("unknown", operations=20)
-    results = {**data.results, "stimuli": []}
+    results = data.results.replace(stimuli=[])
     page = words(render(ReportData(results=results, history=data.history, trace=data.trace)))
 
     assert "Inconclusive: No registration was replayed: nothing can be said" in page

@@ -11,6 +11,7 @@ from flask.testing import FlaskClient
 from synthetic_runs import synthetic_run
 
 from reprise.commands.cli import main
+from reprise.harness.run_result import RunResult
 from reprise.harness.store import RunFolder, Store
 from reprise.reports.index_page import index_rows
 from reprise.reports.results.run_data import load
@@ -28,7 +29,9 @@ def run(tmp_path: Path) -> RunFolder:
     data = synthetic_run(False, operations=20)
     folder = Store(tmp_path / "store").create("named", "20260102T000000.000Z")
     folder.write_scenario(data.scenario)
-    folder.write_results({**data.results, "environment": {"code": "1.2"}})
+    folder.write_results(
+        RunResult.from_json({**data.results.as_json(), "environment": {"code": "1.2"}})
+    )
     return folder
 
 
@@ -93,7 +96,9 @@ def test_two_runs_are_compared(run: RunFolder) -> None:
     other.write_scenario('workload = "set"\n')
     for folder, end_us, healed_ns in ((run, 3, 5), (other, 7, 2_000_000)):
         folder.write_results(
-            {"valid": True, "facts": {"healed_at_ns": healed_ns, "faults_struck": {"cut": 2}}}
+            RunResult.from_json(
+                {"valid": True, "facts": {"healed_at_ns": healed_ns, "faults_struck": {"cut": 2}}}
+            )
         )
         folder.history.write_text(
             f'{{"time_ns":1000,"f":"read"}}\n{{"time_ns":{end_us}000,"type":"ok","f":"read"}}\n'
@@ -156,7 +161,7 @@ def test_runs_of_one_name_are_told_apart(
     client: FlaskClient, run: RunFolder, fields: dict[str, object], words: str
 ) -> None:
     """The list and the page of a run say what it did, and the search finds these words."""
-    run.write_results({**run.read_results(), **fields})
+    run.write_results(RunResult.from_json({**run.read_results().as_json(), **fields}))
 
     assert f"<small>{words}</small>" in client.get("/", query_string={"q": words}).text
     assert f"named: {words}" in client.get(f"/folder/named/{run.start_time}").text

@@ -23,7 +23,7 @@ from reprise.harness.checkers.run.rejoin import REPAIRS
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.checkers.stored_traits import as_stored
 from reprise.harness.records.cause_groups import group_of_one
-from reprise.harness.run_result import Summary
+from reprise.harness.run_result import RunResult, Summary
 from reprise.harness.scenario import Scenario
 from reprise.reports.findings import Context, Line, cards
 from reprise.reports.guarantees import guarantees
@@ -64,7 +64,9 @@ def billed_twice(*, is_known: bool, down: str = "broker") -> Summary:
     checkers = {name: {"valid": False, "evidence": found} for name, found in evidence.items()}
     checkers["jobs"]["traits"] = {"promise": "data"}
     accepted = [group("errors", "crash")] if is_known else []
-    return Summary.of({"valid": False, "checkers": with_traits(checkers), "accepted": accepted})
+    return Summary.from_json(
+        {"valid": False, "checkers": with_traits(checkers), "accepted": accepted}
+    )
 
 
 def cards_of(page: str) -> list[str]:
@@ -126,7 +128,15 @@ def test_an_accepted_cause_takes_only_the_tick_of_its_rule(rule: str, ticks: int
     checkers = {"jobs": {"valid": True, "traits": traits}}
 
     found = guarantees(
-        [{"valid": True, "checkers": with_traits(checkers), "accepted": [group("jobs", rule)]}]
+        [
+            RunResult.from_json(
+                {
+                    "valid": True,
+                    "checkers": with_traits(checkers),
+                    "accepted": [group("jobs", rule)],
+                }
+            )
+        ]
     )
 
     assert len(found) == ticks
@@ -157,18 +167,20 @@ def test_the_page_of_a_system_has_no_idle_counters_of_raft() -> None:
     facts = {"kills": 0, "joins_by_snapshot": 0, "leader_changes": 2}
     checkers = {"crashes": {"valid": True, "facts": facts}}
     results = {"valid": True, "facts": facts, "checkers": checkers}
-    page = render(ReportData(results={**results, "system": "shop"}))
+    page = render(ReportData(results=RunResult.from_json({**results, "system": "shop"})))
 
     assert "kills 0, leader changes 2" in page
     assert "joins by snapshot" not in page
-    assert "joins by snapshot" in render(ReportData(results=results))
+    assert "joins by snapshot" in render(ReportData(results=RunResult.from_json(results)))
 
 
 def test_the_page_of_a_thin_pass_says_so_first() -> None:
     """Its table of faults calls the main nodes by the name of their system."""
     thin, everyday = {"missing": ["pause"], "budget": "2m"}, {"system": {"kill": "tried"}}
     search = {"valid": True, "thin": thin, "everyday": everyday}
-    page = render(ReportData(results={"valid": True, "system": "shop", "search": search}))
+    page = render(
+        ReportData(results=RunResult.from_json({"valid": True, "system": "shop", "search": search}))
+    )
 
     assert ">Valid but thin</h1>" in page
     assert '<p class="headline">No pause yet (--budget 2m should do).' in page
@@ -199,7 +211,10 @@ def test_the_page_of_two_worlds_has_the_sums_of_the_terminal(
         "facts": {"rollbacks_halted": 104},
     }
     run |= {"run": str(tmp_path), "report": str(tmp_path / "report.html")}
-    parts, places = [Summary.of({**run, "valid": one}) for one in verdicts], ["seeds", "processes"]
+    parts, places = (
+        [Summary.from_json({**run, "valid": one}) for one in verdicts],
+        ["seeds", "processes"],
+    )
 
     path = write_worlds_page(parts, places)
     print_worlds(parts, places, path)

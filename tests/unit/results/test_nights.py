@@ -17,6 +17,7 @@ from reprise.commands.campaign.nightly.pruning import Pruned, prune
 from reprise.commands.campaign.nightly.webhook import post_summary
 from reprise.harness.records.night_plan import NightPlan, Step
 from reprise.harness.records.night_progress import Done, Outcome, Progress, RunLine, fold
+from reprise.harness.run_result import RunResult
 from reprise.harness.store import Store
 from reprise.reports.night_summary import Past, night_view
 from reprise.reports.results.nights import write_trends
@@ -30,7 +31,7 @@ def night(store: Path, start: str, runs: list[tuple[str, Any]]) -> None:
     for started, valid in runs:
         folder = Store(store).create("set", started)
         folder.write_scenario('workload = "set"\n')
-        folder.write_results({"valid": valid})
+        folder.write_results(RunResult.from_json({"valid": valid}))
         lines.append(
             {
                 "world": "sim",

@@ -101,7 +101,7 @@ def test_runs_of_the_first_release_are_loaded(old_store: Path) -> None:
         assert len(run.events) == len(folder.read_trace())
         assert {"started", "role", "applied"} <= set(run.events["event"])
         assert run.events.query("event == 'role'")["term"].notna().all()
-        assert run.facts == folder.read_results()["facts"]
+        assert run.facts == folder.read_results().facts
         assert not run.faults.empty
 
 

@@ -8,6 +8,7 @@ from msgspec.structs import replace
 from reprise.commands.campaign.shrink.first_guesses import blamed_scenarios, clue_of
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.records.failure_cause import Cause
+from reprise.harness.run_result import RunResult
 from reprise.harness.scenario import After, At, FaultEntry, Scenario
 
 IDLE = ["hold-writes", "sleep 500", "power all", "sleep 500"]
@@ -58,10 +59,12 @@ def stuck_since(at_s: float) -> dict[str, Any]:
 
 def guessed(fields: dict[str, Any], scenario: Scenario = SCENARIO) -> list[Scenario]:
     """The scenarios with one fault for a finding with these fields."""
-    results = {
-        "checkers": {"set": {"valid": False, "evidence": [{"invariant": "I22", **fields}]}},
-        "faults_struck": [{"fault": f, "at_ns": round(at_s * 1e9)} for f, at_s in STRUCK],
-    }
+    results = RunResult.from_json(
+        {
+            "checkers": {"set": {"valid": False, "evidence": [{"invariant": "I22", **fields}]}},
+            "faults_struck": [{"fault": f, "at_ns": round(at_s * 1e9)} for f, at_s in STRUCK],
+        }
+    )
     return blamed_scenarios(scenario, HISTORY, clue_of(Cause("set", "I22"), results, HISTORY))
 
 

@@ -23,6 +23,7 @@ from reprise.harness.checkers.run.node_agreement import NodeAgreement
 from reprise.harness.checkers.run.rollbacks import Rollbacks
 from reprise.harness.checkers.run.synced_writes import SyncedWrites
 from reprise.harness.checkers.stored_traits import as_stored
+from reprise.harness.run_result import RunResult
 from reprise.reports.guarantees import guarantees
 
 LIMIT = 30 * SECOND
@@ -116,7 +117,9 @@ def test_only_a_run_that_could_have_shown_the_cheat_gets_a_tick(store):
     sum_facts(facts, verdict.facts)
     checkers = {checker.name: {"valid": verdict.valid, "traits": as_stored(checker.traits)}}
 
-    found = guarantees([{"valid": verdict.valid, "facts": facts, "checkers": checkers}])
+    found = guarantees(
+        [RunResult.from_json({"valid": verdict.valid, "facts": facts, "checkers": checkers})]
+    )
 
     lines = [f"{line.mark} {line.words}: {line.evidence}" for line in found]
     mark = "✗" if verdict.valid is False else "!"

@@ -49,4 +49,4 @@ def test_each_crash_is_one_fault():
     facts = {"kills": 4, "power_losses": 5, "crash_points_hit": {"a": 3}, "faults": faults}
     facts["faults_struck"] = {"kill": 4, "power": 5, "cut": 2}
 
-    assert fault_count(RunResult.of({"facts": facts})) == 11
+    assert fault_count(RunResult.from_json({"facts": facts})) == 11

@@ -7,6 +7,7 @@ from reprise.commands.campaign.shrink.recorded_schedule import RecordedSchedule,
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.history.threads import threads_of
 from reprise.harness.records.failure_cause import Cause
+from reprise.harness.run_result import RunResult
 from reprise.harness.scenario import After, At, FaultEntry, Scenario
 from reprise.nemesis.episodes.fixed_waits import at_recorded_times
 
@@ -34,7 +35,9 @@ KILLS = [FaultEntry(f="kill", when=At(time_s=at_s)) for at_s in (1, 5, 8)]
 def guessed(named: list[int], faults: list[FaultEntry] = KILLS) -> list[RecordedSchedule]:
     """The guesses for a finding that names these events."""
     found = {"invariant": "I32", "operations": named, "workload": "register"}
-    results = {"checkers": {"linearizable": {"valid": False, "evidence": [found]}}}
+    results = RunResult.from_json(
+        {"checkers": {"linearizable": {"valid": False, "evidence": [found]}}}
+    )
     scenario = Scenario(workload="append+register", system="etcd", faults=faults, time_limit_s=9)
     clue = clue_of(Cause("linearizable", "I32"), results, HISTORY)
     return [*guesses_of_system(scenario, HISTORY, clue)]

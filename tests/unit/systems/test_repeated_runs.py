@@ -18,25 +18,29 @@ from reprise.commands.campaign.systems.repeats import Failure, recorded_failure,
 from reprise.commands.campaign.systems.validation import check_system
 from reprise.commands.cli import main
 from reprise.commands.cli.options import known
+from reprise.harness.checkers.checker_result import CheckerResult
 from reprise.harness.errors import RunFailed, UserMistake
 from reprise.harness.history.operation import Operation
 from reprise.harness.records.failure_cause import Cause
+from reprise.harness.run_result import RunResult
 from reprise.harness.scenario import At, FaultEntry, Scenario, dump_scenario
 from reprise.harness.store import RunFolder
 
 LOST = {"checker": "set", "invariant": "I22", "what": "element 1 was added and then lost"}
 
 
-def results(*, fails: bool) -> dict[str, Any]:
+def results(*, fails: bool) -> RunResult:
     """The results of a run that lost an element, or did not."""
-    return {
-        "valid": not fails,
-        "checkers": {"set": {"valid": not fails, "evidence": [LOST] * fails}},
-        "evidence": [LOST] * fails,
-        "program": "db 1.0",
-        "plan": {},
-        "facts": {},
-    }
+    return RunResult.from_json(
+        {
+            "valid": not fails,
+            "checkers": {"set": {"valid": not fails, "evidence": [LOST] * fails}},
+            "evidence": [LOST] * fails,
+            "program": "db 1.0",
+            "plan": {},
+            "facts": {},
+        }
+    )
 
 
 def scenario_with(*faults: str) -> Scenario:
@@ -79,9 +83,9 @@ def system(
 
         def execute(scenario: Scenario, _folder: RunFolder, _reach: Any) -> Finished:
             runs.append(scenario)
-            found = results(fails=fails(scenario)) | {
-                "facts": {"faults_struck": {"kill": len(scenario.faults)}}
-            }
+            found = results(fails=fails(scenario)).replace(
+                facts={"faults_struck": {"kill": len(scenario.faults)}}
+            )
             history = [
                 Operation(index=index, time_ns=index, process=index, type="invoke", f="read")
                 for index in range(round(scenario.rate * scenario.time_limit_s))
@@ -99,8 +103,8 @@ def again(run: RunFolder, times: int | None = None) -> tuple[int, int]:
     failure = recorded_failure(run, known())
     summary = repeat_failure(failure, times=times, progress=lambda _runs, _failed: None)
     assert (
-        results(fails=summary["again"])["valid"]
-        is RunFolder(Path(summary["run"])).read_results()["valid"]
+        results(fails=summary["again"]).valid
+        is RunFolder(Path(summary["run"])).read_results().valid
     )
     assert not (run.path / "trial").exists()
     return summary["failed"], summary["runs"]
@@ -131,7 +135,7 @@ def test_a_repeat_without_a_verdict_is_counted_and_kept(failed_run: RunFolder, m
     """It may hide the failure, so it replaces the repeat that has passed."""
     passed = results(fails=False)
     doubt = {"valid": "unknown", "evidence": [{"checker": "harness", "what": "it was disturbed"}]}
-    outcomes = iter([passed, passed | doubt, passed])
+    outcomes = iter([passed, passed.replace(**doubt), passed])
 
     def execute(scenario: Scenario, _folder: RunFolder, _reach: Any) -> Finished:
         return Finished(scenario=scenario, results=next(outcomes), history=[], trace=[], draws={})
@@ -265,7 +269,7 @@ def test_each_of_three_faults_is_tried_alone_and_left_out_alone(kept: list[int])
 def test_the_first_repeat_ends_soon_after_the_finding(failed_run: RunFolder, system: Any) -> None:
     """Later faults cannot have caused it."""
     found = results(fails=True)
-    found["checkers"]["set"]["evidence"] = [{**LOST, "time_ns": 2_500_000_000}]
+    found.checkers["set"].evidence[:] = [{**LOST, "time_ns": 2_500_000_000}]
     failed_run.write_results(found)
     runs = system(lambda _scenario: True)
 
@@ -402,7 +406,7 @@ def test_the_blamed_fault_is_tried_first_and_kept_without_a_proof(
     failed_run: RunFolder, system: Any
 ) -> None:
     """Two runs fit into the budget. The output does not claim that the rest was tried."""
-    found = results(fails=True) | {"faults_struck": [{"fault": "power", "at_ns": 5_100_000_000}]}
+    found = results(fails=True).replace(faults_struck=[{"fault": "power", "at_ns": 5_100_000_000}])
     failed_run.write_results(found)
     runs = system(lambda _scenario: True)
 
@@ -525,7 +529,9 @@ def test_a_wrong_listed_operation_of_a_system_is_refused(step: dict, says: str) 
 def test_repeats_that_fail_in_another_way_are_named_and_kept(failed_run, monkeypatch) -> None:
     """They neither reproduce the failure nor pass."""
     panic = {"checker": "log", "invariant": "L1", "what": "panic", "message": "panic: nil map"}
-    found = results(fails=True) | {"checkers": {"log": {"valid": False, "evidence": [panic]}}}
+    found = results(fails=True).replace(
+        checkers={"log": CheckerResult(valid=False, evidence=[panic])}
+    )
 
     def execute(scenario, *_):
         return Finished(scenario=scenario, results=found, history=[], trace=[], draws={})

@@ -26,7 +26,7 @@ from reprise.harness.checkers.signature import Cause
 from reprise.harness.errors import RunFailed
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.records.cause_groups import group_of_one
-from reprise.harness.run_result import Summary
+from reprise.harness.run_result import RunResult, Summary
 from reprise.harness.scenario import Scenario
 from reprise.harness.store import Store
 from reprise.nemesis.episodes.listed_faults import effect_of
@@ -54,7 +54,7 @@ def found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
     not start. A dict has the fields of its results.
     """
 
-    def searched(*verdicts: Any, **options: Any) -> tuple[dict[str, Any], list[int]]:
+    def searched(*verdicts: Any, **options: Any) -> tuple[Summary, list[int]]:
         left = list(verdicts)
 
         def run(scenario: Scenario, store: Store, start_time: str, **_: Any) -> Summary:
@@ -71,8 +71,8 @@ def found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
             verdict = {"valid": fields["valid"], "evidence": evidence}
             results = {**verdict, "checkers": {"set": verdict}, "seed": scenario.seed}
             results |= {"facts": ALL_FAULTS, "first_start_ns": 10**9 // 2, **fields}
-            folder.write_results(results)
-            return Summary.of({**results, "run": str(folder.path)})
+            folder.write_results(RunResult.from_json(results))
+            return Summary.from_json({**results, "run": str(folder.path)})
 
         monkeypatch.setattr(job, "run_seed", run)
         usual = {
@@ -99,8 +99,8 @@ def test_a_search_ends_with_the_first_failure(found: Any) -> None:
     """The run that failed is kept and shown; an unknown one proved nothing, and is kept as well."""
     summary, kept = found(True, "unknown", "unknown", True, False, True)
 
-    assert (summary["valid"], summary["seed"], summary["seeds"]) == (False, 8, 4)
-    assert (summary["seeds_not_valid"], summary["seeds_unknown"]) == ([6, 8], 1)
+    assert (summary.valid, summary.seed, summary.seeds) == (False, 8, 4)
+    assert (summary.seeds_not_valid, summary.seeds_unknown) == ([6, 8], 1)
     assert kept == [6, 6, 7, 8]
 
 
@@ -108,7 +108,7 @@ def test_a_search_can_go_on(found: Any) -> None:
     """The first failure is shown; the newest run that passed is kept too."""
     summary, kept = found(False, True, False, True, stop_at_first=False)
 
-    assert (summary["seed"], summary["seeds"], kept) == (5, 4, [5, 7, 8])
+    assert (summary.seed, summary.seeds, kept) == (5, 4, [5, 7, 8])
 
 
 def test_an_interrupted_search_continues_with_the_next_seed(found: Any) -> None:
@@ -119,15 +119,15 @@ def test_an_interrupted_search_continues_with_the_next_seed(found: Any) -> None:
     memory = SearchState(seeds, 3.0, lambda record, _: seeds.append(record))
     how = {"stop_at_first": False, "memory": memory, "seeds": None}
     summary, kept = found("unknown", "unknown", True, "Ctrl-C", **how)
-    assert (summary["interrupted"], summary["seeds"], kept) == (True, 2, [5, 5, 6])
+    assert (summary.interrupted, summary.seeds, kept) == (True, 2, [5, 5, 6])
 
     summary, kept = found(True, False, "Ctrl-C", **how)
-    assert (summary["seed"], summary["seeds"], summary["seeds_not_valid"]) == (8, 4, [5, 8])
-    assert (summary["wall_s"] >= 3.0, kept) == (True, [5, 5, 7, 8])
+    assert (summary.seed, summary.seeds, summary.seeds_not_valid) == (8, 4, [5, 8])
+    assert (summary.wall_s >= 3.0, kept) == (True, [5, 5, 7, 8])
 
     for over in ({"stop_at_first": True}, {"budget_s": 3.0}):
         summary, _ = found(**{**how, **over})
-        assert (summary["interrupted"], summary["seeds"]) == (False, 4)
+        assert (summary.interrupted, summary.seeds) == (False, 4)
 
 
 @pytest.mark.parametrize("verdicts", [(None, True), (True, None, True), ("unknown", None)])
@@ -224,15 +224,15 @@ def test_a_seed_that_is_unknown_runs_once_more(found: Any) -> None:
     """The second verdict counts, and the first run that was replaced is kept too."""
     summary, kept = found("unknown", True, "unknown", False, seeds=2)
 
-    assert (summary["valid"], summary["seeds"], summary["seeds_unknown"]) == (False, 2, 0)
-    assert (summary["seed"], kept) == (6, [5, 5, 6])
+    assert (summary.valid, summary.seeds, summary.seeds_unknown) == (False, 2, 0)
+    assert (summary.seed, kept) == (6, [5, 5, 6])
 
 
 def test_a_seed_stays_unknown_if_its_second_run_is_cut_off(found: Any) -> None:
     """Both runs are kept."""
     summary, kept = found(True, "unknown", cut_off(), seeds=2)
 
-    assert (summary["valid"], summary["cut_off"], kept) == ("unknown", 1, [5, 6, 6])
+    assert (summary.valid, summary.cut_off, kept) == ("unknown", 1, [5, 6, 6])
 
 
 def test_a_load_ends_early_enough_for_its_run_to_be_judged() -> None:
@@ -275,8 +275,8 @@ def test_a_search_is_unknown_beyond_one_seed_in_a_hundred(
 
     summary, _ = found("unknown", "unknown", True, seeds=passed + 1, memory=memory)
 
-    assert (summary["valid"], summary["seeds"], summary["seeds_unknown"]) == (valid, passed + 1, 1)
-    assert [line.strip() for line in cause_lines(summary["causes"])] == [
+    assert (summary.valid, summary.seeds, summary.seeds_unknown) == (valid, passed + 1, 1)
+    assert [line.strip() for line in cause_lines(summary.causes)] == [
         f"1  unknown (set); first seed {passed + 4}",
         "no read",
         f"kept: {summary.causes[0]['run']}",
@@ -322,7 +322,7 @@ def test_a_search_that_is_interrupted_while_it_deletes_a_run_shows_the_next(
             True, True, memory=SearchState((), 0.0, lambda one, _: seeds.append(one))
         )
 
-    assert (summary["interrupted"], summary["seed"], seeds[-1].run) == (True, 6, summary["run"])
+    assert (summary.interrupted, summary.seed, seeds[-1].run) == (True, 6, summary.run)
 
 
 def test_an_unknown_search_says_what_its_other_seeds_showed(found: Any, capsys) -> None:
@@ -331,7 +331,7 @@ def test_an_unknown_search_says_what_its_other_seeds_showed(found: Any, capsys) 
 
     print_summary(summary)
 
-    assert (summary["valid"], summary["passed"]["seeds"]) == ("unknown", 2)
+    assert (summary.valid, summary.passed.seeds) == ("unknown", 2)
     assert "what the 2 valid seeds showed:" in capsys.readouterr().out
 
 

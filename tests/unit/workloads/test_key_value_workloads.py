@@ -65,15 +65,15 @@ def with_machine(machine, workload):
 
 
 def invariants(results, checker):
-    return {one["invariant"] for one in results["evidence"] if one["checker"] == checker}
+    return {one["invariant"] for one in results.evidence if one["checker"] == checker}
 
 
 @pytest.mark.parametrize("workload", ["register", "set"])
 def test_a_correct_cluster_passes_with_crashes(workload):
     """The default faults, and every kind of operation succeeded."""
     done = simulate(scenario(workload))
-    assert done.results["valid"] is True
-    counts = done.results["facts"]["operations"]
+    assert done.results.valid is True
+    counts = done.results.facts["operations"]
     assert all(row["ok"] for f, row in counts.items() if f != "cas")
 
 
@@ -81,29 +81,29 @@ def test_a_correct_cluster_passes_with_crashes(workload):
 def test_a_run_in_which_nothing_was_written_is_unknown(workload):
     """Reads alone prove nothing, though all of them are right."""
     results = simulate(scenario(workload, time_limit_s=0.01, nemesis=["none"])).results
-    assert results["facts"]["operations"]["read"]["ok"]
-    assert results["valid"] == "unknown"
+    assert results.facts["operations"]["read"]["ok"]
+    assert results.valid == "unknown"
 
 
 def test_stale_reads_of_registers_are_invalid():
     """A read that returns an older value fits nowhere."""
     results = with_machine(StaleReads, "register")
-    assert results["valid"] is False
+    assert results.valid is False
     assert invariants(results, "linearizable") == {"I32"}
 
 
 def test_elements_missing_from_the_set_are_invalid():
     """An element that was acknowledged must be in every later read."""
     results = with_machine(LostAppends, "set")
-    assert results["valid"] is False
+    assert results.valid is False
     assert invariants(results, "set") == {"I22"}
 
 
 def test_elements_that_were_never_added_are_invalid():
     """The set holds what was added and nothing else."""
     results = with_machine(Phantoms, "set")
-    assert results["valid"] is False
-    assert results["facts"]["elements_unexpected"] == 1
+    assert results.valid is False
+    assert results.facts["elements_unexpected"] == 1
 
 
 def test_a_forgotten_answer_is_no_failure():
@@ -111,8 +111,8 @@ def test_a_forgotten_answer_is_no_failure():
     is indeterminate.
     """
     results = with_machine(ForgottenAnswers, "set")
-    assert results["facts"]["operations"]["add"]["info"] > 0
-    assert results["valid"] is True
+    assert results.facts["operations"]["add"]["info"] > 0
+    assert results.valid is True
 
 
 @pytest.mark.parametrize("workload", ["register", "set"])

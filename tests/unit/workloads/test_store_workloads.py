@@ -97,8 +97,8 @@ def ask(client_type, operation, *replies, insists=False):
 def test_a_correct_cluster_passes_with_crashes(workload):
     """The default faults; the run is valid, and all that must succeed now and then did."""
     results = simulate(scenario(workload, time_limit_s=3.0)).results
-    assert results["valid"] is True, results["evidence"]
-    counts = results["facts"]["operations"]
+    assert results.valid is True, results.evidence
+    counts = results.facts["operations"]
     assert all(row["ok"] for f, row in counts.items() if f not in MAY_FAIL)
 
 
@@ -106,7 +106,7 @@ def test_a_correct_cluster_passes_with_crashes(workload):
 def test_a_run_in_which_nothing_was_written_is_unknown(workload):
     """A store that was never written to has kept no promise."""
     results = simulate(scenario(workload, time_limit_s=0.001, nemesis=["none"])).results
-    assert results["valid"] == "unknown" or results["facts"]["acked_sync_writes"]
+    assert results.valid == "unknown" or results.facts["acked_sync_writes"]
 
 
 @pytest.mark.parametrize("workload", STORE)

@@ -16,7 +16,6 @@ from math import inf
 from pathlib import Path
 from typing import Final
 
-import msgspec
 from msgspec.structs import replace
 
 from reprise.cluster.systems.system import System
@@ -83,8 +82,8 @@ def execute_scenario(
     results = recorded.judged_with(Unfinished("the time was up") if is_cut() else checker)
     seen = [*results.sightings, *(one for state in attempts for one in state.sightings)]
     if accepted := [one for one in dict.fromkeys(seen) if one.is_accepted]:
-        results["sightings"] = msgspec.to_builtins(accepted)
-        results["accepted"] = groups_of_run(results, accepted=True)
+        results = results.replace(sightings=accepted)
+        results = results.replace(accepted=groups_of_run(results, accepted=True))
     return replace(finished, results=results.replace(environment=finished.results.environment))
 
 
