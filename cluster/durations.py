@@ -1,5 +1,7 @@
 """Durations as users write them on the command line, in plans and in compose files."""
 
+import math
+
 import durationpy
 
 from reprise.cluster.long_waits import WAIT_S_MAX
@@ -12,7 +14,9 @@ def seconds_in(text: str) -> float:
     with_unit = f"{text}s" if text.replace(".", "", 1).isdigit() else text
     try:
         return float(durationpy.from_str(with_unit).total_seconds())
-    except ValueError:
+    except ValueError as error:
+        if isinstance(error.__cause__, OverflowError):
+            return math.inf
         raise ValueError(f"{text!r} is not a duration; write 90, 500ms, 10m or 1h30m") from None
 
 

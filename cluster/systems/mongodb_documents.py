@@ -5,6 +5,7 @@ from typing import Any
 import bson
 from bson.binary import UuidRepresentation
 from bson.codec_options import CodecOptions, DatetimeConversion, TypeDecoder, TypeRegistry
+from bson.errors import InvalidBSON
 from bson.int64 import Int64
 
 _OF_64_BITS = ("getMore", "txnNumber")
@@ -34,5 +35,8 @@ def encode(command: dict[str, Any]) -> bytes:
 
 
 def decode(content: bytes) -> dict[str, Any]:
-    """Return the document in `content`."""
-    return bson.decode(content, _OPTIONS)
+    """Return the document in `content`. Raises ValueError."""
+    try:
+        return bson.decode(content, _OPTIONS)
+    except InvalidBSON as error:
+        raise ValueError(str(error)) from error

@@ -19,7 +19,7 @@ from reprise.harness.errors import HarnessError
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
-ROOT = Path(reprise.__file__).parent
+ROOT = Path(reprise.__file__).parents[2]
 COMPOSE = """
 services:
   box:

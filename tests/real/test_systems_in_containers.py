@@ -24,7 +24,7 @@ from reprise.cluster.worlds.reference.docker.image import _python_of
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
-ROOT = Path(reprise.__file__).parent
+ROOT = Path(reprise.__file__).parents[2]
 
 
 @pytest.mark.second_python

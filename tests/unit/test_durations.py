@@ -23,7 +23,7 @@ def test_a_duration_has_its_seconds(text, seconds):
         ],
         *[(text, "above zero") for text in ("0", "0s", "-1m")],
         ("15d", "write 14d at most"),
-        ("9" * 400 + "h", "is not a duration"),
+        ("9" * 400 + "h", "write 14d at most"),
     ],
 )
 def test_a_wrong_duration_is_refused_with_its_reason(text, reason):

@@ -69,7 +69,13 @@ def test_a_redirect_does_not_count_as_sent(chat, status):
 
 
 @pytest.mark.parametrize(
-    ("login", "sent"), [("me:pw", "me:pw"), ("me:a%2Fb@c:ü", "me:a/b@c:ü"), ("token", "token:")]
+    ("login", "sent"),
+    [
+        ("me:pw", "me:pw"),
+        ("me:a%2Fb@c:ü", "me:a/b@c:ü"),
+        ("me:[\u2100", "me:[\u2100"),
+        ("token", "token:"),
+    ],
 )
 def test_a_password_in_the_address_becomes_basic_authentication(chat, login, sent):
     """Path and query arrive too, also with letters outside ASCII."""
@@ -86,8 +92,8 @@ def test_a_password_in_the_address_becomes_basic_authentication(chat, login, sen
         "http://me:SECRET@{host}/500",
         "http://127.0.0.1:SECRET/x@{host}/hook",
         "http://127.0.0.1:SECRET#x@{host}/hook",
-        "http://me:[SECRET@{host}/hook",
-        "http://me:SECRET\u2100@{host}/hook",
+        "http://me:SECRET@[{host}/hook",
+        "http://me:SECRET\x01@{host}/hook",
         "http://me:SECRET@/hook",
         "http://{host}/echo/SECRET",
         "https://me:SECRET@{host}/SECRET",

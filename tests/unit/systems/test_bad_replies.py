@@ -44,7 +44,7 @@ from reprise.harness.scenario import Scenario
 
 pytestmark = pytest.mark.slow
 
-ROOT = Path(reprise.__file__).parent
+ROOT = Path(reprise.__file__).parents[2]
 JUNK = "x7#"
 READ, ELEMENTS, TXN = ("read", "r1"), ("elements",), ("txn", [["r", 1, None]])
 
