@@ -30,7 +30,7 @@ from reprise.cluster.worlds.system.trace_recorder import TraceRecorder
 _AGAIN_S = 0.2
 
 
-class Members:
+class MemberChanger:
     """Changes the members, one node at a time."""
 
     def __init__(  # noqa: PLR0917 - their types differ, so mypy checks the order

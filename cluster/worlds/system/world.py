@@ -64,7 +64,7 @@ from reprise.cluster.worlds.system.launcher import Launcher
 from reprise.cluster.worlds.system.leadership import Leadership
 from reprise.cluster.worlds.system.library_logs import library_logs_in
 from reprise.cluster.worlds.system.limits import NodeLimits
-from reprise.cluster.worlds.system.members import Members
+from reprise.cluster.worlds.system.members import MemberChanger
 from reprise.cluster.worlds.system.message_crashes import CrashesAtMessages
 from reprise.cluster.worlds.system.network import NodeNetwork
 from reprise.cluster.worlds.system.node import NodeSlot, matches
@@ -182,7 +182,9 @@ class SystemWorld:
             starter,
             before_launch=self._before_launch,
         )
-        self._members = Members(system, slots, timeline, trace, thread, launcher, processes, damage)
+        self._members = MemberChanger(
+            system, slots, timeline, trace, thread, launcher, processes, damage
+        )
         self.startup = startup = Startup(
             system,
             slots,

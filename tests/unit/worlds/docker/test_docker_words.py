@@ -82,7 +82,6 @@ def test_the_image_holds_all_of_a_node_and_nothing_of_its_worlds():
         "node_names.py",
         "old_disks.py",
         "python_path.py",
-        "rules.py",
         "systems",
         "telling_line.py",
         "user_cache.py",
