@@ -178,17 +178,24 @@ def test_a_night_goes_on_from_the_memory_of_release_0_2_0(tmp_path):
     store = unpacked_store("791e0caf", tmp_path)
     first_night = only(store / "nights/small").name
     plan = tmp_path / "plan.toml"
-    plan.write_text(plan.read_text().replace('"5m"', '"10s"'))
+    # The search of the store would take minutes. Its cause must be remembered all the same.
+    head, replay_bug, _, library = plan.read_text().split("[[entries]]")
+    plan.write_text(f"{head}[[entries]]{replay_bug}[[entries]]{library}")
     before = {name: digest for name, digest in hashes(store).items() if name[:7] != "memory/"}
 
     assert run_command(["nightly", "plan.toml", "--quiet"]) == 1
 
     causes = read_memory(store, "small").causes
-    old = {(cause.entry, cause.state) for cause in causes if cause.first_seen.night == first_night}
+    old = [cause for cause in causes if cause.first_seen.night == first_night]
     night = NightFolder(max((store / "nights/small").iterdir()))
     written = [store / "memory/small/causes.json", night.results]
     written += night.path.glob("steps/*/causes-*.json")
-    assert old == {("replay bug", "open"), ("store", "open"), ("library", "open")}
+    assert {(cause.entry, cause.state, cause.marks) for cause in old} == {
+        ("replay bug", "open", ("seen", "seen")),
+        ("store", "open", ("seen", "not seen")),
+        ("library", "open", ("seen", "seen")),
+    }
+    assert old == [*causes]
     assert "error" not in night.read_results()["counts"]
     assert {json.loads(file.read_text())["format"] for file in written} == {FORMAT}
     assert hashes(store).items() >= before.items()
