@@ -319,15 +319,8 @@ def _results(valid: Any) -> dict[str, Any]:
             ],
         }
     elif valid == "unknown":
-        facts.update(
-            replayed_noops=0,
-            replayed_entries=0,
-            kills=0,
-            power_losses=0,
-            restarts=0,
-            crash_points_hit={},
-            faults_struck={},
-        )
+        facts.update(replayed_noops=0, replayed_entries=0, crash_points_hit={})
+        facts.update(kills=0, power_losses=0, restarts=0, faults_struck={})
         checkers["registry"] = {
             "valid": "unknown",
             "facts": {},
