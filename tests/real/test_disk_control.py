@@ -72,8 +72,11 @@ def test_an_index_on_the_disk_is_not_enough(workload, world, tmp_path):
 @pytest.mark.parametrize("world", ["local", "sim"])
 @pytest.mark.parametrize("habit", ["moves-at-start", "moves-later"])
 def test_records_that_leave_the_disk_later_earn_no_pass(habit, world, tmp_path):
-    """A short control would find them all on the disk."""
-    result = run("set", tmp_path, habit=habit, world=world, time_limit_s=2)
+    """A short control would find them all on the disk. The node must run for a second after its
+    restart, which is late on a busy machine.
+    """
+    limit_s = 2 if world == "sim" else 6
+    result = run("set", tmp_path, habit=habit, world=world, time_limit_s=limit_s)
 
     assert result.valid == "unknown"
     assert NOT_ON_DISKS in result.findings[0]["what"]

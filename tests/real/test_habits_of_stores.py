@@ -110,11 +110,15 @@ def with_its_needs(habit):
 @pytest.mark.long("variants")
 @pytest.mark.parametrize("habit", [*map(with_its_needs, [*SUITE["HABITS"], "All"])])
 def test_the_correct_store_passes_crash_states_with_each_habit(tmp_path, habit):
-    """Only what the habit rules out is missing, and no state waits until its time is over."""
+    """Only what the habit rules out is missing, and no state waits until its time is over. A log
+    beside the disk loses nothing in a power loss, so the disk control denies that store its pass.
+    """
     found = explored(tmp_path, habit, "--crashes", "6")
 
     counts = found["crash_states"]
-    assert (found["valid"], found["causes"]) == (True, [])
+    is_beside_disk = habit == "SecondDisk"
+    assert (found["valid"], found["causes"]) == ("unknown" if is_beside_disk else True, [])
+    assert ("depends on files elsewhere" in str(found["evidence"])) is is_beside_disk
     assert SUITE["wrong_gaps"](habit, counts["gaps"]) == []
     assert (counts["states"], counts["unknown"]) == (6, 0)
     assert counts["losses"]["kill"] > 0
