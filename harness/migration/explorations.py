@@ -10,7 +10,7 @@ from reprise.harness.version import FORMAT
 
 def migrated_check_or_exploration(stored: Mapping[str, Any]) -> dict[str, Any]:
     """Return the ``results.json`` of a check or an exploration in today's form."""
-    if isinstance(stored.get("format"), str):  # that of a checked history
+    if "file" in stored:  # a check, whose "format" is that of this history
         return {**stored, "stored_format": FORMAT}
     results = {**stored, "format": FORMAT}
     if stored.get("causes"):

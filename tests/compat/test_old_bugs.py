@@ -100,7 +100,7 @@ def test_an_old_cause_stays_open_after_a_harmless_edit_until_it_is_fixed(bug):
 
 @pytest.mark.parametrize("bug", ["bb0d2ea6"], indirect=True)
 def test_the_old_rate_of_a_reproducer_proves_no_fix(bug, monkeypatch):
-    """With that rate two clean runs would do. The run of the entry itself does count."""
+    """With that rate two clean runs would do. The old rate of the entry proves none either."""
 
     def with_a_later_seed(step, _seed_from_the_clock, *arguments, **options):
         return run_within_budget(step, LATER_SEED, *arguments, **options)
@@ -111,7 +111,7 @@ def test_the_old_rate_of_a_reproducer_proves_no_fix(bug, monkeypatch):
 
     cause = cause_after_a_night()
 
-    assert (cause.state, cause.search.clean) == ("open", 1)
+    assert (cause.state, cause.search.clean) == ("open", 0)
     assert cause.reproducer.clean > 2
     page = max(Path("store/nights/team").glob("*/index.html")).read_text()
     assert "has not failed since Reprise was upgraded" in page

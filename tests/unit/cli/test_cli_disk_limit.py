@@ -32,7 +32,13 @@ def test_a_failure_that_unsynced_files_can_explain_names_them_without_an_excuse(
     rest = {"evidence": evidence, "world": world, "report": "", "command": "./reprise"}
     print_summary(
         Summary.from_json(
-            {"valid": valid, "facts": {"power_losses": 1}, **of_system, **about, **rest}
+            {
+                "valid": valid,
+                "facts": {"power_losses": 1, "faults_struck": {"power": 1}},
+                **of_system,
+                **about,
+                **rest,
+            }
         )
     )
     printed = " ".join(capsys.readouterr().out.split())

@@ -97,7 +97,7 @@ def test_two_runs_are_compared(run: RunFolder) -> None:
     for folder, end_us, healed_ns in ((run, 3, 5), (other, 7, 2_000_000)):
         folder.write_results(
             RunResult.from_json(
-                {"valid": True, "facts": {"healed_at_ns": healed_ns, "faults_struck": {"cut": 2}}}
+                {"valid": True, "facts": {"healed_at_ns": healed_ns, "faults": {"cut": 2}}}
             )
         )
         folder.history.write_text(
