@@ -26,6 +26,7 @@ from reprise.commands.campaign.systems.fault_choice import check_faults
 from reprise.commands.campaign.systems.faults import episode_scope, system_faults
 from reprise.commands.campaign.systems.resolved_run import resolve
 from reprise.commands.campaign.systems.went_through import went_through
+from reprise.harness.checkers.checker_result import CheckerResult
 from reprise.harness.errors import UserMistake
 from reprise.harness.scenario import Scenario, dump_scenario
 from reprise.nemesis.episodes.program_schedule import draw_program_episode
@@ -89,7 +90,7 @@ def test_a_workload_that_fails_the_trial_gets_the_next_seed_and_the_rest_another
     """The clients of shipped systems need no trial."""
     workloads = joined(["append", "register", "set", "own.py"])
     turns = WorkloadTurns(workloads, "system.py")
-    checkers = {"set": {"valid": False, "evidence": [{"workload": "set"}]}}
+    checkers = {"set": CheckerResult(valid=False, evidence=[{"workload": "set"}])}
 
     apart = turns.learn(False, checkers, 4)
 
@@ -103,7 +104,7 @@ def test_the_other_workloads_follow_one_that_failed_the_trial(number: int) -> No
     """Left to their turns, they might have no seed in a short search."""
     turns = WorkloadTurns(["register+set"], "system.py")
 
-    turns.learn(False, {"set": {"valid": False, "evidence": [{"workload": "set"}]}}, number)
+    turns.learn(False, {"set": CheckerResult(valid=False, evidence=[{"workload": "set"}])}, number)
 
     assert [turns.workload(number), turns.workload(number + 1)] == ["set", "register"]
 
