@@ -124,17 +124,19 @@ def last_uncaught(output: str) -> tuple[list[str], str]:
     none is near the end, return no backtrace and the whole output.
     """
     rows = _rows(output)
-    spans = [(one, _with_members(one.rows, rows)) for one in _reports(rows)]
+    spans = [(report, _with_members(report.rows, rows)) for report in _reports(rows)]
     # Threads and children may outlive a crash, and print long backtraces of their own.
     in_backtraces = {at for _, span in spans for at in span}
     others = [at for at in range(len(rows)) if at not in in_backtraces]
     first_near = others[-_LAST_ROWS - 1] + 1 if len(others) > _LAST_ROWS else 0
-    near = [span for one, span in spans if one.is_from_the_top and span.stop >= first_near]
+    near = [span for report, span in spans if report.is_from_the_top and span.stop >= first_near]
     if not near:
         return [], "\n".join(rows)
     near.sort(key=lambda span: span.stop)
     *earlier, last = ("\n".join(rows[span.start : span.stop]) for span in near)
-    return [*(one for one in earlier if TRACEBACK in one), last], "\n".join(rows[near[-1].stop :])
+    return [*(error for error in earlier if TRACEBACK in error), last], "\n".join(
+        rows[near[-1].stop :]
+    )
 
 
 def members_of(backtrace: str) -> list[str]:
@@ -149,8 +151,8 @@ def is_caught(line: str, output: str) -> bool:
     """Return whether the telling `line` is that of a backtrace which has not ended a process."""
     rows = _rows(output)
     reports = _reports(rows)
-    by_row = {at: one for one in reports for at in _with_members(one.rows, rows)}
-    by_row |= {at: one for one in reports for at in one.rows}
+    by_row = {at: report for report in reports for at in _with_members(report.rows, rows)}
+    by_row |= {at: report for report in reports for at in report.rows}
     own = (by_row[at] for at in reversed(_rows_of(line, rows)) if at in by_row)
     return next((not report.is_uncaught for report in own), False)
 
@@ -168,7 +170,7 @@ def crash_behind(line: str, output: str) -> Crash | None:
     if told and _OF_A_SUPERVISOR.search(words):
         end = own.rows.start if own else told[-1]
         near = (by_row[at] for at in range(end, end - _LAST_ROWS, -1) if at in by_row)
-        child = next((one for one in near if not _OF_A_SUPERVISOR.search(one.error)), None)
+        child = next((report for report in near if not _OF_A_SUPERVISOR.search(report.error)), None)
         if child and (child.is_uncaught or _FAILED_START.search(words)):
             return child.crash
     return own.crash if own else None
@@ -253,9 +255,9 @@ def _python(rows: Sequence[str]) -> list[_Report]:
         if (end := _end(rows, at + 1, _INDENTED)) == len(rows):
             break
         found = filter(None, map(_PYTHON_FRAME.match, reversed(rows[at:end])))
-        stack = [frames.of_python(one[2], one[1]) for one in found]
+        stack = [frames.of_python(match[2], match[1]) for match in found]
         # Only their statements tell apart two asserts that have no message.
-        statement = next(one.strip() for one in reversed(rows[at:end]) if one.strip(" ^~"))
+        statement = next(row.strip() for row in reversed(rows[at:end]) if row.strip(" ^~"))
         error = f"{rows[end]}: {statement}" if rows[end] == "AssertionError" else rows[end]
         above = "\n".join(rows[max(0, at - 2) : at])
         start = _start_of(at, rows)
@@ -327,7 +329,9 @@ _RUST_FRAME: Final = re.compile(r" +\d+: +(?:0x\w+ - )?(\S.*)(?:\n +at (.*))?")
 def _rust(rows: Sequence[str]) -> Iterator[_Report]:
     for at, head, first in _announced(rows, _RUST_PANIC, re.compile("stack backtrace:")):
         end = _end(rows, first + 1, _INDENTED)
-        stack = [frames.of_rust(*one) for one in _RUST_FRAME.findall("\n".join(rows[first:end]))]
+        stack = [
+            frames.of_rust(*groups) for groups in _RUST_FRAME.findall("\n".join(rows[first:end]))
+        ]
         if place_among(stack):  # without symbols, the file in the telling line is the best place
             yield _Report(range(at, end), f"panicked: {head[1] or rows[at + 1]}", stack)
 
@@ -389,7 +393,7 @@ def _sanitizers(rows: Sequence[str]) -> Iterator[_Report]:
     for at, head, first in _announced(rows, _SANITIZER, _NATIVE_FRAME):
         end = _end(rows, first, _NATIVE_FRAME)
         found = filter(None, map(_NATIVE_FRAME.match, rows[first:end]))
-        stack = [frames.of_native(one[1], one[2]) for one in found]
+        stack = [frames.of_native(match[1], match[2]) for match in found]
         rest = enumerate(rows[end : end + _REPORT_ROWS_MAX], end + 1)
         end = next((after for after, row in rest if row.startswith("SUMMARY: ")), end)
         yield _Report(range(at, end), head[1] or head[2], stack)

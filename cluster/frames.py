@@ -28,8 +28,8 @@ class Frame(NamedTuple):
 
 def place_among(stack: Iterable[Frame]) -> str:
     """Return the first function of the user, or else of a package: a program may be installed."""
-    named = (one for one in stack if one.function and one.owner > Owner.LANGUAGE)
-    return max(named, key=lambda one: one.owner, default=Frame("", Owner.USER)).function
+    named = (frame for frame in stack if frame.function and frame.owner > Owner.LANGUAGE)
+    return max(named, key=lambda frame: frame.owner, default=Frame("", Owner.USER)).function
 
 
 def _owner(text: str, *, language: str, package: str) -> Owner:
@@ -71,7 +71,7 @@ def of_rust(function: str, file: str) -> Frame:
         return Frame("", Owner.LANGUAGE)
     path = re.sub(r"::\{.*\}|::h[0-9a-f]{16}$| as .*(?=>::)", "", function)
     *outer, name = re.findall(r"\w+", _without_generics(path)) or [""]
-    types = [one for one in outer[-1:] if one[0].isupper()]
+    types = [name for name in outer[-1:] if name[0].isupper()]
     owner = _owner(file, language=r"^/rustc/", package=r"cargo/(?:registry|git)/|/vendor/")
     return Frame("::".join([*types, name]), owner)
 

@@ -54,7 +54,9 @@ def legible(name: str) -> str:
     """
     if name.isprintable():
         return name
-    return "".join(one if one.isprintable() else _escaped(one) for one in name)
+    return "".join(
+        character if character.isprintable() else _escaped(character) for character in name
+    )
 
 
 def _escaped(character: str) -> str:
@@ -63,5 +65,5 @@ def _escaped(character: str) -> str:
 
 def creates_match(records: Iterable[LedgerRecord], pattern: str) -> bool:
     """Return whether `records` create a file whose path matches a regular expression."""
-    created = (one.path for one in records if one.operation == "create")
+    created = (record.path for record in records if record.operation == "create")
     return any(re.search(pattern, legible(path)) for path in created)

@@ -100,5 +100,7 @@ def _fields(text: str) -> dict[str, object]:
 def _message(fields: Mapping[str, object], depth: int = 0) -> str:
     texts = [text for key in _MESSAGE_KEYS if isinstance(text := fields.get(key), str)]
     if depth < _NESTING_MAX:
-        texts += [_message(one, depth + 1) for one in fields.values() if isinstance(one, dict)]
+        texts += [
+            _message(value, depth + 1) for value in fields.values() if isinstance(value, dict)
+        ]
     return ": ".join(filter(None, (plain_text(text).strip() for text in texts)))

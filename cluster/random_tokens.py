@@ -61,7 +61,7 @@ def _without_mixed_case(run: re.Match[str]) -> str:
     changes = len(re.findall(r"(?=[a-z]\d*[A-Z]|[A-Z]\d*[a-z])", token))
     if len(token) < _LENGTH_MIN or changes < _CHANGES_MIN or token.endswith(("Error", "Exception")):
         return run[0]
-    words = [one for one in _WORDS.findall(token) if _odd_pairs(one) <= len(one) // _LONG_WORD]
+    words = [word for word in _WORDS.findall(token) if _odd_pairs(word) <= len(word) // _LONG_WORD]
     is_name = sum(map(len, words)) >= _WORD_SHARE_MIN * sum(map(str.isalpha, token))
     return run[0] if is_name or _odd_pairs(token) == 0 else f"{label}N"
 

@@ -143,7 +143,7 @@ def telling_line(output: str, *, counts_caught: bool = False) -> str:
     if best.weight < _Weight.ERROR:
         # With no error above them, indented lines are a list of findings and no backtrace.
         listed = (row.strip() for row in reversed(rows[-_NEAR_LINES:]) if row[0].isspace())
-        return next((one for one in listed if one.count(" ") > 1 and is_error(one)), best.text)
+        return next((item for item in listed if item.count(" ") > 1 and is_error(item)), best.text)
     return best.text
 
 

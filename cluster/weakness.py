@@ -14,4 +14,6 @@ class Weakness(NamedTuple):
 
 def known_as(entry: str, weaknesses: Iterable[Weakness]) -> str:
     """Return the words of the weakness that has this entry; ``""`` if none has."""
-    return next((one.words for one in weaknesses if re.search(one.pattern, entry)), "")
+    return next(
+        (weakness.words for weakness in weaknesses if re.search(weakness.pattern, entry)), ""
+    )

@@ -56,13 +56,13 @@ def masked_sample(data: bytes, size: int) -> bytes:
 def mask_error(error: BaseException) -> None:
     """Mask the texts of `error`, and of the errors that its traceback shows. Its class stays."""
     errors = [error] if _masks else []
-    for one in errors:
-        for name in ("args", "strerror", "filename", *vars(one)):
-            if isinstance(value := getattr(one, name, None), str | list | tuple):
+    for raised in errors:
+        for name in ("args", "strerror", "filename", *vars(raised)):
+            if isinstance(value := getattr(raised, name, None), str | list | tuple):
                 with suppress(AttributeError):  # a frozen class
-                    setattr(one, name, _masked_value(value))
-        members = one.exceptions if isinstance(one, BaseExceptionGroup) else ()
-        linked = (one.__cause__, one.__context__, *members)
+                    setattr(raised, name, _masked_value(value))
+        members = raised.exceptions if isinstance(raised, BaseExceptionGroup) else ()
+        linked = (raised.__cause__, raised.__context__, *members)
         errors += [other for other in linked if other is not None and other not in errors]
 
 

@@ -68,9 +68,11 @@ class Mask:
     """An ordinary secret is masked only where a password is expected, any other everywhere."""
 
     def __init__(self, secrets: Iterable[str]) -> None:
-        given = sorted({one for one in secrets if one.strip()})
-        self._ordinary = [_encoded(one) for one in given if is_ordinary(one)]
-        spellings = [form for one in given if not is_ordinary(one) for form in _spellings(one)]
+        given = sorted({secret for secret in secrets if secret.strip()})
+        self._ordinary = [_encoded(secret) for secret in given if is_ordinary(secret)]
+        spellings = [
+            form for secret in given if not is_ordinary(secret) for form in _spellings(secret)
+        ]
         self._search = _Search({*spellings})
         self.is_empty = not given
         self.reach_bytes = max(map(len, spellings), default=0) + _CONTEXT_BYTES
@@ -93,14 +95,16 @@ class Mask:
 
     def spans(self, data: bytes) -> list[tuple[int, int]]:
         """Return where secrets begin and end, in order; those that overlap are joined."""
-        found = [span for one in self._search.present_in(data) for span in _places(one, data)]
-        present = [one for one in self._ordinary if one in data]
+        found = [
+            span for spelling in self._search.present_in(data) for span in _places(spelling, data)
+        ]
+        present = [secret for secret in self._ordinary if secret in data]
         if present and _may_name_a_password(data):
             found += [
-                (start, start + len(one))
+                (start, start + len(secret))
                 for start in (before.end() for before in _BEFORE_A_PASSWORD.finditer(data))
-                for one in present
-                if data.startswith(one, start) and _ends_word(data, start + len(one))
+                for secret in present
+                if data.startswith(secret, start) and _ends_word(data, start + len(secret))
             ]
         joined: list[tuple[int, int]] = []
         for start, end in sorted(found):
@@ -119,14 +123,14 @@ class _Search:
     """
 
     def __init__(self, spellings: set[bytes]) -> None:
-        long = {one for one in spellings if len(one) >= 2 * _PIECE_BYTES - 1}
+        long = {spelling for spelling in spellings if len(spelling) >= 2 * _PIECE_BYTES - 1}
         indexed = long if len(long) > _SEARCHES_MAX else set()
         self._others = spellings - indexed
         self._by_piece: dict[int, list[bytes]] = {}
-        for one in indexed:
+        for spelling in indexed:
             for start in range(_PIECE_BYTES):
-                piece = int.from_bytes(one[start : start + _PIECE_BYTES], sys.byteorder)
-                self._by_piece.setdefault(piece, []).append(one)
+                piece = int.from_bytes(spelling[start : start + _PIECE_BYTES], sys.byteorder)
+                self._by_piece.setdefault(piece, []).append(spelling)
         self._pieces = frozenset(self._by_piece)
 
     def present_in(self, data: bytes) -> list[bytes]:
@@ -136,7 +140,7 @@ class _Search:
             pieces = memoryview(data)[: len(data) - len(data) % _PIECE_BYTES].cast("Q")
             shared = self._pieces.intersection(pieces)
             possible = possible.union(*(self._by_piece[piece] for piece in shared))
-        return [one for one in possible if one in data]
+        return [spelling for spelling in possible if spelling in data]
 
 
 def _may_name_a_password(data: bytes) -> bool:
@@ -167,7 +171,7 @@ def _spellings(secret: str) -> Iterator[bytes]:
     """Yield `secret` as it stands in URLs, JSON, Python, shells, SQL and base64."""
     raw = _encoded(secret)
     in_urls = [quote_plus(raw), *(quote(raw, safe) for safe in ("", "/", "!*'()", "$&+,;="))]
-    in_urls += [re.sub(r"%\w\w", lambda code: code[0].lower(), one) for one in in_urls]
+    in_urls += [re.sub(r"%\w\w", lambda code: code[0].lower(), encoded) for encoded in in_urls]
     in_json = [json.dumps(secret, ensure_ascii=is_ascii)[1:-1] for is_ascii in (True, False)]
     in_json += [
         in_json[0].replace("/", r"\/"),
@@ -193,7 +197,7 @@ def _in_shells(secret: str) -> Iterator[str]:
     # Bash writes $'...' if a character is not printable, which depends on its locale.
     escaped = secret.translate(_BASH_ESCAPES)
     yield escaped
-    yield "".join(chr(one) if 32 <= one < 127 else f"\\{one:03o}" for one in _encoded(escaped))
+    yield "".join(chr(byte) if 32 <= byte < 127 else f"\\{byte:03o}" for byte in _encoded(escaped))
 
 
 def _encoded(secret: str) -> bytes:

@@ -82,7 +82,7 @@ def passwords_of(variables: Mapping[str, str], command: Iterable[str] = ()) -> l
     line = shlex.join(words).replace(" '-p", " -p'")  # the quotes belong to the password
     for text in (*variables.values(), *words, line):
         found += _passwords_in(text)
-    return [one for one in found if one and not _REFERENCE.fullmatch(one)]
+    return [password for password in found if password and not _REFERENCE.fullmatch(password)]
 
 
 def passwords_of_file(text: str) -> list[str]:

@@ -61,7 +61,7 @@ def secrets_among(variables: Iterable[tuple[str, str]], shown: Collection[str] =
         elif not is_ordinary(value):
             values.add(value)
     # A throwaway password is often the project's name, which is in each path and traceback.
-    names = {one for one in passwords | values if one in shown and is_harmless("", one)}
+    names = {secret for secret in passwords | values if secret in shown and is_harmless("", secret)}
     return Secrets(tuple(sorted(passwords - names)), tuple(sorted(values - passwords - names)))
 
 

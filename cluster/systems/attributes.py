@@ -79,7 +79,10 @@ _ATTRIBUTES: Mapping[str, Rule] = {
         _table_of(lambda values: isinstance(values, list | tuple) and len(values) > 0),
         "a table of options, each with a list of values",
     ),
-    "maintenance": (_list_of(lambda one: isinstance(one, str)), "a list of methods of the client"),
+    "maintenance": (
+        _list_of(lambda item: isinstance(item, str)),
+        "a list of methods of the client",
+    ),
     **dict.fromkeys(_PATTERNS, (lambda value: isinstance(value, str), "a regular expression")),
     **dict.fromkeys(
         _REFUSALS.values(),
@@ -89,15 +92,18 @@ _ATTRIBUTES: Mapping[str, Rule] = {
         ),
     ),
     "files_without_data": (_list_of(_is_text), 'a list of patterns, such as ["*-shm"]'),
-    "shares_data": (_list_of(lambda one: isinstance(one, str)), "a list of workloads"),
-    "keep_variables": (_list_of(lambda one: isinstance(one, str)), "a list of names"),
+    "shares_data": (_list_of(lambda item: isinstance(item, str)), "a list of workloads"),
+    "keep_variables": (_list_of(lambda item: isinstance(item, str)), "a list of names"),
     "workloads": (_list_of(_is_text), "a list of files"),
     "promises": _TEXTS,
     "version": _COMMAND,
-    "versions": (_table_of(lambda one: _is_text(one) or is_command(one)), "a table of programs"),
+    "versions": (
+        _table_of(lambda program: _is_text(program) or is_command(program)),
+        "a table of programs",
+    ),
     **dict.fromkeys(
         _LISTS_OF_PATTERNS,
-        (_list_of(lambda one: isinstance(one, str)), "a list of regular expressions"),
+        (_list_of(lambda item: isinstance(item, str)), "a list of regular expressions"),
     ),
     "faults": (is_command, "a list of names"),
     "settle_s": (_is_seconds, "a number of seconds from 0"),
@@ -161,9 +167,9 @@ def check_values(values: Mapping[str, Any]) -> None:
 
 def check_backups(hooks: Collection[str]) -> None:
     """Raise ValueError if a system with these `hooks` has only one of those for backups."""
-    for one, other in permutations(("save_backup", "restore_backup")):
-        if one in hooks and other not in hooks:
-            raise ValueError(f"{one}: it has no effect without {other}")
+    for hook, other in permutations(("save_backup", "restore_backup")):
+        if hook in hooks and other not in hooks:
+            raise ValueError(f"{hook}: it has no effect without {other}")
 
 
 def check_service_name(name: object, options: Collection[str]) -> None:

@@ -45,4 +45,4 @@ def is_known_program(system: str) -> bool:
 
 def registered_systems() -> dict[str, EntryPoint]:
     """Return all entry points by name; ours come first, so that no package can replace them."""
-    return {one.name: one for one in (*entry_points(group=GROUP), *SHIPPED)}
+    return {entry_point.name: entry_point for entry_point in (*entry_points(group=GROUP), *SHIPPED)}

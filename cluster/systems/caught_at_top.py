@@ -86,24 +86,26 @@ def _handlers_around(source: str, line: int) -> list[list[ast.ExceptHandler]]:
             nodes = ast.walk(ast.parse(source))
     except (SyntaxError, ValueError, RecursionError):  # it may be written for a newer Python
         return []
-    tries = [one for one in nodes if isinstance(one, ast.Try | ast.TryStar)]
+    tries = [statement for statement in nodes if isinstance(statement, ast.Try | ast.TryStar)]
     # `ast.walk` yields the outer ones first.
-    return [one.handlers for one in reversed(tries) if _guards(one, line)]
+    return [statement.handlers for statement in reversed(tries) if _guards(statement, line)]
 
 
 def _is_handled(around: list[list[ast.ExceptHandler]], error: str, heading: str) -> bool:
     """Return whether a handler has caught `error`, and does not always exit."""
     for handlers in around:
         # If a handler logs the error and raises it again, a second traceback follows.
-        logged_by = next((one for one in handlers if _has_logged(one, heading)), None)
-        handler = logged_by or next((one for one in handlers if _catches(one, error)), None)
+        logged_by = next((clause for clause in handlers if _has_logged(clause, heading)), None)
+        handler = logged_by or next(
+            (clause for clause in handlers if _catches(clause, error)), None
+        )
         if handler and (logged_by or not _may_raise(handler)):
             return not any(map(_is_exit, handler.body))
     return False
 
 
 def _may_raise(handler: ast.ExceptHandler) -> bool:
-    return any(isinstance(one, ast.Raise) for one in ast.walk(handler))
+    return any(isinstance(node, ast.Raise) for node in ast.walk(handler))
 
 
 def _has_logged(handler: ast.ExceptHandler, heading: str) -> bool:
@@ -125,7 +127,7 @@ def _catches(handler: ast.ExceptHandler, error: str) -> bool:
     if handler.type is None:
         return True
     listed = handler.type.elts if isinstance(handler.type, ast.Tuple) else [handler.type]
-    return any(_is_kind_of(error, ast.unparse(one)) for one in listed)
+    return any(_is_kind_of(error, ast.unparse(caught)) for caught in listed)
 
 
 def _is_kind_of(error: str, handled: str) -> bool:

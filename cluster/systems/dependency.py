@@ -16,7 +16,9 @@ from reprise.cluster.systems.catalogue import SHIPPED
 from reprise.cluster.systems.shipped import Shipped
 from reprise.cluster.systems.system import Service
 
-_DATABASES: Final = {one.name: one for one in SHIPPED if one.name not in ("maelstrom", "pysyncobj")}
+_DATABASES: Final = {
+    shipped.name: shipped for shipped in SHIPPED if shipped.name not in ("maelstrom", "pysyncobj")
+}
 _NOT_TAKEN: Final = ("client", "faults", "options", "value_bytes", "slow")
 """Only the application talks to a dependency, and it has the faults of the run."""
 
@@ -71,7 +73,7 @@ def _value(name: str, shipped: type[Shipped], key: str, text: str) -> Any:
     if key not in known:
         raise ValueError(f"services: {name} has no option {key!r}; allowed: {', '.join(known)}")
     if isinstance(known[key], tuple):
-        allowed = {str(one): one for one in known[key]}
+        allowed = {str(choice): choice for choice in known[key]}
         if text not in allowed:
             raise ValueError(
                 f"services: {key} of {name} is {text!r}; allowed: {', '.join(allowed)}"

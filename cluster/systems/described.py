@@ -272,11 +272,15 @@ def described(text: str, path: Path, *, convert: _Convert = msgspec.convert) -> 
     hooks = [name for name in _OPTIONAL_HOOKS if getattr(found, name)]
     check_backups(hooks)
     fields |= {name: vars(_Described)[f"_{name}"] for name in hooks}
-    further = [one.description for one in services.values() if issubclass(one, DescribedService)]
+    further = [
+        service.description
+        for service in services.values()
+        if issubclass(service, DescribedService)
+    ]
     words = [
         word
-        for one in (found, *further)
-        for words in (one.client, *_commands(one), one.environment.values())
+        for table in (found, *further)
+        for words in (table.client, *_commands(table), table.environment.values())
         for word in words
     ]
     fields["services"] = services
@@ -352,19 +356,19 @@ def system_defaults(
 
     `own` is that of its own nodes, and `of_store` are the `services` that may hold the same data.
     """
-    protocols = [own, *(getattr(one, "stated_protocol", None) for one in services)]
-    shipped = [one.shipped for one in protocols if one and one.is_original]
+    protocols = [own, *(getattr(service, "stated_protocol", None) for service in services)]
+    shipped = [protocol.shipped for protocol in protocols if protocol and protocol.is_original]
     found: dict[str, Any] = {}
     if shipped:
-        found["ready_timeout_s"] = max(one.ready_timeout_s for one in shipped)
-    if stated := [one.recovery_timeout_s for one in shipped if one.recovery_timeout_s]:
+        found["ready_timeout_s"] = max(system.ready_timeout_s for system in shipped)
+    if stated := [system.recovery_timeout_s for system in shipped if system.recovery_timeout_s]:
         found["recovery_timeout_s"] = max(*stated, found["ready_timeout_s"])
     if own is None or not own.is_original:
         return found
     # A store has only the methods that all its clients have.
-    reached = [one for one in of_store if one.client is not Service.client]
-    others = [getattr(one, "stated_protocol", None) for one in reached]
-    if all(isinstance(one, type(own)) and one.is_original for one in others):
+    reached = [service for service in of_store if service.client is not Service.client]
+    others = [getattr(service, "stated_protocol", None) for service in reached]
+    if all(isinstance(protocol, type(own)) and protocol.is_original for protocol in others):
         found["maintenance"] = own.maintenance()
     if not services:  # the vendor promises nothing for other programs
         found["source"] = own.shipped().source

@@ -115,7 +115,7 @@ class Etcd(Shipped):
 
     async def setup(self, nodes: Sequence[Node]) -> None:
         if self.slow:
-            puts = [{"request_put": {"key": _text(f"b/{one}")}} for one in range(_BALLAST)]
+            puts = [{"request_put": {"key": _text(f"b/{number}")}} for number in range(_BALLAST)]
             async with aclosing(Client(nodes[0])) as client:
                 await client.ask("kv/txn", {"success": puts})
 
@@ -180,7 +180,7 @@ def _identity(node: Node) -> dict[str, object]:
     return {
         "name": node.name,
         "data-dir": node.data / "etcd",
-        "initial-cluster": ",".join(f"{one.name}={_peer_url(one)}" for one in node.nodes),
+        "initial-cluster": ",".join(f"{peer.name}={_peer_url(peer)}" for peer in node.nodes),
         "initial-advertise-peer-urls": _peer_url(node),
     }
 
@@ -201,7 +201,7 @@ async def _member(client: Client, node: Node) -> Any:
     """Return the entry of `node`, or None. The list is local, so a read must go before it."""
     await client.ask("kv/range", {"key": _text("none")}, _LIST_S)
     listed = (await client.ask("cluster/member/list", {}, _LIST_S))["members"]
-    return next((one for one in listed if _peer_url(node) in one["peerURLs"]), None)
+    return next((member for member in listed if _peer_url(node) in member["peerURLs"]), None)
 
 
 async def _leader(node: Node) -> str:
@@ -209,7 +209,7 @@ async def _leader(node: Node) -> str:
     async with aclosing(Client(node)) as client:
         leader = (await client.ask("maintenance/status", {})).get("leader")
         members = (await client.ask("cluster/member/list", {}))["members"]
-    return next((one["name"] for one in members if one["ID"] == leader), "")
+    return next((member["name"] for member in members if member["ID"] == leader), "")
 
 
 class Client:
@@ -282,7 +282,11 @@ class Client:
         if succeeded:
             return answer
         message = answer.get("message", str(answer))
-        raise Fail(message) if any(one in message for one in _DEFINITE) else RuntimeError(message)
+        raise (
+            Fail(message)
+            if any(phrase in message for phrase in _DEFINITE)
+            else RuntimeError(message)
+        )
 
     async def read(self, key: str) -> int | None:
         """Return the value of `key`."""
@@ -368,9 +372,9 @@ class Client:
         """Return the member's own revision, and its keys with revision, version and value."""
         every = {"key": _text("\0"), "range_end": _text("\0"), "keys_only": self._value_bytes > 0}
         with decoding(await self.ask("kv/range", {**every, "serializable": True})) as answer:
-            keys = {_name(one.pop("key")): one for one in answer.get("kvs", [])}
+            keys = {_name(pair.pop("key")): pair for pair in answer.get("kvs", [])}
         if self._prefix:  # an application may still write, and so raise the revision
-            return {key: one for key, one in keys.items() if key.startswith(self._prefix)}
+            return {key: pair for key, pair in keys.items() if key.startswith(self._prefix)}
         return {**keys, "revision": _revision(answer)}
 
     def _key(self, name: str) -> str:
@@ -404,7 +408,7 @@ class Client:
     async def hand_over(self) -> None:
         """Let another voter lead; etcd refuses if this one does not."""
         cluster = await self.ask("cluster/member/list", {})
-        voters = {one["ID"] for one in cluster["members"] if not one.get("isLearner")}
+        voters = {member["ID"] for member in cluster["members"] if not member.get("isLearner")}
         if not (others := voters - {cluster["header"]["member_id"]}):
             raise Fail("no other member can vote")
         # etcd gives up after one election timeout if that member is away, but never answers then.
@@ -532,7 +536,9 @@ def _numbers(listing: Any) -> list[int]:
     transaction rise.
     """
     found = listing.get("kvs", [])
-    pairs = [(int(one["mod_revision"]), int(b64decode(one["key"]).split(b"/")[1])) for one in found]
+    pairs = [
+        (int(pair["mod_revision"]), int(b64decode(pair["key"]).split(b"/")[1])) for pair in found
+    ]
     return [number for _, number in sorted(pairs)]
 
 

@@ -123,7 +123,7 @@ def _has_length(reply: httpx.Response) -> bool:
 
 
 def _lines(reply: httpx.Response) -> list[bytes]:
-    return [one for one in reply.content.replace(b"\x1e", b"").splitlines() if one.strip()]
+    return [line for line in reply.content.replace(b"\x1e", b"").splitlines() if line.strip()]
 
 
 def _rows(reply: httpx.Response) -> list[Any]:

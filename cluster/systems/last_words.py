@@ -112,7 +112,7 @@ def uncaught_in(output: str) -> list[Uncaught]:
     output = without_ignored(_without_leaks(output))
     backtraces, later = last_uncaught(output)
     # Only the last one can be that of a supervisor, which stands for a crash above it.
-    found = [one for earlier in backtraces[:-1] for one in _errors_of(earlier, earlier)]
+    found = [error for earlier in backtraces[:-1] for error in _errors_of(earlier, earlier)]
     found += _errors_of(backtraces[-1], output) if backtraces else []
     last = telling_line(_UNRETRIEVED.sub("", later))
     # The line of a supervisor stands for the crash of its child.
@@ -128,8 +128,12 @@ def failure_after_outage(output: str, *, of_child: bool) -> tuple[str, Crash | N
     Otherwise, to accept those would accept the bug too.
     """
     line, crash = failure_told(output)
-    own = [one for one in uncaught_in(output) if not is_about_outage(one.errors, of_child=of_child)]
-    if not own or any((crash.error if crash else line) in one.errors for one in own):
+    own = [
+        uncaught
+        for uncaught in uncaught_in(output)
+        if not is_about_outage(uncaught.errors, of_child=of_child)
+    ]
+    if not own or any((crash.error if crash else line) in uncaught.errors for uncaught in own):
         return line, crash
     return failure_told(own[-1].output)
 
@@ -137,7 +141,10 @@ def failure_after_outage(output: str, *, of_child: bool) -> tuple[str, Crash | N
 def _errors_of(backtrace: str, output: str) -> list[Uncaught]:
     """Return the error of `backtrace`, or each error of its group."""
     if members := members_of(backtrace):
-        errors = {one: _with_causes(telling_line(one, counts_caught=True), one) for one in members}
+        errors = {
+            member: _with_causes(telling_line(member, counts_caught=True), member)
+            for member in members
+        }
     else:
         errors = {backtrace: _with_causes(telling_line(backtrace), output)}
     may_abort = TRACEBACK not in backtrace
@@ -160,7 +167,9 @@ def is_about_outage(errors: Sequence[str], *, of_child: bool = False) -> bool:
     away; with `of_child`, or of a dead process.
     """
     patterns = [_OUTAGE, _CHILD_IS_DEAD] if of_child else [_OUTAGE]
-    told = [_BETWEEN_WORDS.sub(" ", _PLACE.sub("", one)) for one in errors if not _BUG.search(one)]
+    told = [
+        _BETWEEN_WORDS.sub(" ", _PLACE.sub("", error)) for error in errors if not _BUG.search(error)
+    ]
     return any(pattern.search(words) for pattern in patterns for words in told)
 
 

@@ -66,7 +66,7 @@ def relay(node: Node, options: Mapping[str, Any]) -> list[str]:
     """Return the beginning of a command that runs a program on `node` and carries its messages."""
     source = Path(__file__).with_name("programs") / "maelstrom_relay.py"
     program = str(node.write(source.name, source.read_text(encoding="utf-8")))
-    addresses = ",".join(f"{_id_of(one)}={one.address}" for one in node.nodes)
+    addresses = ",".join(f"{_id_of(peer)}={peer.address}" for peer in node.nodes)
     opening = "init,topology" if options.get("set") == "broadcast" else "init"
     return [sys.executable, program, _id_of(node), str(node.port), addresses, opening]
 

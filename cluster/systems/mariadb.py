@@ -201,7 +201,9 @@ class Client:
                 if f == "r":
                     _, found = self._ask_ours("select v from {prefix}lists where k = %s", key)
                     with decoding(found):
-                        elements = [int(one) for one in found[0][0].split(",")] if found else []
+                        elements = (
+                            [int(element) for element in found[0][0].split(",")] if found else []
+                        )
                     done.append([f, key, elements])
                 else:
                     self._ask_ours(_APPEND, key, str(value))

@@ -61,12 +61,12 @@ class MariaDBGalera(MariaDB):
 
     def prepare(self, node: Node) -> None:
         super().prepare(node)
-        members = "\n".join(f"member: {_ID.format(number=one.number)} 0" for one in node.nodes)
+        members = "\n".join(f"member: {_ID.format(number=peer.number)} 0" for peer in node.nodes)
         own = _ID.format(number=node.number)
         node.run(["sh", "-c", _STATE, "sh", str(node.data), own, members])
 
     def command(self, node: Node) -> Sequence[str]:
-        addresses = ",".join(one.address for one in node.nodes)
+        addresses = ",".join(peer.address for peer in node.nodes)
         options = {
             "wsrep-on": "ON",
             "wsrep-provider": "/usr/lib/galera/libgalera_smm.so",

@@ -108,9 +108,9 @@ async def _until_elected(node: Node) -> None:
 async def _primary(node: Node) -> Node:
     """Return the primary that `node` knows."""
     found = (await state_of(node)).get("primary", "")
-    for one in node.nodes:
-        if found == f"{one.address}:{one.port}":
-            return one
+    for peer in node.nodes:
+        if found == f"{peer.address}:{peer.port}":
+            return peer
     raise ConnectionError("there is no primary")
 
 
@@ -163,7 +163,7 @@ class Client:
 
     async def initiate(self, name: str, nodes: Sequence[Node]) -> None:
         """Make a replica set of `nodes`."""
-        members = [{"_id": one.number, "host": f"{one.address}:{one.port}"} for one in nodes]
+        members = [{"_id": peer.number, "host": f"{peer.address}:{peer.port}"} for peer in nodes]
         settings = {"electionTimeoutMillis": 2000, "heartbeatIntervalMillis": 500}
         wanted = {"_id": name, "members": members, "settings": settings}
         await self.ask({"replSetInitiate": wanted}, database="admin")
@@ -267,7 +267,7 @@ class Client:
 def _batch(reply: dict[str, Any], field: str, batch: str = "firstBatch") -> list[Any]:
     """Return a field of each document that a query found."""
     with decoding(reply):
-        return [one[field] for one in reply["cursor"][batch]]
+        return [document[field] for document in reply["cursor"][batch]]
 
 
 def _cursor(reply: dict[str, Any]) -> int:

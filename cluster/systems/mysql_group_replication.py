@@ -169,9 +169,9 @@ async def _until_online(node: Node) -> None:
 def _primary(node: Node) -> Node:
     """Return the primary that `node` knows. Raises ConnectionError."""
     state = _state(node)
-    for one in node.nodes:
-        if state.own == "ONLINE" and state.members.get(one.address) == ("ONLINE", "PRIMARY"):
-            return one
+    for peer in node.nodes:
+        if state.own == "ONLINE" and state.members.get(peer.address) == ("ONLINE", "PRIMARY"):
+            return peer
     raise ConnectionError("there is no primary")
 
 
@@ -194,7 +194,9 @@ def next_step(own: State, others: Sequence[State | None]) -> str:
             return "join"
     if any(other is None or other.own in _INSIDE for other in others):
         return ""
-    first = min([own, *filter(None, others)], key=lambda one: (-one.transactions, one.address))
+    first = min(
+        [own, *filter(None, others)], key=lambda state: (-state.transactions, state.address)
+    )
     return "begin" if first is own else ""
 
 

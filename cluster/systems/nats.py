@@ -67,8 +67,10 @@ class Nats(Shipped):
 
     def fit_to_releases(self) -> None:
         """Cut the power too, if all releases of the run promise to survive that."""
-        programs = [one or "nats-server" for one in self.versions.values()] or ["nats-server"]
-        if min(release_of(one, "nats-server: v") for one in programs) < _SYNCS_SINCE:
+        programs = [program or "nats-server" for program in self.versions.values()] or [
+            "nats-server"
+        ]
+        if min(release_of(program, "nats-server: v") for program in programs) < _SYNCS_SINCE:
             return
         self.unpromised, self.known_weaknesses = "", ()
         self._state_exceptions()
@@ -200,7 +202,7 @@ class Client:
         """
         server = self.greeting()["server_name"]
         cluster = (await self.stream.stream_info(self.stream_name)).cluster
-        others = [one.name for one in cluster.replicas or []] if cluster else []
+        others = [replica.name for replica in cluster.replicas or []] if cluster else []
         if others and server not in (cluster.leader, *others):
             return None
         consumer = await self._consumer_at(server if others else "")

@@ -46,14 +46,14 @@ def filled(word: str, node: Node, given: Mapping[str, Any]) -> str:
         "data": node.data,
         "folder": node.folder,
         "version": node.version,
-        **{one.name: one.address for nodes in lists.values() for one in nodes},
+        **{peer.name: peer.address for nodes in lists.values() for peer in nodes},
         **given,
     }
 
     def listed(which: str, form: str) -> str:
         item, bar, separator = form.rpartition("|") if "|" in form else (form, "", "")
         item = f"{{address}}:{item}" if item.isdecimal() else item
-        return (separator if bar else ",").join(filled(item, one, given) for one in lists[which])
+        return (separator if bar else ",").join(filled(item, peer, given) for peer in lists[which])
 
     def value(match: re.Match[str]) -> str:
         name = match["name"]

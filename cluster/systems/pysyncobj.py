@@ -54,7 +54,7 @@ class PySyncObj(Shipped):
     async def leader(self, nodes: Sequence[Node]) -> str:
         async def known(node: Node) -> str:
             address = str((await _status(node))["leader"]).partition(":")[0]
-            return next((one.name for one in nodes if one.address == address), "")
+            return next((peer.name for peer in nodes if peer.address == address), "")
 
         return await named_by_most(known, nodes)
 

@@ -74,8 +74,8 @@ class RabbitMQ(Shipped):
 
     def prepare(self, node: Node) -> None:
         nodes = [
-            f"cluster_formation.classic_config.nodes.{one.number} = rabbit@{one.name}"
-            for one in node.nodes
+            f"cluster_formation.classic_config.nodes.{peer.number} = rabbit@{peer.name}"
+            for peer in node.nodes
         ]
         settings = _SETTINGS.format(address=node.address, port=node.port, **self.options)
         node.write("rabbitmq.conf", "\n".join([settings, *nodes, ""]))

@@ -156,7 +156,7 @@ def numbers_in(reply: Any) -> list[int]:
     """Return the numbers of an array. Call it inside `decoding`."""
     if not isinstance(reply, list):  # the bytes of a string would pass for numbers
         raise TypeError("it is no array")
-    return [int(one) for one in reply]
+    return [int(element) for element in reply]
 
 
 def _encoded(words: Sequence[Any]) -> bytes:

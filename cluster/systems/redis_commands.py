@@ -124,7 +124,9 @@ def redis_client_with(commands: Iterable[str]) -> type[KeyValueClient]:
     for word in given:
         if not any(word.upper() in use for use in (_BASIC, *possible)):
             uses = [use for use in _USES if word.upper() in use]
-            ways = dict.fromkeys(tuple(one for one in use if one not in named) for use in uses)
+            ways = dict.fromkeys(
+                tuple(command for command in use if command not in named) for use in uses
+            )
             fewest = [" and ".join(way) for way in ways if not any({*x} < {*way} for x in ways)]
             raise ValueError(
                 f"{KEY}: {word!r} needs further commands; add {', or '.join(fewest)}, or remove it"

@@ -140,7 +140,7 @@ class ConfirmedClient(Client):
 async def _primary(node: Node) -> Node:
     """Return the primary that the sentinel of `node` knows."""
     found = await _ask(node, _SENTINEL_PORT, "SENTINEL", "GET-MASTER-ADDR-BY-NAME", "main")
-    return next(one for one in node.nodes if one.address == found[0].decode())
+    return next(peer for peer in node.nodes if peer.address == found[0].decode())
 
 
 async def _ask(node: Node, port: int, *words: str) -> Any:

@@ -65,7 +65,9 @@ def secrets_of_system(system: object, *, with_shell: bool = True) -> Secrets:
     if deployment := deployment_in(system):
         # Its files are sorted out already, but its clients have the whole shell.
         kept += deployment.variables
-        shown = {one.value for one in deployment.taken if one.is_stored} | {*deployment.containers}
+        shown = {variable.value for variable in deployment.taken if variable.is_stored} | {
+            *deployment.containers
+        }
         around = [*os.environ.items()] if with_shell else []
         if deployment.files:
             folder = Path(deployment.files[0]).parent
@@ -133,7 +135,9 @@ def _descriptions(system: object) -> list[object]:
     """Return the tables of a system in TOML."""
     services = getattr(system, "services", None)
     further = services.values() if isinstance(services, Mapping) else ()
-    return [table for one in (system, *further) if (table := getattr(one, "description", None))]
+    return [
+        table for service in (system, *further) if (table := getattr(service, "description", None))
+    ]
 
 
 def _described_passwords(system: object) -> Iterator[str]:
@@ -149,7 +153,7 @@ def _above(folders: Collection[Path]) -> set[Path]:
     found: set[Path] = set()
     for folder in folders:
         way = [folder.resolve(), *folder.resolve().parents]
-        root = next((at for at, one in enumerate(way) if os.path.exists(one / ".git")), 0)  # noqa: PTH110 - it never raises
+        root = next((at for at, folder in enumerate(way) if os.path.exists(folder / ".git")), 0)  # noqa: PTH110 - it never raises
         found.update(way[1 : root + 1])
     return found
 

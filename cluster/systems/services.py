@@ -18,7 +18,10 @@ def services_of(system: System | type[System]) -> Mapping[str, type[Service]]:
     found: object = system.services
     is_ours = isinstance(found, Mapping) and any(map(names_a_service, found.values()))
     given = system.services if is_ours else {}
-    return {name: dependency(one) if isinstance(one, str) else one for name, one in given.items()}
+    return {
+        name: dependency(service) if isinstance(service, str) else service
+        for name, service in given.items()
+    }
 
 
 def names_a_service(value: object) -> bool:

@@ -64,7 +64,7 @@ class ZooKeeper(Shipped):
     def prepare(self, node: Node) -> None:
         data = json.dumps(str(node.data))[1:-1]  # a file of properties has the escapes of JSON
         settings = _SETTINGS.format(data=data, address=node.address, port=node.port)
-        servers = [f"server.{one.number}={one.address}:2888:3888" for one in node.nodes]
+        servers = [f"server.{peer.number}={peer.address}:2888:3888" for peer in node.nodes]
         node.write("zoo.cfg", "\n".join([settings, *servers, ""]))
         node.write(node.data / "myid", f"{node.number}\n")
 

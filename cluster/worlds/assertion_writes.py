@@ -43,7 +43,7 @@ class Write(NamedTuple):
 def read_record(folder: Path) -> Iterator[Write]:
     """Yield the writes in the `RECORD` in `folder`, which may still grow."""
     with suppress(FileNotFoundError), (folder / RECORD).open("rb") as record:
-        yield from (Write.of(line) for line in takewhile(lambda one: one.endswith(b"\n"), record))
+        yield from (Write.of(line) for line in takewhile(lambda line: line.endswith(b"\n"), record))
 
 
 def take_record(folder: Path) -> Iterator[Write]:

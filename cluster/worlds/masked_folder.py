@@ -98,7 +98,7 @@ def mask_folder(run: Path, secrets: Secrets, places: Sequence[str] = OF_A_RUN) -
         return
     of_text = secrets.mask()
     # Stars may break a checksum of the evidence, which only a real password is worth.
-    of_binary = Mask(one for one in secrets.passwords if not is_ordinary(one))
+    of_binary = Mask(password for password in secrets.passwords if not is_ordinary(password))
     tops = [top for pattern in places for top in run.glob(pattern) if not top.is_symlink()]
     for file in (file for top in tops for file in _readable_paths(top)):
         with suppress(FileNotFoundError, PermissionError):  # another user's cannot be uploaded

@@ -106,12 +106,13 @@ class MessagePoint(msgspec.Struct, frozen=True):
 
 def _fulfils(words: Collection[str], conditions: Iterable[str]) -> bool:
     return all(
-        (one.removeprefix(WITHOUT) in words) != one.startswith(WITHOUT) for one in conditions
+        (condition.removeprefix(WITHOUT) in words) != condition.startswith(WITHOUT)
+        for condition in conditions
     )
 
 
 def _wanted(conditions: Iterable[str]) -> str:
-    return " ".join(one for one in conditions if not one.startswith(WITHOUT))
+    return " ".join(condition for condition in conditions if not condition.startswith(WITHOUT))
 
 
 def _is_answer(ports: tuple[int, int]) -> bool:

@@ -65,7 +65,11 @@ def longest_words(spent: Mapping[str, float]) -> str:
 
 def long_wait_words(spent: Mapping[str, float]) -> str:
     """Say the same of the longest activity beside the load, if it took a quarter of the time."""
-    long = [one for one in spent if one != LOAD and 4 * spent[one] > sum(spent.values())]
+    long = [
+        activity
+        for activity in spent
+        if activity != LOAD and 4 * spent[activity] > sum(spent.values())
+    ]
     return _words(spent, max(long, key=spent.__getitem__)) if long else ""
 
 

@@ -29,7 +29,7 @@ def shared_network(service: _Keys) -> str:
 def is_used(address: str, project: _Keys) -> bool:
     """Return whether a command or a variable of any service has this address."""
     keys = ("command", "entrypoint", "environment", "extra_hosts", "healthcheck")
-    text = str([one.get(key) for one in project["services"].values() for key in keys])
+    text = str([service.get(key) for service in project["services"].values() for key in keys])
     return bool(re.search(rf"(?<!\d){re.escape(address)}(?!\d)", text))
 
 
@@ -40,7 +40,7 @@ def fixed_addresses(project: _Keys) -> tuple[str, dict[str, str]]:
     """
 
     def rank(subnet: tuple[str, dict[str, str]]) -> tuple[int, int]:
-        return sum(is_used(one, project) for one in subnet[1].values()), len(subnet[1])
+        return sum(is_used(address, project) for address in subnet[1].values()), len(subnet[1])
 
     return max(_subnets(project), key=rank, default=("", {}))
 
@@ -48,7 +48,7 @@ def fixed_addresses(project: _Keys) -> tuple[str, dict[str, str]]:
 def _subnets(project: _Keys) -> Iterator[tuple[str, dict[str, str]]]:
     for network, keys in sorted((project.get("networks") or {}).items()):
         pools = ((keys or {}).get("ipam") or {}).get("config") or ()
-        for pool in (one for one in pools if "subnet" in one):
+        for pool in (pool for pool in pools if "subnet" in pool):
             subnet = ip_network(pool["subnet"], strict=False)
             fixed = {
                 name: address
@@ -70,17 +70,17 @@ def with_addresses(containers: Mapping[str, Container], project: _Keys) -> dict[
     interface = IPv4Interface(gateway)
     holders = {str(interface.ip): "the gateway"}
     reserved = {*holders, *fixed.values()}
-    free = (one for one in map(str, interface.network.hosts()) if one not in reserved)
-    for node, one in containers.items():
-        if one.network_of:
+    free = (address for address in map(str, interface.network.hosts()) if address not in reserved)
+    for node, container in containers.items():
+        if container.network_of:
             continue
-        address = fixed.get(one.service) or next(free, "")
+        address = fixed.get(container.service) or next(free, "")
         if not address:
             raise ValueError(f"subnet: {interface.network} has no room for {node}; enlarge it")
         if holders.setdefault(address, node) != node:
             raise ValueError(
-                f"service {one.service}: ipv4_address: {holders[address]} has {address} too; "
+                f"service {container.service}: ipv4_address: {holders[address]} has {address} too; "
                 "choose another"
             )
-        found[node] = replace(one, address=address, gateway=gateway)
+        found[node] = replace(container, address=address, gateway=gateway)
     return found

@@ -60,11 +60,11 @@ def with_commands(deployment: Deployment, files: Mapping[str, Mapping[str, bool]
     spared, variables = _clients(deployment, templates), {OUTPUT_VARIABLE: OUTPUT_FOLDER}
     containers = {
         node: replace(
-            one,
-            environment=one.environment | (variables if templates else {}),
-            settings=one.settings | ({"spare": True} if node in spared else {}),
+            container,
+            environment=container.environment | (variables if templates else {}),
+            settings=container.settings | ({"spare": True} if node in spared else {}),
         )
-        for node, one in deployment.containers.items()
+        for node, container in deployment.containers.items()
     }
     return replace(deployment, containers=containers, templates=templates)
 
@@ -81,5 +81,5 @@ def _clients(deployment: Deployment, templates: Templates) -> set[str]:
         for node in nodes
         if name.startswith(DRIVERS) and _SAYS_IT_IS_TESTED.isdisjoint(containers[node].settings)
     }
-    are_all = all(node in driving or one.is_job for node, one in containers.items())
+    are_all = all(node in driving or container.is_job for node, container in containers.items())
     return set() if are_all else driving

@@ -72,14 +72,19 @@ def composed(
     fields = {name: _fields(deployment, nodes, path, clients) for name, nodes in groups.items()}
     warnings = [
         f"{', '.join(groups[name])}: {warning}"
-        for name, one in fields.items()
-        if one["stated_protocol"] and (warning := one["stated_protocol"].warning())
+        for name, attributes in fields.items()
+        if attributes["stated_protocol"] and (warning := attributes["stated_protocol"].warning())
     ]
     own = fields.pop(OWN)
     own["deployment"] = replace(deployment, notes=(*deployment.notes, *warnings))
-    services = {name: type("Composed", (ComposedService,), one) for name, one in fields.items()}
+    services = {
+        name: type("Composed", (ComposedService,), attributes)
+        for name, attributes in fields.items()
+    }
     if base.client is System.client and "client" not in own:
-        if not deployment.templates and not any("client" in one for one in fields.values()):
+        if not deployment.templates and not any(
+            "client" in attributes for attributes in fields.values()
+        ):
             raise ValueError(_how_to_reach(deployment.containers, groups))
         own["client"] = Service.client
     is_usual = path.stem in ("compose", "docker-compose")
@@ -119,7 +124,9 @@ def _with_defaults(
     file, or else those that the protocols bring.
     """
     description = own["description"]
-    of_store = [one for one in services if one.description.protocol == description.protocol]
+    of_store = [
+        service for service in services if service.description.protocol == description.protocol
+    ]
     found = {**system_defaults(own["stated_protocol"], services, of_store), **top, **own}
     faults = top.get("faults") if description.faults is None else description.faults
     return found if faults is None else found | {"faults": faults, "faults_in_searches": ()}
@@ -130,7 +137,7 @@ def _protocol(members: Mapping[str, Container], settings: Mapping[str, Any]) -> 
     kind = protocol_named(name, [key for key in LOGIN if settings.get(key)])
     if kind is None:
         return None
-    logins = {node: login_of(one, name) for node, one in members.items()}
+    logins = {node: login_of(member, name) for node, member in members.items()}
     # A replica has the users of its primary, but often not all of the variables.
     shared = max(logins.values(), key=lambda login: ("password" in login, len(login)))
     own = {
@@ -150,15 +157,15 @@ def _stores(
     reached = {}
     for nodes in groups.values():
         members = {node: deployment.containers[node] for node in nodes}
-        for node, one in members.items():
-            if (is_reached(one) or node in asked) and node not in without_clients:
-                reached[node] = replace(one, settings=settings_of(members))
+        for node, member in members.items():
+            if (is_reached(member) or node in asked) and node not in without_clients:
+                reached[node] = replace(member, settings=settings_of(members))
     return stores_among(reached)
 
 
 def _without_clients(deployment: Deployment, groups: Mapping[str, Sequence[str]]) -> list[str]:
     """Return the nodes that name no client although another of their group does."""
-    reached = {name for name, one in deployment.containers.items() if is_reached(one)}
+    reached = {name for name, container in deployment.containers.items() if is_reached(container)}
     served = [nodes for nodes in groups.values() if reached.intersection(nodes)]
     return [node for nodes in served for node in nodes if node not in reached]
 
@@ -184,7 +191,7 @@ def _fields(
     except ValueError as error:
         raise ValueError(f"service {nodes[0]}: x-reprise: {error}") from None
     if protocol and "port" not in settings:
-        fields["node_ports"] = {name: _port(protocol, one) for name, one in members.items()}
+        fields["node_ports"] = {name: _port(protocol, member) for name, member in members.items()}
         fields["port"] = fields["node_ports"][nodes[0]]
     if file:
         fields["client"] = lambda _service, node: clients[file](node)
@@ -211,12 +218,13 @@ def _how_to_reach(containers: Mapping[str, Container], groups: Mapping[str, Sequ
         line = f"x-reprise: {{protocol: {likely_protocol(containers[node])}}}"
     else:
         node = next(
-            (one for one in (*groups[OWN], *containers) if containers[one].ports), groups[OWN][0]
+            (member for member in (*groups[OWN], *containers) if containers[member].ports),
+            groups[OWN][0],
         )
         port = min(containers[node].ports, default=7000)
         line = f"x-reprise: {{client: ./client.py, port: {port}}}"
     group = next(nodes for nodes in groups.values() if node in nodes)
-    services = ", ".join(dict.fromkeys(containers[one].service for one in group))
+    services = ", ".join(dict.fromkeys(containers[member].service for member in group))
     known = ", ".join(name for name in PROTOCOLS if name != "maelstrom")
     return (
         f"no service says how clients reach it; add to {services} the line `{line}` "

@@ -128,7 +128,7 @@ class Deployment(msgspec.Struct, frozen=True, kw_only=True):
 
     def host_paths(self) -> list[str]:
         """Return the files and folders of which nodes get a copy."""
-        mounts = (mount for one in self.containers.values() for mount in one.mounts)
+        mounts = (mount for container in self.containers.values() for mount in container.mounts)
         return sorted({mount.source for mount in mounts if mount.kind == "bind"})
 
 
@@ -152,14 +152,18 @@ def secrets_of(system: object) -> Secrets:
 
 def gateway_of(containers: Mapping[str, Container]) -> str:
     """Return the `Container.gateway` of a run; ``""``: the world chooses the subnet."""
-    return next((one.gateway for one in containers.values() if one.gateway), "")
+    return next((container.gateway for container in containers.values() if container.gateway), "")
 
 
 def placed(chosen: Mapping[str, str], containers: Mapping[str, Container]) -> dict[str, str]:
     """Return the address of each node: as the file says, else as the world has `chosen`."""
     found = dict(chosen)
-    for node, one in containers.items():
-        found[node] = found[one.network_of] if one.network_of else one.address or found[node]
+    for node, container in containers.items():
+        found[node] = (
+            found[container.network_of]
+            if container.network_of
+            else container.address or found[node]
+        )
     return found
 
 

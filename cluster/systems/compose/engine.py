@@ -138,7 +138,7 @@ def resolved(around: Surroundings) -> Keys:
 def images_of(project: Keys) -> dict[str, Keys]:
     """Return what Docker says about the image of each service; build or pull what is missing."""
     services = project["services"]
-    tagged = _tagged_images() if any("build" in one for one in services.values()) else {}
+    tagged = _tagged_images() if any("build" in service for service in services.values()) else {}
     _remove_old_builds(tagged)
     builds = _Builds({**project, "services": services | project.get(LEAVE_OUT, {})}, tagged)
     found: dict[str, Keys] = {}
@@ -222,7 +222,7 @@ class _Builds:
 
     def __init__(self, project: Keys, tagged: Mapping[str, str]) -> None:
         self._project = project
-        self._theirs = {one: tagged[one] for one in tagged if not one.startswith(_BUILT_NAME)}
+        self._theirs = {tag: tagged[tag] for tag in tagged if not tag.startswith(_BUILT_NAME)}
         self._tags: dict[str, str] = {}
 
     def tag_of(self, name: str, waiting: tuple[str, ...] = ()) -> str:
@@ -277,7 +277,7 @@ class _Builds:
         instructions = _NAMES_IMAGES.findall(recipe.replace("\\\n", " "))
         named = re.findall(r"\w[\w.-]*", " ".join([*instructions, *options]))
         theirs = self._theirs
-        bases = {theirs[one] for one in theirs if Path(one).name.partition(":")[0] in named}
+        bases = {theirs[tag] for tag in theirs if Path(tag).name.partition(":")[0] in named}
         uses_git = "git" in re.findall(r"\w+", recipe)
         versions = versions_in(BuildContext(build), uses_git=uses_git)
         for folder in further_folders(build).values():

@@ -60,12 +60,12 @@ def is_stored(path: Path) -> bool:
         if path.is_dir():
             if _STORED.fullmatch(str(path)):
                 return True
-            names = {one.name for one in path.iterdir()}
+            names = {child.name for child in path.iterdir()}
             if path.parent.name == "memory" and "causes.json" in names:  # of a nightly plan
                 return True
             is_renamed_run = {"scenario.toml", "history.jsonl"} <= names
             # A store keeps the folder of a test whose runs were all removed.
-            parts = [path / one for one in names if not _tells_nothing(path / one)]
+            parts = [path / name for name in names if not _tells_nothing(path / name)]
             return is_renamed_run or (bool(parts) and all(map(is_stored, parts)))
         if path.name == "index.html":
             with path.open("rb") as page:
@@ -94,10 +94,10 @@ def versions_in(context: BuildContext, *, uses_git: bool) -> list[tuple[str, str
     versions: dict[Path, str] = {}
     for path in paths_in(context.folder):
         if path.name == ".venv":  # too large to read at each start
-            versions |= {one: _time_of(one) for one in paths_in(path) if one.is_file()}
+            versions |= {file: _time_of(file) for file in paths_in(path) if file.is_file()}
         elif path.name == ".git" and uses_git:  # the rest changes with each `git status`
             refs = [path / "HEAD", path / "packed-refs", *paths_in(path / "refs")]
-            versions |= {one: _version(one) for one in refs}
+            versions |= {ref: _version(ref) for ref in refs}
         elif path.is_symlink() or not path.is_dir():
             versions[path] = _version(path)
     sent = filter(context.may_send, versions)

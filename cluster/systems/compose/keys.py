@@ -90,7 +90,9 @@ def builder_of(name: str, project: Keys) -> str:
     services: Keys = project["services"]
     if "build" not in services[name]:
         return builder_of_image(services[name]["image"], project)
-    return min(one for one in services if services[one].get("build") == services[name]["build"])
+    return min(
+        other for other in services if services[other].get("build") == services[name]["build"]
+    )
 
 
 def builder_of_image(image: str, project: Keys) -> str:
@@ -113,21 +115,26 @@ def extra_hosts_of(keys: Keys) -> dict[str, str]:
     given = keys.get("extra_hosts", {})
     if isinstance(given, Mapping):
         return dict(given)
-    return dict(re.split("[=:]", one, maxsplit=1) for one in given)
+    return dict(re.split("[=:]", entry, maxsplit=1) for entry in given)
 
 
 def passed_over(project: Keys) -> list[str]:
     """Return a sentence that names the keys without effect; none if all have one."""
     services = project["services"].values()
     keys = {key for service in services for key in _passed_over(service)}
-    keys |= {key for one in services for key, _ in _addresses_without_effect(one, project)}
-    if len({frozenset(networks_of(one)) for one in services if not shared_network(one)}) > 1:
+    keys |= {key for service in services for key, _ in _addresses_without_effect(service, project)}
+    if (
+        len(
+            {frozenset(networks_of(service)) for service in services if not shared_network(service)}
+        )
+        > 1
+    ):
         keys.add("networks")
     for table in ("networks", "volumes"):
-        for one in (project.get(table) or {}).values():
+        for definition in (project.get(table) or {}).values():
             keys |= {
                 f"{table}.{key}"
-                for key, value in (one or {}).items()
+                for key, value in (definition or {}).items()
                 if value and key != "name" and value not in ("bridge", "local")
             }
     if fixed_addresses(project)[1] and len(project["networks"]) == 1:
@@ -139,19 +146,23 @@ def passed_over(project: Keys) -> list[str]:
 def _passed_over(service: Keys) -> Iterator[str]:
     for key, value in service.items():
         if key == "networks":
-            given = {one for keys in networks_of(service).values() for one in keys}
+            given = {option for keys in networks_of(service).values() for option in keys}
             yield from given - {"aliases", *_ADDRESSES}
         elif key in _HONOURED_BELOW:
             others = value.keys() - _HONOURED_BELOW[key]
-            yield from (f"{key}.{one}" for one in others if value[one])
+            yield from (f"{key}.{option}" for option in others if value[option])
         elif key in ("configs", "secrets"):
-            yield from (f"{key}.{one}" for keys in value for one in {*keys} - {"source", "target"})
+            yield from (
+                f"{key}.{option}" for keys in value for option in {*keys} - {"source", "target"}
+            )
         elif key == "extra_hosts":
-            yield from (one for one in extra_hosts_of(service).values() if one == HOST_GATEWAY)
+            yield from (
+                address for address in extra_hosts_of(service).values() if address == HOST_GATEWAY
+            )
         elif key == "tmpfs":
-            yield from ("the options of tmpfs" for one in value if ":" in one)
+            yield from ("the options of tmpfs" for entry in value if ":" in entry)
         elif key == "volumes":
-            long_forms = [one for one in value if not isinstance(one, str)]
-            yield from ("the options of tmpfs" for one in long_forms if one.get("tmpfs"))
+            long_forms = [entry for entry in value if not isinstance(entry, str)]
+            yield from ("the options of tmpfs" for entry in long_forms if entry.get("tmpfs"))
         elif value and key not in _HONOURED and not key.startswith("x-"):
             yield key

@@ -25,8 +25,12 @@ def left_out(project: Mapping[str, Any]) -> list[str]:
 def without_left_out(project: Mapping[str, Any]) -> dict[str, Any]:
     """Return `project` without these services. One that uses an image of theirs builds it."""
     gone = {name: project["services"][name] for name in left_out(project)}
-    builds = {one["image"]: one["build"] for one in gone.values() if {"image", "build"} <= {*one}}
-    kept = {name: one for name, one in project["services"].items() if name not in gone}
+    builds = {
+        service["image"]: service["build"]
+        for service in gone.values()
+        if {"image", "build"} <= {*service}
+    }
+    kept = {name: service for name, service in project["services"].items() if name not in gone}
     for name, service in kept.items():
         if service.get("image") in builds:
             kept[name] = {"build": builds[service["image"]], **service}

@@ -66,7 +66,7 @@ def load_deployment(path: Path) -> Deployment:
     files = [path, *filter(Path.is_file, [*around.parts[1:], path.with_name(".env")])]
     text = "\n".join(file.read_text(errors="replace") for file in files)
     words = {*re.findall(r"\w+", text), *CHOOSE_SERVICES, "COMPOSE_ENV_FILES"}
-    shell = sorted(one for one in os.environ.items() if one[0] in words)
+    shell = sorted(variable for variable in os.environ.items() if variable[0] in words)
     inputs = _hash((text, shell, around.project))
     if path not in _read or _read[path][0] != inputs:
         _read[path] = (inputs, _deployment(path, around, text, inputs))
@@ -92,8 +92,10 @@ def _deployment(path: Path, around: Surroundings, text: str, inputs: str) -> Dep
     _remember(file, _Answers(inputs, whole, images))
     if gone := left_out(whole):
         notes.append(f"left out: {', '.join(gone)}")
-    missing = sorted({one for one in found.host_paths() if not Path(one).exists()})
-    notes += [f"{one} does not exist, so an empty folder is mounted" for one in missing]
+    missing = sorted(
+        {host_path for host_path in found.host_paths() if not Path(host_path).exists()}
+    )
+    notes += [f"{host_path} does not exist, so an empty folder is mounted" for host_path in missing]
     files, private_files = used_files(around, project, found.host_paths())
     taken, secrets = sorted_out(around, whole, found.containers)
     private_files += private_overrides(around, secrets)
@@ -125,7 +127,10 @@ def _masking_errors(around: Surroundings, project: dict[str, Any]) -> Iterator[N
 
 
 def _image_keys(project: dict[str, Any]) -> dict[str, object]:
-    return {name: (one.get("image"), one.get("build")) for name, one in project["services"].items()}
+    return {
+        name: (service.get("image"), service.get("build"))
+        for name, service in project["services"].items()
+    }
 
 
 def _remembered(file: Path) -> _Answers:

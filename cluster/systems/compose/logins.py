@@ -42,7 +42,7 @@ def password_files(containers: Iterable[Container]) -> list[Path]:
         for name, path in container.environment.items()
         if name.endswith(("PASSWORD_FILE", "PASS_FILE", "TOKEN_FILE"))
     ]
-    return sorted({one for one in sources if isinstance(one, Path) and text_of(one)})
+    return sorted({source for source in sources if isinstance(source, Path) and text_of(source)})
 
 
 def _text_at(container: Container, path: str) -> str | None:

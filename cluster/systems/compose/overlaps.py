@@ -26,9 +26,11 @@ def with_overlaps(containers: Mapping[str, Container]) -> dict[str, Container]:
     }
     found = {}
     for node, container in containers.items():
-        mounts = [_from_outer_mount(one, keepers, containers) for one in container.mounts]
+        mounts = [_from_outer_mount(mount, keepers, containers) for mount in container.mounts]
         mounts += _inner_mounts(container, keepers)
-        found[node] = replace(container, mounts=tuple(sorted(mounts, key=lambda one: one.target)))
+        found[node] = replace(
+            container, mounts=tuple(sorted(mounts, key=lambda mount: mount.target))
+        )
     return found
 
 
@@ -58,5 +60,5 @@ def _seen_at(source: str, outer: Mount, container: Container) -> str:
     if outer.kind != "bind" or not source.startswith(f"{outer.source}/"):
         return ""
     target = outer.target + source.removeprefix(outer.source)
-    around = [one for one in container.mounts if f"{target}/".startswith(f"{one.target}/")]
+    around = [mount for mount in container.mounts if f"{target}/".startswith(f"{mount.target}/")]
     return target if around[-1] == outer else ""

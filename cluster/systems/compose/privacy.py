@@ -43,8 +43,8 @@ def sorted_out(
     # Versions of Compose differ in how they read quotes and dollars; a container has the result.
     unsure = {name for table in tables for name in table if {*table[name]} & {*"$\\'\"#"}}
     tables += [
-        {name: value for name, value in one.environment.items() if name in unsure}
-        for one in containers.values()
+        {name: value for name, value in container.environment.items() if name in unsure}
+        for container in containers.values()
     ]
     pairs = [pair for table in tables for pair in table.items()]
     files = {name: text_of(file) for name, file in secret_files(project).items()}
@@ -71,7 +71,7 @@ def sorted_out(
         if os.path.isfile(file):  # noqa: PTH113 - never raises
             taken.append(Taken(name=name, secret_file=file.name, value=files[name]))
     # Stars for the name of a node or an image would hide nothing.
-    shown = {"", *containers, *(one.get("image") for one in project["services"].values())}
+    shown = {"", *containers, *(service.get("image") for service in project["services"].values())}
     shown.update(value for name, value in pairs if name in listed)
     values = {value for name, value in pairs if not is_stored(name, value)}
     values = {value for value in values if not _has_only_addresses(value, containers)}
@@ -81,11 +81,16 @@ def sorted_out(
 def private_overrides(around: Surroundings, secrets: Secrets) -> list[str]:
     """Return the merged files that add a password; people keep their own logins there."""
     public = text_of(around.parts[0])
-    added = [one for one in secrets.passwords if one not in public and not is_ordinary(one)]
+    added = [
+        password
+        for password in secrets.passwords
+        if password not in public and not is_ordinary(password)
+    ]
     return [
         str(file)
         for file in around.merged
-        if any(one in text_of(file).replace("$$", "$") for one in added) and file != around.parts[0]
+        if any(password in text_of(file).replace("$$", "$") for password in added)
+        and file != around.parts[0]
     ]
 
 
@@ -97,7 +102,7 @@ def _passwords_of_overrides(around: Surroundings) -> Iterator[str]:
 
 def refuse_secrets_in_settings(around: Surroundings, taken: Sequence[Taken]) -> None:
     """Raise ValueError if a value that must not be stored is in a key that a run shows."""
-    hidden = {one.label for one in taken if not one.is_stored}
+    hidden = {variable.label for variable in taken if not variable.is_stored}
     for key, name in around.named_in_settings():
         if key not in _MASKED_KEYS and f"${name}" in hidden:
             raise ValueError(
@@ -110,8 +115,8 @@ def _has_only_addresses(value: str, containers: Mapping[str, Container]) -> bool
     """Stars for the address of one node would give an error about it a cause of its own."""
     names = {
         name
-        for one in containers.values()
-        for name in (*one.names, *one.generated_names, one.address)
+        for container in containers.values()
+        for name in (*container.names, *container.generated_names, container.address)
         if name
     }
     return names.issuperset(re.split(r"[\s,;=]+", re.sub(r"\b[a-z]+://|:\d{1,5}\b/?", "", value)))
@@ -125,10 +130,10 @@ def _listed(project: Keys) -> list[str]:
 
 
 def _passwords_in_use(project: Keys, containers: Mapping[str, Container]) -> Iterator[str]:
-    for one in containers.values():
-        yield str(login_of(one, str(one.settings.get("protocol"))).get("password", ""))
-        yield from passwords_of(one.environment, one.command)
-        yield from passwords_of({}, one.health.command if one.health else ())
+    for container in containers.values():
+        yield str(login_of(container, str(container.settings.get("protocol"))).get("password", ""))
+        yield from passwords_of(container.environment, container.command)
+        yield from passwords_of({}, container.health.command if container.health else ())
     for service in project["services"].values():
         arguments = service.get("build", {}).get("args", {})
         yield from passwords_of({name: str(value or "") for name, value in arguments.items()})

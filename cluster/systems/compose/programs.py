@@ -81,7 +81,9 @@ def code_of(container: Container) -> tuple[str, ...]:
         return ()
     scripts = filter(_SCRIPT.fullmatch, _without_shell(container.command))
     mounted = [
-        one.source for one in container.mounts if one.kind == "bind" and _may_be_code(one.target)
+        mount.source
+        for mount in container.mounts
+        if mount.kind == "bind" and _may_be_code(mount.target)
     ]
     return (*scripts, *filter(_may_be_code, [container.folder]), *mounted)
 
@@ -109,7 +111,7 @@ def is_database(container: Container) -> bool:
     """Return whether more than its name shows that a container is a database."""
     signs = _signs(container).values()
     return "protocol" in container.settings or any(
-        one.in_program or one.in_image or one.in_ports for one in signs
+        sign.in_program or sign.in_image or sign.in_ports for sign in signs
     )
 
 
@@ -122,7 +124,7 @@ def likely_database(containers: Mapping[str, Container]) -> str:
         is_doubtful = not (signs.in_program or signs.in_image or (signs.in_ports and signs.in_name))
         return is_doubtful, [*_SERVERS].index(protocol)
 
-    databases = [node for node, one in containers.items() if likely_protocol(one)]
+    databases = [node for node, container in containers.items() if likely_protocol(container)]
     return min(databases, key=rank, default="")
 
 

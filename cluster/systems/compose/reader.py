@@ -100,7 +100,9 @@ def _in_order(services: Keys) -> list[str]:
     depths: dict[str, int] = {}
     try:
         for name in TopologicalSorter(graph).static_order():
-            depths[name] = 1 + max((depths[one] for one in graph.get(name, ())), default=0)
+            depths[name] = 1 + max(
+                (depths[dependency] for dependency in graph.get(name, ())), default=0
+            )
     except CycleError as error:
         raise ValueError(f"depends_on has a cycle: {', '.join(error.args[1])}") from None
     return sorted(services, key=lambda name: (depths[name], name))
@@ -136,7 +138,7 @@ def _settings(keys: Keys) -> dict[str, Any]:
 def _container(node: str, name: str, image: Keys, project: Keys) -> Container:
     service, usual = project["services"][name], image.get("Config") or {}
     variables = {"PATH": _PATH, "HOSTNAME": service.get("hostname", node)}
-    variables |= dict(one.partition("=")[::2] for one in usual.get("Env") or ())
+    variables |= dict(entry.partition("=")[::2] for entry in usual.get("Env") or ())
     variables |= service.get("environment") or {}
     awaited = [_dependencies(other).get(name) for other in project["services"].values()]
     health, settings = _health(service, usual), _settings(service)
@@ -175,11 +177,13 @@ def _ports(service: Keys, usual: Keys) -> tuple[int, ...]:
     """Return the declared TCP ports inside the container; of a range, the first."""
     declared = [*service.get("expose", ()), *(usual.get("ExposedPorts") or ())]
     declared.append(_settings(service).get("port"))
-    for one in service.get("ports", ()):
-        is_long = isinstance(one, Mapping)
-        declared.append(f"{one['target']}/{one.get('protocol') or 'tcp'}" if is_long else one)
-    found = (re.fullmatch(r"(?:.*:)?(\d+)(?:-\d+)?(?:/tcp)?", str(one)) for one in declared)
-    return tuple(sorted({int(one[1]) for one in found if one}))
+    for published in service.get("ports", ()):
+        is_long = isinstance(published, Mapping)
+        declared.append(
+            f"{published['target']}/{published.get('protocol') or 'tcp'}" if is_long else published
+        )
+    found = (re.fullmatch(r"(?:.*:)?(\d+)(?:-\d+)?(?:/tcp)?", str(port)) for port in declared)
+    return tuple(sorted({int(match[1]) for match in found if match}))
 
 
 def _command(service: Keys, usual: Keys) -> tuple[str, ...]:
@@ -251,11 +255,13 @@ def _health(service: Keys, usual: Keys) -> Health | None:
 
 def _mounts(service: Keys, usual: Keys, project: Keys) -> tuple[Mount, ...]:
     mounts = [Mount(kind="volume", target=target) for target in usual.get("Volumes") or ()]
-    mounts += [_volume(one, project) for one in service.get("volumes", ())]
-    mounts += [Mount(kind="tmpfs", target=one.split(":")[0]) for one in service.get("tmpfs", ())]
+    mounts += [_volume(volume, project) for volume in service.get("volumes", ())]
+    mounts += [
+        Mount(kind="tmpfs", target=entry.split(":")[0]) for entry in service.get("tmpfs", ())
+    ]
     for table, folder in (("configs", "/"), ("secrets", "/run/secrets")):
-        mounts += [_file(table, folder, one, project) for one in service.get(table, ())]
-    by_target = {posixpath.normpath("/" + one.target.lstrip("/")): one for one in mounts}
+        mounts += [_file(table, folder, entry, project) for entry in service.get(table, ())]
+    by_target = {posixpath.normpath("/" + mount.target.lstrip("/")): mount for mount in mounts}
     if "/" in by_target:
         raise ValueError("volumes: nothing can be mounted at /")
     return tuple(replace(by_target[target], target=target) for target in sorted(by_target))
@@ -333,6 +339,6 @@ def _with_shared_mounts(containers: Mapping[str, Container]) -> dict[str, Contai
         return mount if keeper == (node, mount.target) else replace(mount, kept_by=keeper)
 
     return {
-        node: replace(one, mounts=tuple(placed(node, mount) for mount in one.mounts))
-        for node, one in containers.items()
+        node: replace(container, mounts=tuple(placed(node, mount) for mount in container.mounts))
+        for node, container in containers.items()
     }

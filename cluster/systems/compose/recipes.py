@@ -21,7 +21,9 @@ SERVICE, IMAGE = "service:", "docker-image://"
 def further_folders(build: Keys) -> dict[str, str]:
     """Return the ``additional_contexts`` that are no images, by their names."""
     given = build.get("additional_contexts", {})
-    return {name: one for name, one in given.items() if not one.startswith((SERVICE, IMAGE))}
+    return {
+        name: context for name, context in given.items() if not context.startswith((SERVICE, IMAGE))
+    }
 
 
 def options_of(build: Keys, project: Keys) -> list[str]:
@@ -62,4 +64,4 @@ def with_images(recipe: str, build: Keys, in_place_of: Callable[[str], str]) -> 
 
 
 def _arguments(build: Keys) -> dict[str, str]:
-    return {name: str(one) for name, one in build.get("args", {}).items() if one is not None}
+    return {name: str(value) for name, value in build.get("args", {}).items() if value is not None}

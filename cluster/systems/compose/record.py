@@ -53,13 +53,16 @@ class Differences(NamedTuple):
 def record_of(deployment: Deployment, system: Path) -> DeploymentRecord:
     """Return the record for a run of the file `system`."""
     file = os.path.relpath(deployment.files[0], system.parent)
-    hidden = {one.name for one in deployment.taken if not one.is_stored}
+    hidden = {variable.name for variable in deployment.taken if not variable.is_stored}
     shell = deployment.variables.items()
     return DeploymentRecord(
         "" if file == system.name else file,
-        {one.image: one.image_id for one in deployment.containers.values()},
+        {container.image: container.image_id for container in deployment.containers.values()},
         {name: value for name, value in shell if value is None or name not in hidden},
-        [one if one.is_stored else replace(one, value=_hash(one)) for one in deployment.taken],
+        [
+            variable if variable.is_stored else replace(variable, value=_hash(variable))
+            for variable in deployment.taken
+        ],
     )
 
 
@@ -70,19 +73,21 @@ def compose_file(record: DeploymentRecord, system: Path) -> Path:
 
 def files_of_values(record: DeploymentRecord) -> set[str]:
     """Return the names of the files whose values `restore` compares one by one."""
-    return {Path(one.env_file or one.secret_file or DOT_ENV).name for one in record.taken}
+    return {
+        Path(variable.env_file or variable.secret_file or DOT_ENV).name for variable in record.taken
+    }
 
 
 def stand_ins(record: DeploymentRecord, system: Path) -> dict[Path, str]:
     """Return a text for each ``env_file``: the stored values, and the others from the shell."""
     around = Surroundings(compose_file(record, system))
-    recorded = [one.env_file for one in record.taken if one.env_file]
+    recorded = [variable.env_file for variable in record.taken if variable.env_file]
     texts = dict.fromkeys([*around.env_files, *recorded], "")
-    for one in record.taken:
-        value = one.value if one.is_stored else os.environ.get(one.name)
-        if one.env_file in texts and value is not None:
+    for variable in record.taken:
+        value = variable.value if variable.is_stored else os.environ.get(variable.name)
+        if variable.env_file in texts and value is not None:
             escaped = value.replace("'", "\\'")
-            texts[one.env_file] += f"{one.name}='{escaped}'\n"
+            texts[variable.env_file] += f"{variable.name}='{escaped}'\n"
     return {Path(os.path.normpath(around.folder / name)): text for name, text in texts.items()}
 
 
@@ -106,7 +111,9 @@ def restore(record: DeploymentRecord, system: Path) -> Differences:
         deployment = load_deployment(file)
     except ValueError as error:
         known, _ = sorted_out(around, {"services": {}}, {})
-        lacks = _left_out([one for one in record.taken if not one.secret_file], known, around)
+        lacks = _left_out(
+            [variable for variable in record.taken if not variable.secret_file], known, around
+        )
         raise ValueError("; ".join([str(error), *lacks])) from None
     now = record_of(deployment, system)
     changed = [
@@ -124,8 +131,10 @@ def _restore_variables(record: DeploymentRecord, file: Path) -> Surroundings:
         name_copy(file, variables[PROJECT_NAME])
     around = Surroundings(file)
     if not around.dot_env:  # else it holds as it is: its edit may be the fix
-        filled = (one for one in record.taken if one.is_stored and not one.env_file)
-        variables |= {one.name: one.value for one in filled}
+        filled = (
+            variable for variable in record.taken if variable.is_stored and not variable.env_file
+        )
+        variables |= {variable.name: variable.value for variable in filled}
     # COMPOSE_FILE may bring further files, which name further variables.
     while missing := (variables.keys() & around.names) - os.environ.keys():
         os.environ.update({name: variables[name] for name in sorted(missing)})
@@ -135,10 +144,12 @@ def _restore_variables(record: DeploymentRecord, file: Path) -> Surroundings:
 
 def _changed_variables(record: DeploymentRecord, deployment: Deployment) -> list[str]:
     """A value that has only moved between ``.env`` and the shell is no change."""
-    values = {one.label: one.value for one in deployment.taken}
-    stored = [one for one in record.taken if one.is_stored]
-    compared = {one.label for one in record.taken}
-    return [one.label for one in stored if values.get(one.label) != one.value] + [
+    values = {variable.label: variable.value for variable in deployment.taken}
+    stored = [variable for variable in record.taken if variable.is_stored]
+    compared = {variable.label for variable in record.taken}
+    return [
+        variable.label for variable in stored if values.get(variable.label) != variable.value
+    ] + [
         f"${name}"
         for name, was in record.variables.items()
         if deployment.variables.get(name, was) != was and f"${name}" not in compared
@@ -146,7 +157,7 @@ def _changed_variables(record: DeploymentRecord, deployment: Deployment) -> list
 
 
 def _left_out(before: Iterable[Taken], now: Iterable[Taken], around: Surroundings) -> list[str]:
-    by_label = {one.label: one for one in now}
+    by_label = {variable.label: variable for variable in now}
     found = []
     for was in before:
         if was.is_stored:  # its edit may be the fix, but the loss of its file is none

@@ -90,18 +90,23 @@ def groups_of(containers: Mapping[str, Container]) -> dict[str, tuple[str, ...]]
     and one with the user's own client before a database.
     """
     alike: dict[object, list[str]] = {}
-    for name, one in containers.items():
+    for name, container in containers.items():
         # A protocol tells the program better than a command, which differs for a replica.
-        is_told = "protocol" in one.settings
-        program = () if is_told else (program_of(one), code_of(one))
-        usual = (one.image_id, program, json.dumps(one.settings, sort_keys=True), one.is_job)
-        alike.setdefault(one.settings.get("group") or usual, []).append(name)
+        is_told = "protocol" in container.settings
+        program = () if is_told else (program_of(container), code_of(container))
+        usual = (
+            container.image_id,
+            program,
+            json.dumps(container.settings, sort_keys=True),
+            container.is_job,
+        )
+        alike.setdefault(container.settings.get("group") or usual, []).append(name)
 
     def rank(key: object) -> tuple[int, ...]:
         members = [containers[name] for name in alike[key]]
-        has_port = any("port" in one.settings for one in members)
+        has_port = any("port" in member.settings for member in members)
         is_hit = not any(map(is_spared, members))
-        is_application = any("client" in one.settings for one in members)
+        is_application = any("client" in member.settings for member in members)
         has_clients = any(map(is_reached, members))
         return key == OWN, is_hit, is_application, has_clients, has_port, len(members)
 
@@ -123,11 +128,11 @@ def stores_among(reached: Mapping[str, Container]) -> dict[str, tuple[str, ...]]
     """
     stores: dict[str, tuple[str, ...]] = {}
     by_client: dict[str, str] = {}
-    for node, one in reached.items():
+    for node, container in reached.items():
         name = (
-            one.settings.get("store")
-            or one.settings.get("protocol")
-            or by_client.setdefault(json.dumps(one.settings.get("client")), one.service)
+            container.settings.get("store")
+            or container.settings.get("protocol")
+            or by_client.setdefault(json.dumps(container.settings.get("client")), container.service)
         )
         stores[name] = (*stores.get(name, ()), node)
     return stores

@@ -14,7 +14,11 @@ class SharedNetworks:
     """No fault comes between the nodes of one network, and each reaches all of them."""
 
     def __init__(self, containers: Mapping[str, Container]) -> None:
-        self._owners = {node: one.network_of for node, one in containers.items() if one.network_of}
+        self._owners = {
+            node: container.network_of
+            for node, container in containers.items()
+            if container.network_of
+        }
         self._ranked = sorted(containers, key=lambda node: not is_reached(containers[node]))
 
     def owner(self, node: str) -> str:
@@ -23,7 +27,7 @@ class SharedNetworks:
 
     def nodes_hit(self, nodes: Sequence[str]) -> list[str]:
         """Return `nodes` and those that share their networks."""
-        return [*dict.fromkeys(one for node in nodes for one in self._members(node))]
+        return [*dict.fromkeys(member for node in nodes for member in self._members(node))]
 
     def links_hit(self, links: Sequence[Link]) -> Sequence[Link]:
         """Return the links that fail when a fault is aimed at `links`.
@@ -35,7 +39,9 @@ class SharedNetworks:
             return links
         outer = [link for link in links if self.owner(link[0]) != self.owner(link[1])]
         named = {node for link in outer for node in link}
-        deciding = {next(one for one in self._members(node) if one in named) for node in named}
+        deciding = {
+            next(member for member in self._members(node) if member in named) for node in named
+        }
         return [
             (source, target)
             for link in outer
@@ -49,4 +55,6 @@ class SharedNetworks:
         return [link for link in links if self._owners.keys().isdisjoint(link)]
 
     def _members(self, node: str) -> list[str]:
-        return [one for one in self._ranked if self.owner(one) == self.owner(node)] or [node]
+        return [member for member in self._ranked if self.owner(member) == self.owner(node)] or [
+            node
+        ]

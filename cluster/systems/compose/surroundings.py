@@ -80,15 +80,19 @@ class Surroundings:
         for outer, settings in _entries([*self._trees.values()]):
             if outer == SETTINGS and isinstance(settings, dict):
                 for key, value in settings.items():
-                    yield from ((key, one) for one in _NAMED.findall(str(value).replace("$$", "")))
+                    yield from (
+                        (key, variable) for variable in _NAMED.findall(str(value).replace("$$", ""))
+                    )
 
     def written_in(self, file: Path) -> Iterator[tuple[str, str]]:
         """Yield the variables whose values stand in one of `parts`, also of inactive services."""
         for key, table in _entries(self._trees.get(file)):
             if key in ("environment", "args"):
                 lines = table if isinstance(table, list) else ()
-                pairs = [*_entries(table), *(str(one).partition("=")[::2] for one in lines)]
-                yield from ((name, str(one)) for name, one in pairs if not _NAMED.search(str(one)))
+                pairs = [*_entries(table), *(str(line).partition("=")[::2] for line in lines)]
+                yield from (
+                    (name, str(value)) for name, value in pairs if not _NAMED.search(str(value))
+                )
 
     def _merged_with(self, path: Path) -> list[Path]:
         names = self.value_of("COMPOSE_FILE").split(self.value_of("COMPOSE_PATH_SEPARATOR") or ":")
@@ -101,7 +105,7 @@ class Surroundings:
     def _project_name(self, path: Path) -> str:
         trees = [self._trees.get(file) for file in reversed(self.merged)]
         written = next(
-            (one["name"] for one in trees if isinstance(one, dict) and "name" in one), ""
+            (tree["name"] for tree in trees if isinstance(tree, dict) and "name" in tree), ""
         )
         name = (
             self.value_of(PROJECT_NAME)
@@ -148,7 +152,7 @@ class Surroundings:
 
     def _paths(self, given: Any) -> list[str]:
         if isinstance(given, list):
-            return [path for one in given for path in self._paths(one)]
+            return [path for item in given for path in self._paths(item)]
         if isinstance(given, dict):
             return self._paths(given.get("path"))
         filled = filled_in(given or "", self.variables())
@@ -168,7 +172,7 @@ def variables_in(file: Path, earlier: Mapping[str, str], taken: set[str]) -> dic
         text = bare or re.sub(r'\\([nrt$"\\])', lambda at: _ESCAPES.get(at[1], at[1]), quoted)
         if sign:
             # Names are stored, and what follows a dollar may be the rest of a password.
-            taken.update(one for one in _NAMED.findall(text) if one in os.environ)
+            taken.update(variable for variable in _NAMED.findall(text) if variable in os.environ)
             known = {**earlier, **found, **os.environ}
             found[name] = literal.replace("\\'", "'") or filled_in(text, known)
         elif name in os.environ:
@@ -218,7 +222,11 @@ def _entries(tree: Any) -> Iterator[tuple[str, Any]]:
 def _handed_on(variables: Any) -> list[str]:
     """Return the variables that are listed without a value."""
     if isinstance(variables, list):
-        return [one for one in variables if isinstance(one, str) and one.isidentifier()]
+        return [
+            variable
+            for variable in variables
+            if isinstance(variable, str) and variable.isidentifier()
+        ]
     return [name for name, value in _entries(variables) if value in ("", "null", "~")]
 
 

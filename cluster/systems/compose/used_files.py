@@ -24,11 +24,17 @@ def used_files(
     """Return the files, the compose file first; and those of which a run keeps only the hash."""
     path = around.parts[0]
     services = [*project["services"].values(), *project.get(LEAVE_OUT, {}).values()]
-    builds = {str(one.get("build")): one.get("build") for one in services}
+    builds = {str(service.get("build")): service.get("build") for service in services}
     contexts = [BuildContext(build) for build in builds.values() if build]
     for build in filter(None, builds.values()):
-        contexts += [BuildContext({"context": one}) for one in further_folders(build).values()]
-    given = {*around.parts, *map(Path, mounts), *(one for each in contexts for one in each.recipes)}
+        contexts += [
+            BuildContext({"context": further}) for further in further_folders(build).values()
+        ]
+    given = {
+        *around.parts,
+        *map(Path, mounts),
+        *(recipe for each in contexts for recipe in each.recipes),
+    }
     needed, ignored, public = set[Path](), set[Path](), {*around.parts}
     for context in contexts:
         public.update(context.recipes)

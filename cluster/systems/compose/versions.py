@@ -23,7 +23,7 @@ def completed(project: Keys, around: Surroundings) -> dict[str, Any]:
     def settings(parts: list[Any]) -> Any:
         return _with_variables(reduce(_merged, parts), around)
 
-    active = {one.strip() for one in around.value_of("COMPOSE_PROFILES").split(",")}
+    active = {profile.strip() for profile in around.value_of("COMPOSE_PROFILES").split(",")}
     services = {
         name: {**service}
         for name, service in project["services"].items()
@@ -31,7 +31,9 @@ def completed(project: Keys, around: Surroundings) -> dict[str, Any]:
     }
     for name, service in services.items():
         if SETTINGS not in service:
-            service[SETTINGS] = settings([_of_service(name, one, around) for one in around.merged])
+            service[SETTINGS] = settings(
+                [_of_service(name, tree, around) for tree in around.merged]
+            )
     at_the_top = settings([_tree(file).get(SETTINGS) for file in around.merged])
     return {**project, "services": services, SETTINGS: at_the_top}
 

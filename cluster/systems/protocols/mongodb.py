@@ -74,7 +74,7 @@ class MongoDB(Protocol):
             await self._initiate(nodes)  # a compose file does that itself
         for _ in range(_ELECTION_S):
             if leader := await self.leader(nodes):
-                return await self.create(next(one for one in nodes if one.name == leader))
+                return await self.create(next(peer for peer in nodes if peer.name == leader))
             await asyncio.sleep(1)
         raise TimeoutError("MongoDB has no primary; call rs.initiate() in a job or a health check")
 
@@ -134,5 +134,5 @@ def scram_answer(password: str, first: str, challenge: str) -> str:
     last = f"c=biws,r={parts['r']}"
     signed = f"{first},{challenge},{last}".encode()
     signature = hmac.digest(hashlib.sha256(key).digest(), signed, "sha256")
-    proof = bytes(one ^ other for one, other in zip(key, signature, strict=True))
+    proof = bytes(key_byte ^ other for key_byte, other in zip(key, signature, strict=True))
     return f"{last},p={b64encode(proof).decode()}"

@@ -36,7 +36,7 @@ class PortSettings(NamedTuple):
         for at, word in reversed([*enumerate(words)]):
             is_value = at > 0 and _TAKES_A_NAME.fullmatch(words[at - 1])
             if re.fullmatch(rf"(.*/)?({self.program})", word) and not is_value:
-                return [*takewhile(lambda one: one not in _ENDS_OF_COMMANDS, words[at + 1 :])]
+                return [*takewhile(lambda word: word not in _ENDS_OF_COMMANDS, words[at + 1 :])]
         return words[1:] if server.has_only_options else []
 
 

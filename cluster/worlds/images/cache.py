@@ -98,7 +98,7 @@ def _export(image_id: str, folder: Path) -> None:
             raise ValueError(f"docker export has ended with exit code {export.returncode}")
     finally:
         _remove_container(folder)
-    image = Image("", installed_parts(members), sum(one.size for one in members))
+    image = Image("", installed_parts(members), sum(member.size for member in members))
     (new := folder / "new.json").write_bytes(msgspec.json.encode(image))
     new.rename(folder / _ABOUT)
 

@@ -14,9 +14,13 @@ def with_test_commands(deployment: Deployment) -> Deployment:
     """Return `deployment` with its templates. Raises ValueError, OSError and WorldFailed."""
     if deployment.templates is not None:
         return deployment
-    lasting = {node: one for node, one in deployment.containers.items() if not one.is_job}
+    lasting = {
+        node: container for node, container in deployment.containers.items() if not container.is_job
+    }
     images = images_for(lasting)
-    files = {node: command_files(one, images[node].root) for node, one in lasting.items()}
+    files = {
+        node: command_files(container, images[node].root) for node, container in lasting.items()
+    }
     return with_commands(deployment, files)
 
 
@@ -28,7 +32,9 @@ def command_files(container: Container, root: str) -> dict[str, bool]:
         place, folder = files.place_of(folder), files.without_links(folder)
         own = os.listdir(place) if os.path.isdir(place) else []
         mounted = [
-            one[len(folder) :].split("/")[1] for one in files.binds if one.startswith(f"{folder}/")
+            target[len(folder) :].split("/")[1]
+            for target in files.binds
+            if target.startswith(f"{folder}/")
         ]
         return sorted({*own, *mounted})
 

@@ -12,7 +12,9 @@ class GivenFiles:
     """The files of a container before it has changed any. Its image is unpacked at `root`."""
 
     def __init__(self, container: Container, root: str) -> None:
-        self.binds = {one.target: one.source for one in container.mounts if one.kind == "bind"}
+        self.binds = {
+            mount.target: mount.source for mount in container.mounts if mount.kind == "bind"
+        }
         self._root = root
 
     def place_of(self, path: str) -> str:

@@ -20,16 +20,16 @@ def installed_parts(members: Sequence[TarInfo]) -> list[str]:
 
     An empty folder that is called ``data``, or in which others than root may write, waits for data.
     """
-    by_path = {posixpath.normpath(f"/{one.name}"): one for one in members}
+    by_path = {posixpath.normpath(f"/{member.name}"): member for member in members}
     filled = {posixpath.dirname(path) for path in by_path}
     with_data = {
         folder
-        for path, one in by_path.items()
-        if one.isdir() and path not in filled
-        if one.uid or one.mode & (stat.S_IWGRP | stat.S_IWOTH) or path.endswith("/data")
+        for path, member in by_path.items()
+        if member.isdir() and path not in filled
+        if member.uid or member.mode & (stat.S_IWGRP | stat.S_IWOTH) or path.endswith("/data")
         for folder in (path, *_above(path))
     }
-    parts = {path for path, one in by_path.items() if _is_installed(path, one)} - with_data
+    parts = {path for path, member in by_path.items() if _is_installed(path, member)} - with_data
     return sorted(path for path in parts if parts.isdisjoint(_above(path)))
 
 

@@ -69,7 +69,7 @@ class NodeFiles:
         has_output = container.environment.get(OUTPUT_VARIABLE) == OUTPUT_FOLDER
         self._output = f"{beside}/output" if has_output else ""
         self._assertions = assertions
-        self._mounts = {site.path_in(node, one.target): one for one in container.mounts}
+        self._mounts = {site.path_in(node, mount.target): mount for mount in container.mounts}
         folder = site.path_in(node, container.folder)
         if _is_within(folder, self._image.installed) and not _is_within(folder, self._mounts):
             self._mounts[folder] = Mount(kind="volume", target=folder)  # programs keep data there
@@ -97,7 +97,7 @@ class NodeFiles:
 
     def mounts(self) -> list[tuple[str, str, bool]]:
         """Return those of the compose file, as in `Entry`."""
-        own = [(self._source(at, one), at, one.read_only) for at, one in self._mounts.items()]
+        own = [(self._source(at, mount), at, mount.read_only) for at, mount in self._mounts.items()]
         return [*own, (self._output, OUTPUT_FOLDER, False)] if self._output else own
 
     def entry(self) -> Entry:
@@ -197,15 +197,15 @@ class NodeFiles:
     def _content(self, volume: Mount) -> str:
         """Return the folder as which a volume begins: the first with files that it covers."""
         sharing = [
-            (node, one)
+            (node, mount)
             for node, container in self._site.containers.items()
-            for one in container.mounts
-            if one.kept_by == (self._node, volume.target)
+            for mount in container.mounts
+            if mount.kept_by == (self._node, volume.target)
         ]
         covered = [
-            below(self._site.images[node].root, one.target)
-            for node, one in [(self._node, volume), *sharing]
-            if not one.begins_empty
+            below(self._site.images[node].root, mount.target)
+            for node, mount in [(self._node, volume), *sharing]
+            if not mount.begins_empty
         ]
         folders = [*filter(os.path.isdir, covered)]
         return next(filter(os.listdir, folders), folders[0] if folders else "")

@@ -89,8 +89,8 @@ class Resolver:
         """Answer in a thread, and close the sockets afterwards."""
         stop, stopped = socket.socketpair()
         waiting = select.poll()
-        for one in (stopped, *self._sockets.values()):
-            waiting.register(one, select.POLLIN)
+        for channel in (stopped, *self._sockets.values()):
+            waiting.register(channel, select.POLLIN)
 
         def serve() -> None:
             while stopped.fileno() not in dict(waiting.poll()):
@@ -103,5 +103,5 @@ class Resolver:
         finally:
             stop.shutdown(socket.SHUT_WR)
             thread.join()
-            for one in (stop, stopped, *self._sockets.values()):
-                one.close()
+            for channel in (stop, stopped, *self._sockets.values()):
+                channel.close()

@@ -50,7 +50,7 @@ def unpack(archive: tarfile.TarFile, folder: Path, *, as_image: bool = False) ->
 
 
 def _named(members: list[tarfile.TarInfo], name: str) -> tarfile.TarInfo | None:
-    return next((one for one in members if one.name == name), None)
+    return next((member for member in members if member.name == name), None)
 
 
 def _keep_rights(place: Path, member: tarfile.TarInfo) -> None:
@@ -73,7 +73,7 @@ def _make_links(root: Path, links: list[tarfile.TarInfo], *, keeps_all: bool) ->
             made += [] if keeps_all else [place]
     finally:
         # Only now: where a link leads can depend on later ones.
-        for place in [one for one in made if not _real(one).is_relative_to(root)]:
+        for place in [created for created in made if not _real(created).is_relative_to(root)]:
             place.unlink()
 
 

@@ -86,7 +86,9 @@ def mount_layers(image: str, folder: str) -> None:
     for name in ("merged", "changed", "work"):
         os.makedirs(f"{folder}/{name}", exist_ok=True)
     layers = [os.open(path, os.O_PATH) for path in (image, f"{folder}/changed", f"{folder}/work")]
-    lower, upper, work = (f"/proc/self/fd/{one}" for one in layers)  # paths may have commas
+    lower, upper, work = (
+        f"/proc/self/fd/{descriptor}" for descriptor in layers
+    )  # paths may have commas
     # Without `volatile` each end of a container would sync the whole disk of this machine.
     options = f"lowerdir={lower},upperdir={upper},workdir={work},index=off,volatile"
     try:
@@ -176,7 +178,14 @@ def become_user(entry: Entry, word: str, environment: dict[str, str], root: str 
         call("prctl", _SET_DUMPABLE, 1, 0, 0, 0)  # or a tracer could not read its memory
     folders = [] if "/" in word else environment.get("PATH", "").split(":")
     found = (f"{folder}/{word}" for folder in folders)
-    return next((one for one in found if os.path.isfile(one) and os.access(one, os.X_OK)), word)
+    return next(
+        (
+            candidate
+            for candidate in found
+            if os.path.isfile(candidate) and os.access(candidate, os.X_OK)
+        ),
+        word,
+    )
 
 
 def has_many_users() -> bool:
@@ -235,8 +244,8 @@ def _account(given: str, further: list[str], root: str) -> tuple[int, int, list[
     users, groups = _rows(below(root, "/etc/passwd"), 7), _rows(below(root, "/etc/group"), 4)
     user = _number(name or "0", users, "user")
     row = next((row for row in users if row[2] == str(user)), ["-", "", "", "0", "", "/"])
-    listed = [] if group else [one[2] for one in groups if row[0] in one[3].split(",")]
-    numbers = [_number(one, groups, "group") for one in (group or row[3], *listed, *further)]
+    listed = [] if group else [entry[2] for entry in groups if row[0] in entry[3].split(",")]
+    numbers = [_number(name, groups, "group") for name in (group or row[3], *listed, *further)]
     return user, numbers[0], sorted({*numbers}), row[5]
 
 

@@ -57,7 +57,7 @@ def share_of_a_core(root: Path = Path("/")) -> float:
             _, controllers, path = line.split(":", 2)
             if not controllers or "cpu" in controllers.split(","):
                 top, group = root / "sys/fs/cgroup" / controllers, Path(path.lstrip("/"))
-                shares += [_quota(top / one) for one in (group, *group.parents)]
+                shares += [_quota(top / folder) for folder in (group, *group.parents)]
     return min(shares)
 
 

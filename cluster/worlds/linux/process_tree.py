@@ -64,7 +64,7 @@ def _victims(
     reads_logs = any(process.reads in other.writes for other in everyone)
     if reads_logs or process.name in _BYSTANDERS:
         return
-    children = [one for one in everyone if one.parent == process.pid]
+    children = [other for other in everyone if other.parent == process.pid]
     does_work = not _is_wrapper(process, children)
     if does_work and is_below_main:
         yield process

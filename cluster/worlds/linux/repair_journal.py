@@ -143,7 +143,9 @@ def _repair_run(path: Path) -> list[str]:
         ) from error
     if run.started == start_ticks(run.pid) != 0:
         return []
-    changed_network = any(one.kind in _OF_A_NETWORK and not one.namespace for one in run.changes)
+    changed_network = any(
+        change.kind in _OF_A_NETWORK and not change.namespace for change in run.changes
+    )
     if changed_network and run.network != _own_network():
         return []  # a device of the same name here is another device
     undone = []

@@ -47,7 +47,7 @@ def waiting_threads(pid: int) -> Iterator[WaitingThread]:
 def sockets_of(pid: int) -> set[int]:
     """Return the inodes of all sockets that a process has open."""
     process = Path(f"/proc/{pid}")
-    return {*_sockets(process, [int(one.name) for one in process.glob("fd/*")])}
+    return {*_sockets(process, [int(link.name) for link in process.glob("fd/*")])}
 
 
 def _descriptors(task: Path, call: str, arguments: list[int]) -> list[int]:
@@ -82,4 +82,6 @@ def _sockets(task: Path, descriptors: Iterable[int]) -> Iterator[int]:
                 yield int(target[len("socket:[") : -1])
             elif target == "anon_inode:[eventpoll]":
                 watched = (task / "fdinfo" / str(descriptor)).read_text()
-                yield from (int(one, 16) for one in re.findall(r"(?m)^tfd:.* ino:(\w+)", watched))
+                yield from (
+                    int(inode, 16) for inode in re.findall(r"(?m)^tfd:.* ino:(\w+)", watched)
+                )

@@ -110,7 +110,7 @@ class Watchdog:
 
         This is a signal handler. A simulation calls it shortly before its deadline.
         """
-        if frame and any(_is_debugger(one) for one, _ in traceback.walk_stack(frame)):
+        if frame and any(_is_debugger(caller) for caller, _ in traceback.walk_stack(frame)):
             for call in self._calls:
                 call.began_s = inf
             return

@@ -82,7 +82,7 @@ class LinkPlan(msgspec.Struct, frozen=True, kw_only=True):
 
     def receiver(self, node: str) -> Receiver:
         """Return what the packet queue of `node` must know of all nodes."""
-        macs = {address: self._mac_of(one) for one, address in self.addresses.items()}
+        macs = {address: self._mac_of(node) for node, address in self.addresses.items()}
         return Receiver(self.addresses[node], macs)
 
     def _sent_by(self, node: str) -> dict[str, LinkFault]:

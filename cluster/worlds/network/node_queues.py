@@ -45,7 +45,7 @@ class NodeQueues:
             report_gap(gap)
 
     def counts(self) -> Counts:
-        counts = [Counts(), *self._of_closed, *(one.counts() for one in self._queues.values())]
+        counts = [Counts(), *self._of_closed, *(queue.counts() for queue in self._queues.values())]
         return Counts(*map(sum, zip(*map(astuple, counts), strict=True)))
 
     def close(self) -> None:

@@ -217,13 +217,19 @@ def render_rules(
     direct = [link for link in faults if link[1] != OTHER_ADDRESSES and not is_ipv6]
     rules = [f"-s {source}/32 -d {target}/32 {to_queue}" for source, target in direct]
     if receiver is not None and faults:
-        frames = {one: f"-m mac --mac-source {mac}" for one, mac in receiver.nodes.items() if mac}
+        frames = {
+            sender: f"-m mac --mac-source {mac}" for sender, mac in receiver.nodes.items() if mac
+        }
         senders = [source for source, target in faults if target == OTHER_ADDRESSES]
         rules.append("-i lo -j RETURN")
         if is_ipv6:
             rules += [f"-p icmpv6 --icmpv6-type {kind} -j RETURN" for kind in _FINDS_NEIGHBOURS]
         else:
-            rules += [f"-d {to}/32 {frames[one]} {to_queue}" for one, to in direct if one in frames]
+            rules += [
+                f"-d {to}/32 {frames[sender]} {to_queue}"
+                for sender, to in direct
+                if sender in frames
+            ]
             rules += [f"-d {address}/32 -j RETURN" for address in receiver.nodes]
             rules += [f"-s {source}/32 {to_queue}" for source in senders]
         rules += [f"{frames[source]} {to_queue}" for source in senders if source in frames]

@@ -113,7 +113,7 @@ class _Daemon:
             order = msgspec.json.decode(line, type=prepared(Order))
             self._faults = {(source, target): fault for source, target, fault in order.faults}
             self._receiver = order.receiver
-            self._wires = {link: one for link, one in self._wires.items() if link in self._faults}
+            self._wires = {link: wire for link, wire in self._wires.items() if link in self._faults}
             sys.stdout.buffer.write(msgspec.json.encode(self._counts) + b"\n")
             sys.stdout.flush()
         return bool(data)

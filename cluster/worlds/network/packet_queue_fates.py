@@ -42,7 +42,7 @@ class Receiver(msgspec.Struct, frozen=True):
     def link_of(self, source: str, target: str, mac_address: str) -> AddressLink:
         """Return the link of a packet that has arrived. Its sender is found as in `links`."""
         if source not in self.nodes:
-            source = next((one for one, mac in self.nodes.items() if mac == mac_address), "")
+            source = next((node for node, mac in self.nodes.items() if mac == mac_address), "")
         return source, target if target == self.address else OTHER_ADDRESSES
 
 

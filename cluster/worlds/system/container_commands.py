@@ -74,7 +74,9 @@ class ContainerCommands:
         """Return those of `nodes` at which a command can begin now."""
         slots = [self._slots[node] for node in nodes]
         return [
-            one.node.name for one in slots if one.running and not (one.paused or one.turn.locked())
+            slot.node.name
+            for slot in slots
+            if slot.running and not (slot.paused or slot.turn.locked())
         ]
 
     async def run(self, node: str, path: str, why_stop: Callable[[], str]) -> CommandEnd:

@@ -105,17 +105,17 @@ class PortWatch:
         gets_request = not (is_database(container) or container.settings.get("ready"))
         best = Answer.REPLIES if gets_request else Answer.HANGS_UP
         asked = [
-            (port, one)
-            for port, one in slot.ports.demanded.items()
-            if one.answer < best and one.requests < _REQUESTS_MAX and slot.running
+            (port, demand)
+            for port, demand in slot.ports.demanded.items()
+            if demand.answer < best and demand.requests < _REQUESTS_MAX and slot.running
         ]
-        for port, one in asked:
+        for port, demand in asked:
             process = len(slot.incarnations)
             answer = await self._answer(port, best)
             if gets_request and answer <= Answer.HANGS_UP:
                 answer = await self._answer(port, Answer.HANGS_UP)
             if self._still_runs(process):  # a kill hangs up too
-                one.answer, one.requests = max(one.answer, answer), one.requests + 1
+                demand.answer, demand.requests = max(demand.answer, answer), demand.requests + 1
         return bool(asked)
 
     def _still_runs(self, process: int) -> bool:
@@ -129,8 +129,8 @@ class PortWatch:
 
 async def why_silent(slot: NodeSlot) -> str:
     """Return which port answers worse than it did; ``""`` if none does."""
-    for port, one in [*slot.ports.demanded.items()]:
-        wanted = one.answer
+    for port, demand in [*slot.ports.demanded.items()]:
+        wanted = demand.answer
         answer = await answer_of(slot.node.address, port, wanted, _CHECK_S)
         if answer == wanted:
             continue

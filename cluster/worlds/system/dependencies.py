@@ -61,7 +61,9 @@ class FirstStart:
 
     async def run(self) -> None:
         """Return when all jobs have ended and all other nodes are ready. Raises WorldFailed."""
-        waiting = {name: {*one.depends_on.items()} for name, one in self._containers.items()}
+        waiting = {
+            name: {*container.depends_on.items()} for name, container in self._containers.items()
+        }
         while waiting:
             if free := [name for name in waiting if waiting[name] <= self._reached]:
                 await self._launch(free)
@@ -74,14 +76,20 @@ class FirstStart:
 
     async def _await_any(self, conditions: set[tuple[str, str]]) -> None:
         asked = sorted(
-            one for one in conditions - self._reached if self._slots[one[0]].incarnations
+            condition
+            for condition in conditions - self._reached
+            if self._slots[condition[0]].incarnations
         )
         end_s = time.monotonic() + self._timeout_s
         with named_wait(f"the first start of {', '.join(dict(asked))}"):
             while True:
-                reasons = await asyncio.gather(*(self._why_not(*one) for one in asked))
+                reasons = await asyncio.gather(*(self._why_not(*condition) for condition in asked))
                 await self._restart_or_fail()
-                if met := {one for one, reason in zip(asked, reasons, strict=True) if not reason}:
+                if met := {
+                    condition
+                    for condition, reason in zip(asked, reasons, strict=True)
+                    if not reason
+                }:
                     self._reached |= met
                     return
                 if time.monotonic() > end_s:
@@ -117,7 +125,7 @@ class FirstStart:
 
     def _note_refused_login(self, name: str, reason: str) -> None:
         """Raise WorldFailed if that lasts, and no job is left that could create the user."""
-        jobs = [self._slots[job] for job, one in self._containers.items() if one.is_job]
+        jobs = [self._slots[job] for job, container in self._containers.items() if container.is_job]
         now_s = time.monotonic()
         lasts = now_s > self._refusing_s.setdefault(name, now_s) + readiness.LOGIN_S * slowness()
         if lasts and all(job.is_done for job in jobs):

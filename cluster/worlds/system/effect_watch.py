@@ -53,8 +53,8 @@ class EffectWatch:
 
     async def end(self, trace: Sequence[Event], start_ns: int, now_ns: int) -> None:
         """Complete the effects. The nodes must still run."""
-        faults = [one for one in trace if isinstance(one, Fault)]
-        if self._slots and any(one.action == "cut" and one.target for one in faults):
+        faults = [event for event in trace if isinstance(event, Fault)]
+        if self._slots and any(fault.action == "cut" and fault.target for fault in faults):
             for node, peers in (await asyncio.to_thread(self._hosts.network.peers)).items():
                 self.of[node].peers = peers
         has_hit_disks = any(fault.action.startswith("disk-") for fault in faults)
@@ -62,9 +62,9 @@ class EffectWatch:
             effects = self.of[node]
             await self.disk_healed(node)
             effects.down_ns = [
-                (one.ended_ns, following.began_ns - start_ns if following else now_ns)
-                for one, following in pairwise([*slot.incarnations, None])
-                if one and one.ended_ns >= 0
+                (incarnation.ended_ns, following.began_ns - start_ns if following else now_ns)
+                for incarnation, following in pairwise([*slot.incarnations, None])
+                if incarnation and incarnation.ended_ns >= 0
             ]
             if has_hit_disks and node in self._operations_before:
                 newest = (await self._counts(node)).operations

@@ -69,7 +69,7 @@ def find_matches(log: BinaryIO, end: int, patterns: Sequence[str]) -> Iterator[M
     Lines are searched without colours and control characters, and with patterns of the user also as
     they are. Long ones are shortened.
     """
-    searches = [(re.compile(one), LOG_ERRORS.get(one, "").encode()) for one in patterns]
+    searches = [(re.compile(pattern), LOG_ERRORS.get(pattern, "").encode()) for pattern in patterns]
     words = {word for _, word in searches}
     for block in _blocks(log, end):
         plain = undecorated(block)

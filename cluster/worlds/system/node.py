@@ -246,12 +246,12 @@ class NodeSlot:
             return
         self._completed_setup = self.is_done and self.has_completed_setup()
         self.assertion_file, writes = "", self.host.assertion_writes()
-        for one in assertions.events_of(writes, self.node.name, len(self.incarnations), start_ns):
-            if not isinstance(one, Asserted) or one.is_violated:
-                yield one
-            elif (key := (one.message, one.rule, one.outcome)) not in self._asserted:
+        for event in assertions.events_of(writes, self.node.name, len(self.incarnations), start_ns):
+            if not isinstance(event, Asserted) or event.is_violated:
+                yield event
+            elif (key := (event.message, event.rule, event.outcome)) not in self._asserted:
                 self._asserted.add(key)
-                yield one
+                yield event
 
     def keep_command(self, command: Sequence[str], environment: Mapping[str, str]) -> None:
         """Write the command of the newest start into the node's folder."""
@@ -269,17 +269,20 @@ def matches(
     if not patterns or not slot.incarnations or not slot.host.log.exists():
         return
     yield from slot.repeated_backtraces()
-    ends = [*(one.log_start for one in slot.incarnations[1:]), slot.host.log.stat().st_size]
+    ends = [
+        *(incarnation.log_start for incarnation in slot.incarnations[1:]),
+        slot.host.log.stat().st_size,
+    ]
     with open_log() as log:
-        for one, last in zip(slot.incarnations, ends, strict=True):
-            for end, at_ns in one.log_parts(last):
+        for incarnation, last in zip(slot.incarnations, ends, strict=True):
+            for end, at_ns in incarnation.log_parts(last):
                 for line, error, crash in first_of_each_error(
                     find_matches(log, end, patterns), MATCHES_MAX
                 ):
                     logged = Logged(
                         at_ns=at_ns,
                         node=slot.node.name,
-                        incarnation=one.number,
+                        incarnation=incarnation.number,
                         line=line,
                         error=error,
                     )

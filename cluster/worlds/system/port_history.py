@@ -49,16 +49,18 @@ class PortHistory:
         """
         opened = [port for port in seen if seen[port] >= Answer.ACCEPTS]
         goes_on = any(port not in self.last_open for port in opened)
-        for port, one in self.demanded.items():
+        for port, demand in self.demanded.items():
             if port in opened:
-                one.may_be_of_setup = False
+                demand.may_be_of_setup = False
             elif seen.get(port) == Answer.CLOSED and self.last_open[port] == process:
-                one.may_be_of_setup |= goes_on or one.faults == faults
-        of_setup = [port for port, one in self.demanded.items() if opened and one.may_be_of_setup]
+                demand.may_be_of_setup |= goes_on or demand.faults == faults
+        of_setup = [
+            port for port, demand in self.demanded.items() if opened and demand.may_be_of_setup
+        ]
         for port in of_setup:
             del self.demanded[port]
             self._given_up.add(port)
-        if of_setup or all(one.process == process for one in self.demanded.values()):
+        if of_setup or all(demand.process == process for demand in self.demanded.values()):
             for port in opened:
                 self.demanded.setdefault(port, OpenPort(process, faults))
         self.last_open |= dict.fromkeys(opened, process)

@@ -62,7 +62,7 @@ def which(name: str, path: str | None = None) -> str | None:
     other = _OTHER_PROGRAMS.get(name)
     folders = (path or search_path()).split(os.pathsep)
     found = (shutil.which(name, path=folder or os.curdir) for folder in folders)
-    return next((one for one in found if one and Path(one).resolve().name != other), None)
+    return next((path for path in found if path and Path(path).resolve().name != other), None)
 
 
 def find_program(command: Sequence[str], install: str) -> list[str]:

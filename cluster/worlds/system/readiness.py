@@ -152,7 +152,7 @@ async def await_first_start(system: System, slots: Sequence[NodeSlot]) -> None:
         while missing := await not_ready(system, slots):
             waiting = [slot for slot in slots if slot.node.name in missing]
             # The node that ended first may have taken the others with it.
-            for slot in sorted(waiting, key=lambda one: one.incarnations[-1].ended_ns):
+            for slot in sorted(waiting, key=lambda slot: slot.incarnations[-1].ended_ns):
                 if slot.exit_code == 0:
                     raise _not_in_foreground(slot)
                 if slot.exit_code is not None:

@@ -174,7 +174,9 @@ class RecordedWorld(SystemWorld):
                 )
         if wrong:
             self.obstacle = f"the recording differs from the file {legible(wrong[0])} of {node}"
-        self.disks[node] = replace(disk, cut=min(cut, disk.cut, key=lambda one: one.at_ns))
+        self.disks[node] = replace(
+            disk, cut=min(cut, disk.cut, key=lambda candidate: candidate.at_ns)
+        )
 
 
 def _wrong_files(streamed: Streamed, folder: Path, *, is_pruned: bool) -> list[str]:
@@ -194,7 +196,14 @@ def _wrong_files(streamed: Streamed, folder: Path, *, is_pruned: bool) -> list[s
 
 def _first_write(streamed: Streamed) -> str:
     later = streamed.recording.operations[streamed.recording.start :]
-    return next((legible(one.path) for one in later if one.kind == "write" and one.path), "")
+    return next(
+        (
+            legible(operation.path)
+            for operation in later
+            if operation.kind == "write" and operation.path
+        ),
+        "",
+    )
 
 
 def _unchanged(streamed: Streamed, filled: Mapping[str, object]) -> dict[str, int]:
@@ -203,8 +212,12 @@ def _unchanged(streamed: Streamed, filled: Mapping[str, object]) -> dict[str, in
         return {}
     start = streamed.recording.start
     disk = ReplayedDisk(streamed.recording, streamed.read, ext4=True)
-    changed = {one.file for one in disk.operations[start:] if one.kind in ("write", "truncate")}
-    changed |= {one.file for one in disk.operations if one.kind == "link"}
+    changed = {
+        operation.file
+        for operation in disk.operations[start:]
+        if operation.kind in ("write", "truncate")
+    }
+    changed |= {operation.file for operation in disk.operations if operation.kind == "link"}
     return {
         path: number
         for path, (number, _, content) in image_of(disk, CrashState(start)).files.items()

@@ -25,9 +25,9 @@ lasts while the disk holds the truncate, and until its caller runs again.
 
 def mapped_changes(recording: Recording) -> list[Operation]:
     """Return the writes through memory, and the truncates that may have hidden such writes."""
-    changes = [one for one in recording.operations if one.mapped]
-    files = {one.file for one in changes if one.kind == "write"}
-    return [one for one in changes if one.file in files]
+    changes = [operation for operation in recording.operations if operation.mapped]
+    files = {change.file for change in changes if change.kind == "write"}
+    return [change for change in changes if change.file in files]
 
 
 def complete_times(recordings: Iterable[Recording], rounds: Iterable[Span]) -> list[Span]:
@@ -35,7 +35,7 @@ def complete_times(recordings: Iterable[Recording], rounds: Iterable[Span]) -> l
     changes = [mapped_changes(recording) for recording in recordings]
     if not any(changes):
         return [(-_NEVER, _NEVER)]
-    times_ns = [-_NEVER, *sorted(one.at_ns for own in changes for one in own)]
+    times_ns = [-_NEVER, *sorted(change.at_ns for own in changes for change in own)]
     blind = merged([span for own in changes for span in _around_truncates(own)])
     ends = {}
     for began_ns, ended_ns in rounds:
@@ -56,12 +56,12 @@ def latest_within(times: Sequence[Span], span: Span) -> int | None:
 def _around_truncates(changes: Sequence[Operation]) -> Iterator[Span]:
     """Yield the times in which a round may have missed pages. A page of the file ends them."""
     pages_ns = defaultdict[int, list[int]](lambda: [-_NEVER])
-    for one in changes:
-        if one.kind == "write":
-            pages_ns[one.file].append(one.at_ns)
-    for one in changes:
-        if one.kind == "truncate":
-            own = pages_ns[one.file]
-            later = bisect_left(own, one.at_ns)
-            first_ns = max(one.at_ns - _AROUND_TRUNCATE_NS, own[later - 1])
-            yield first_ns, min([one.at_ns + _AROUND_TRUNCATE_NS, *own[later : later + 1]])
+    for change in changes:
+        if change.kind == "write":
+            pages_ns[change.file].append(change.at_ns)
+    for change in changes:
+        if change.kind == "truncate":
+            own = pages_ns[change.file]
+            later = bisect_left(own, change.at_ns)
+            first_ns = max(change.at_ns - _AROUND_TRUNCATE_NS, own[later - 1])
+            yield first_ns, min([change.at_ns + _AROUND_TRUNCATE_NS, *own[later : later + 1]])

@@ -70,7 +70,7 @@ def partial_losses(disk: ReplayedDisk, points: Sequence[int]) -> Iterator[Candid
         if _is_critical(disk.recording, point):
             yield from _also_with_zeros(disk, _single_losses(disk, point))
             yield from _only_lengths_kept(disk, point)
-    syncs = [at for at, one in enumerate(disk.operations) if one.kind in SYNCS]
+    syncs = [at for at, operation in enumerate(disk.operations) if operation.kind in SYNCS]
     outputs = _after_outputs(disk.recording, disk.recording.start)
     for point in points:
         if not _is_critical(disk.recording, point):
@@ -85,7 +85,7 @@ def kills_among(candidates: Iterable[Candidate]) -> Iterator[Candidate]:
 
 def torn_writes(disk: ReplayedDisk) -> list[Candidate]:
     """Return only these of the basic states."""
-    return [one for point in crash_points(disk.recording) for one in _torn(disk, point)]
+    return [state for point in crash_points(disk.recording) for state in _torn(disk, point)]
 
 
 def further_states(disk: ReplayedDisk, points: Sequence[int] | None = None) -> Iterator[Candidate]:
@@ -145,7 +145,7 @@ def by_need_of_repair(
         in_turns(rank, lambda state: kind_of(max(state.lost, default=state.point - 1)))
         for rank in ranks
     ]
-    return [*(one for row in zip_longest(*turns[:3]) for one in row if one), *turns[3]]
+    return [*(state for row in zip_longest(*turns[:3]) for state in row if state), *turns[3]]
 
 
 def in_turns(items: Iterable[Item], kind_of: Callable[[Item], Hashable]) -> list[Item]:
@@ -155,7 +155,7 @@ def in_turns(items: Iterable[Item], kind_of: Callable[[Item], Hashable]) -> list
         kinds.setdefault(kind_of(item), []).append(item)
     for alike in kinds.values():
         Random(len(alike)).shuffle(alike)  # noqa: S311 - it must repeat
-    return [one for row in zip_longest(*kinds.values()) for one in row if one is not None]
+    return [state for row in zip_longest(*kinds.values()) for state in row if state is not None]
 
 
 def _is_critical(recording: Recording, point: int) -> bool:
@@ -198,7 +198,9 @@ def _also_with_zeros(disk: ReplayedDisk, candidates: list[Candidate]) -> list[Ca
     again = []
     for _, state in candidates:
         appends = tuple(index for index in state.lost if index in growth)
-        again += [("zeros", replace(state, zeroed=one)) for one in (appends, appends[:-1]) if one]
+        again += [
+            ("zeros", replace(state, zeroed=zeroed)) for zeroed in (appends, appends[:-1]) if zeroed
+        ]
         if (
             appends
             and (state.part is None or appends[1:])
@@ -261,7 +263,9 @@ def _whole_files(disk: ReplayedDisk, point: int, unsynced: list[int]) -> Iterato
     """Yield the loss of all writes, of those of one file, and of all but the last operation."""
     writes = [index for index in unsynced if disk.operations[index].kind == "write"]
     files = dict.fromkeys(disk.operations[index].file for index in writes)
-    of_files = [[one for one in writes if disk.operations[one].file == file] for file in files]
+    of_files = [
+        [write for write in writes if disk.operations[write].file == file] for file in files
+    ]
     for lost in (writes, *of_files, unsynced[:-1]):
         yield CrashState(point, tuple(lost))
 

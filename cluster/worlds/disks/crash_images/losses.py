@@ -281,8 +281,10 @@ class _Loss:
 
     def _drop(self, records: Sequence[Undo], dropped: Sequence[Undo]) -> None:
         """Undo what a failed sync has dropped, except in pages that were stored again."""
-        kept = [one for one in records if made_by(one) not in self._image.undone]
-        self._undo[:0] = outside(dropped, [whole_pages(one[:2], PAGE_BYTES) for one in kept], 0)
+        kept = [record for record in records if made_by(record) not in self._image.undone]
+        self._undo[:0] = outside(
+            dropped, [whole_pages(record[:2], PAGE_BYTES) for record in kept], 0
+        )
         self._image.undone |= dict.fromkeys(map(made_by, dropped))
         if records and self._size == records[0][2]:
             self._size = min(self._size, dropped[0][2])

@@ -114,7 +114,9 @@ class ReplayedDisk:
 
     def unsynced(self) -> list[int]:
         """Return all operations that a power loss could still take, oldest first."""
-        changes = [made_by(one) for records, _ in self.bytes.files().values() for one in records]
+        changes = [
+            made_by(record) for records, _ in self.bytes.files().values() for record in records
+        ]
         return sorted({*changes, *self.unsynced_names()})
 
     def unsynced_growth(self) -> set[int]:

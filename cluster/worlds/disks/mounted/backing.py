@@ -198,7 +198,11 @@ def _drawn_losses(
 ) -> dict[int, list[Undo]]:
     """Return what to undo in each of the files with these `sizes`, see `Backing.roll_back`."""
     files = content.files()
-    torn = {one: ordered[one] for one in sizes if ordered and one in ordered and not files[one][1]}
+    torn = {
+        inode: ordered[inode]
+        for inode in sizes
+        if ordered and inode in ordered and not files[inode][1]
+    }
     losses = {}
     for inode, size in sizes.items():
         undo, dropped = files[inode]

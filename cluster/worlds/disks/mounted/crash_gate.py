@@ -69,7 +69,7 @@ class CrashGate:
         if crash.torn and span[0] // SECTOR_BYTES >= (span[1] - 1) // SECTOR_BYTES:
             return None
         # A pattern that was learned from the ledger has the name as the ledger shows it.
-        names = [name for one in paths for name in (one, legible(one))]
+        names = [name for spelling in paths for name in (spelling, legible(spelling))]
         matches = any(fnmatchcase(name, crash.path) for name in names)
         if not (matches or is_of_kind(paths[-1], crash.path)):
             return None

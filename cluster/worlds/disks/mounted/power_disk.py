@@ -255,7 +255,9 @@ class PowerDisk:
 
         The other arguments are those of a `Writeback`.
         """
-        path, *others = (f"/proc/{os.getpid()}/fd/{one}" for one in (file.fileno(), *pipes))
+        path, *others = (
+            f"/proc/{os.getpid()}/fd/{descriptor}" for descriptor in (file.fileno(), *pipes)
+        )
         self._request(Record(path, others, list(files_without_data)))
 
     def end_recording(self) -> None:

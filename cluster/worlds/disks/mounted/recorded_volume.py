@@ -200,7 +200,9 @@ class RecordedVolume(Volume):
 
     def _may_hold_data(self, path: str) -> bool:
         names = path, path.rpartition("/")[2]
-        return not any(fnmatchcase(name, one) for name in names for one in self._without_data)
+        return not any(
+            fnmatchcase(name, pattern) for name in names for pattern in self._without_data
+        )
 
     def _note_first(self, path: str) -> None:
         found = self.attributes(path)

@@ -101,7 +101,10 @@ class Recorder:
         newer.reverse()
         if with_data:
             return newer
-        return [msgspec.structs.replace(one, data=b"") if one.data else one for one in newer]
+        return [
+            msgspec.structs.replace(operation, data=b"") if operation.data else operation
+            for operation in newer
+        ]
 
     def _number(self, inode: int) -> int:
         number = self._files.get(inode)

@@ -63,7 +63,9 @@ def any_sectors(
         lost.insert(0, (shortest, length, length, b""))
         length = shortest
     unit, sectors = _sectors(undo, size)
-    kept = [(one * unit, min(size, (one + 1) * unit)) for one in drawn_sectors(sectors, below)]
+    kept = [
+        (sector * unit, min(size, (sector + 1) * unit)) for sector in drawn_sectors(sectors, below)
+    ]
     length = max([length, *(end for _, end in kept)])
     return [(length, length, length, b""), *outside(lost, kept, length)]
 
@@ -78,13 +80,15 @@ def in_order(undo: Sequence[Undo], size: int, below: Below) -> list[Undo]:
     if len(sectors) > 1 and below(4):  # all or nothing is what a kill or an untorn loss leaves
         kept = dict.fromkeys(sectors[: 1 + below(len(sectors) - 1)])
     else:
-        pages = dict.fromkeys(one * unit // PAGE_BYTES for one in sectors)
+        pages = dict.fromkeys(sector * unit // PAGE_BYTES for sector in sectors)
         written = {page for page in pages if below(2)}
-        kept = dict.fromkeys(one for one in sectors if one * unit // PAGE_BYTES in written)
+        kept = dict.fromkeys(sector for sector in sectors if sector * unit // PAGE_BYTES in written)
     before = undo[0][2]
-    gaps = [one * unit for one in sectors if one not in kept and (one + 1) * unit > before]
+    gaps = [
+        sector * unit for sector in sectors if sector not in kept and (sector + 1) * unit > before
+    ]
     length = max(before, min(gaps, default=size))
-    spans = [(one * unit, (one + 1) * unit) for one in kept]
+    spans = [(sector * unit, (sector + 1) * unit) for sector in kept]
     return [(length, length, length, b""), *outside(undo, spans, length)]
 
 
@@ -113,7 +117,7 @@ def with_zeros(undo: Sequence[Undo], size: int, below: Below) -> list[Undo]:
         whole, partly = sorted(moments[below(len(moments))] for _ in range(2))
         unit, sectors = _sectors(undo[whole:partly], size)
         page = max(unit, PAGE_BYTES)
-        firsts = dict.fromkeys(one * unit // page * page for one in sectors)
+        firsts = dict.fromkeys(sector * unit // page * page for sector in sectors)
         kept = [(first, first + page) for first in firsts if below(2)]
         lost = [*outside(undo[whole:partly], kept, length), *undo[partly:]]
     return [(length, length, length, b""), *lost]
@@ -143,7 +147,9 @@ def _sectors(undo: Sequence[Undo], size: int) -> tuple[int, list[int]]:
     total = sum(end - first for first, end, _, _ in undo)
     unit = SECTOR_BYTES << (total // (SECTOR_BYTES * _DRAWS_MAX)).bit_length()
     order = (
-        one for first, end, _, _ in undo for one in range(first // unit, -(-min(end, size) // unit))
+        sector
+        for first, end, _, _ in undo
+        for sector in range(first // unit, -(-min(end, size) // unit))
     )
     return unit, list(dict.fromkeys(order))
 

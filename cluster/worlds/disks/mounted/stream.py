@@ -93,7 +93,7 @@ def read_stream(file: IO[bytes]) -> Streamed:
                 data += bytes(zeros)
             record = replace(record, data_at=zeros_at)
         operations.append(record)
-    syncs = (point for point, one in enumerate(operations, 1) if one.kind == "sync")
+    syncs = (point for point, operation in enumerate(operations, 1) if operation.kind == "sync")
     start = next(syncs, len(operations))
     recording = Recording(operations=operations, start=start, data="", stacks=[Stack()])
     return Streamed(recording, bytes(data), record)

@@ -83,7 +83,11 @@ class Syncs:
         if sync.transaction is not None:
             self.journal.committed(sync.transaction)
             directories += self._names.entries()
-        return [link for one in directories for link in self._names.synced(one, sync.names_until)]
+        return [
+            link
+            for directory in directories
+            for link in self._names.synced(directory, sync.names_until)
+        ]
 
     def cancel(self, sync: Sync) -> None:
         """Let `sync` store nothing."""

@@ -71,7 +71,7 @@ class Timeline:
 
     def forget(self, only: int | None = None) -> None:
         """Drop the steps of `only` a deleted file, or after a power loss those of all."""
-        for file in [one for one in self._steps if only in (None, one)]:
+        for file in [inode for inode in self._steps if only in (None, inode)]:
             self._before.pop(file, None)
             for step in self._steps.pop(file):
                 step.waits = False

@@ -78,7 +78,7 @@ class UnsyncedBytes:
 
     def store_lengths(self, only: int | None = None) -> None:
         """Make the truncates of all files durable, or of `only` one, but not their writes."""
-        for file in [one for one in self._resized if only in (None, one)]:
+        for file in [inode for inode in self._resized if only in (None, inode)]:
             length, writes = self._resized.pop(file)
             if file not in self._dropped:
                 self._set(file, outside(writes, [], length))
@@ -177,7 +177,9 @@ class UnsyncedBytes:
         still store, and those that a failed one dropped.
         """
         inodes = {**self._files, **self._dropped}
-        return {one: (self._files.get(one, []), self._dropped.get(one, [])) for one in inodes}
+        return {
+            inode: (self._files.get(inode, []), self._dropped.get(inode, [])) for inode in inodes
+        }
 
     def range(self, file: int) -> tuple[int, int]:
         """Return first byte and end of the un-synced part of a file in `files`."""
@@ -186,8 +188,8 @@ class UnsyncedBytes:
 
     def _add(self, file: int, undo: Sequence[Undo]) -> None:
         records = self._files.setdefault(file, [])
-        for one in undo:
-            _append(records, one, self._appends_apart)
+        for record in undo:
+            _append(records, record, self._appends_apart)
         total = self._replaced[file] = self._replaced.get(file, 0) + sum(len(u[3]) for u in undo)
         if len(records) > self._records_max or total > self._replaced_bytes_max:
             self.written_back += 1
@@ -211,7 +213,9 @@ class UnsyncedBytes:
         for first, end, _, _ in self._files.get(file, ()):
             stored.append(whole_pages((first, end), self._page_bytes))
             length = size if end > size else max(length, min(stored[-1][1], size))
-        left = [one for one in outside(dropped, stored, length) if one[0] < max(length, size)]
+        left = [
+            record for record in outside(dropped, stored, length) if record[0] < max(length, size)
+        ]
         if left:
             self._dropped[file] = left
 

@@ -505,10 +505,14 @@ class Volume:
             resize = partial(self._bytes.resizing, file.inode, undo, first if first < size else end)
             self._syncs.timeline.now(file.inode, resize)
         else:
-            for one in undo:
-                self._syncs.timeline.now(file.inode, partial(self._bytes.changing, file.inode, one))
+            for record in undo:
+                self._syncs.timeline.now(
+                    file.inode, partial(self._bytes.changing, file.inode, record)
+                )
         name = self._visible_name(path)
-        in_place = self.reserved.covers(file.inode, span, [one[:2] for one in undo if one[3]])
+        in_place = self.reserved.covers(
+            file.inode, span, [record[:2] for record in undo if record[3]]
+        )
         self.recorder.record(
             operation,
             name,
@@ -584,7 +588,7 @@ class Volume:
         """Keep a part. Mostly the journal has just been committed; if not, only overwrites tear."""
         files = set(self._bytes.files())
         if not below(4):
-            files -= {one for one in files if self._syncs.needs_commit(one)}
+            files -= {inode for inode in files if self._syncs.needs_commit(inode)}
         elif self._any_sync_stores_names:
             self._store(self._syncs.begin_commit(torn=True))
         else:

@@ -110,7 +110,7 @@ class Calls:
             start=self._start,
             data=data,
             stacks=self._stacks.all,
-            may_fail=[one for one in self._may_fail if one < len(self._files.operations)],
+            may_fail=[index for index in self._may_fail if index < len(self._files.operations)],
             refused=[*self._refused],
             short_writes=self._short_writes,
             outside=[*self._outside],
@@ -127,7 +127,7 @@ class Calls:
         self._mappings.compare()
         for file, link in [*self._emptied.items()]:
             if self._files.at(link) is not file and not self._mappings.has(file):
-                links = (one for one in self._descriptors() if self._files.at(one) is file)
+                links = (link for link in self._descriptors() if self._files.at(link) is file)
                 self._emptied[file] = next(links, "")
                 if not self._emptied[file]:
                     del self._emptied[file]
@@ -448,7 +448,7 @@ class Calls:
     def _moved_outside(self, old: str, new: str) -> None:
         self._name_changed_outside(new)
         folder = f"{os.path.realpath(old)}/"
-        for path in [one for one in self._outside if one.startswith(folder)]:
+        for path in [outside for outside in self._outside if outside.startswith(folder)]:
             self._name_changed_outside(f"{new}/{path.removeprefix(folder)}")
 
     @contextmanager
@@ -479,4 +479,7 @@ class Calls:
     def _descriptors(self) -> Iterator[str]:
         for thread in self.tracer.threads:
             with suppress(OSError):  # it is ending
-                yield from (f"/proc/{thread}/fd/{one}" for one in os.listdir(f"/proc/{thread}/fd"))
+                yield from (
+                    f"/proc/{thread}/fd/{descriptor}"
+                    for descriptor in os.listdir(f"/proc/{thread}/fd")
+                )

@@ -147,7 +147,7 @@ class Files:
             file.place = place
             self.add("rmdir" if file.is_folder else "unlink", file, place=place, **more)
             if os.fstat(file.descriptor).st_nlink:
-                file.place = next((at for at, one in self._names.items() if one is file), place)
+                file.place = next((at for at, named in self._names.items() if named is file), place)
 
     @property
     def joins_output(self) -> bool:
@@ -155,7 +155,10 @@ class Files:
         many outputs in a row.
         """
         last = self.operations[-OUTPUTS_IN_A_ROW:]
-        return self._line_is_open or [one.kind for one in last].count("output") == OUTPUTS_IN_A_ROW
+        return (
+            self._line_is_open
+            or [operation.kind for operation in last].count("output") == OUTPUTS_IN_A_ROW
+        )
 
     def add(self, kind: Kind, file: File | None = None, data: bytes = b"", **more: Any) -> None:
         """Add an operation; `more` are its other fields."""

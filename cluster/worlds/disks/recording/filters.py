@@ -67,7 +67,7 @@ class Filters:
         # One that sends requests is a client, which has lines of its own.
         is_filter = not any(call.thread in pipe.writers for pipe in every)
         for line in data.split(b"\n")[:-1]:
-            if line and any(line in one.overtaken and line not in one.fresh for one in every):
+            if line and any(line in pipe.overtaken and line not in pipe.fresh for pipe in every):
                 self.late = True
             for pipe in upstream:
                 if pipe.fresh:

@@ -70,5 +70,7 @@ def with_outputs(recording: Recording, outputs: Sequence[tuple[int, str]]) -> Re
             text = f"{line}\n".encode()
             output = Operation("output", length=len(text), data_at=data.tell(), at_ns=at_ns)
             data.write(text)
-            operations.insert(bisect_right(operations, at_ns, key=lambda one: one.at_ns), output)
+            operations.insert(
+                bisect_right(operations, at_ns, key=lambda operation: operation.at_ns), output
+            )
     return msgspec.structs.replace(recording, operations=operations, may_fail=[])

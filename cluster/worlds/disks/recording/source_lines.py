@@ -57,13 +57,15 @@ class SourceLines:
     def load(self, stacks: Iterable[Stack]) -> None:
         """Look up the addresses of all these stacks at once, which is faster."""
         missing: dict[str, dict[int, None]] = {}
-        for file, position in (one for stack in stacks for one in stack.native):
+        for file, position in (address for stack in stacks for address in stack.native):
             if (file, position) not in self._known and not is_runtime(file):
                 missing.setdefault(file, {})[position] = None
         for file, positions in missing.items():
             found = lines_at(file, [*positions])
             for position in positions:
-                self._known[file, position] = [_line(*one) for one in found.get(position, ())]
+                self._known[file, position] = [
+                    _line(*location) for location in found.get(position, ())
+                ]
 
     def of(self, stack: Stack) -> list[str]:
         """Return lines such as ``store.py:88 in commit``, the innermost first.
@@ -104,13 +106,17 @@ def symbols_at(file: str, positions: list[int]) -> dict[int, str]:
     """
     found: dict[int, str] = {}
     with suppress(OSError, StructError, subprocess.SubprocessError):
-        addresses = {one: _address(file, one) for one in positions}
+        addresses = {position: _address(file, position) for position in positions}
         for table in (["--dynamic"], []) if positions else ():
             words = ["nm", "--print-size", "--demangle", *table, file]
             done = subprocess.run(words, capture_output=True, check=False, timeout=_TIMEOUT_S)
             for start, size, name in _SYMBOL.findall(done.stdout.decode(errors="replace")):
                 span = range(int(start, 16), int(start, 16) + int(size, 16))
-                found |= {one: _short_name(name) for one in positions if addresses[one] in span}
+                found |= {
+                    position: _short_name(name)
+                    for position in positions
+                    if addresses[position] in span
+                }
     return found
 
 
@@ -121,7 +127,7 @@ def lines_at(file: str, positions: list[int]) -> dict[int, list[SourceLine]]:
     """
     found: dict[int, list[SourceLine]] = {}
     with suppress(OSError, StructError, subprocess.SubprocessError):
-        by_address = {_address(file, one): one for one in positions}
+        by_address = {_address(file, position): position for position in positions}
         # Twice: at first addr2line gives an inlined function of Go the name of its caller.
         words = [_reader_of(file), "-a", "-f", "-i", "-C", "-e", file, *2 * [*map(hex, by_address)]]
         done = subprocess.run(words, capture_output=True, check=True, timeout=_TIMEOUT_S)

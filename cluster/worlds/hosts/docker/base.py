@@ -51,7 +51,7 @@ def has_image(client: DockerClient, reference: str) -> bool:
 def known_base(client: DockerClient, wanted: str) -> str | None:
     """Return the reference of an existing base image, or None: `wanted`, or with ``""`` any."""
     references = [wanted] if wanted else [OFFICIAL, bootstrap_tag()]
-    return next((one for one in references if has_image(client, one)), None)
+    return next((reference for reference in references if has_image(client, reference)), None)
 
 
 def base_image(client: DockerClient, wanted: str, say: Callable[[str], None]) -> str:

@@ -31,7 +31,9 @@ def without_volumes(containers: Mapping[str, deployment.Container]) -> list[str]
     return [
         node
         for node, container in containers.items()
-        if all(one.kind == "tmpfs" or one.read_only or one.kept_by for one in container.mounts)
+        if all(
+            mount.kind == "tmpfs" or mount.read_only or mount.kept_by for mount in container.mounts
+        )
     ]
 
 

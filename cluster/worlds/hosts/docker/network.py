@@ -77,7 +77,9 @@ def make_fixed_network(client: DockerClient, run: str, gateway: str) -> Network:
     interface = ipaddress.IPv4Interface(gateway)
     subnet = interface.network
     networks = client.networks.list()
-    theirs = _known([one for one in networks if HARNESS not in (one.attrs["Labels"] or {})])
+    theirs = _known(
+        [network for network in networks if HARNESS not in (network.attrs["Labels"] or {})]
+    )
     # The bridge of another run has a route a moment before Docker lists it.
     if any(map(subnet.overlaps, [*theirs, *_routed(without="br-")])):
         raise WorldFailed(
@@ -112,7 +114,7 @@ def _create(
 def _routed(without: str | tuple[()] = ()) -> list[Subnet]:
     """Return the routes of this machine, `without` those of devices whose names begin so."""
     lines = Path("/proc/net/route").read_text().splitlines()
-    return routed_networks("\n".join(one for one in lines if not one.startswith(without)))
+    return routed_networks("\n".join(line for line in lines if not line.startswith(without)))
 
 
 def _known(networks: Iterable[Network]) -> list[Subnet]:

@@ -22,12 +22,12 @@ _REMOVED = 2
 def changes_of(container: Container, pid: int, mounted: Sequence[str]) -> Changes:
     """Return those of a running `container`, without the places at which something is `mounted`."""
     with waiting_for_docker("list the changed files of a container"):
-        kinds = {str(one["Path"]): one["Kind"] for one in container.diff() or ()}
+        kinds = {str(change["Path"]): change["Kind"] for change in container.diff() or ()}
 
     def is_mount_point(path: str) -> bool:
         """The folders on the way to one count too, since Docker makes them."""
-        within = (f"{path}/".startswith(f"{one}/") for one in mounted)
-        return any(within) or any(one.startswith(f"{path}/") for one in mounted)
+        within = (f"{path}/".startswith(f"{target}/") for target in mounted)
+        return any(within) or any(target.startswith(f"{path}/") for target in mounted)
 
     own = {path[1:]: kind for path, kind in kinds.items() if not is_mount_point(path)}
     present = [path for path, kind in own.items() if kind != _REMOVED]

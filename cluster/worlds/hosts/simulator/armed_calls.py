@@ -76,8 +76,10 @@ def show_nodes(
                 node=node.name,
                 pids=tuple(real_id(process, outside) for process in node.processes.values()),
                 connections=dict(_connections(node, network, began_ns)),
-                listeners=frozenset(one.inode for one in _listeners(node, network)),
-                native={one.tid: stacks.of(one.tid) for one in node.threads()[:_THREADS_MAX]},
+                listeners=frozenset(listener.inode for listener in _listeners(node, network)),
+                native={
+                    thread.tid: stacks.of(thread.tid) for thread in node.threads()[:_THREADS_MAX]
+                },
             )
             for node in nodes
             if node.processes
@@ -90,7 +92,7 @@ def show_nodes(
 def _listeners(node: Node, network: Network) -> list[TcpSocket]:
     # Not `open_at`, whose sweep would free ports earlier than in a run without a look.
     sockets = network.sockets.by_inode.values()
-    return [one for one in sockets if one.node is node and one.state == LISTEN]
+    return [socket for socket in sockets if socket.node is node and socket.state == LISTEN]
 
 
 def _connections(node: Node, network: Network, began_ns: int) -> Iterator[tuple[int, Connection]]:

@@ -61,5 +61,5 @@ class AssertionFiles:
             for number, writes in enumerate(incarnations, 1)
             for event in events_of(writes, "" if node == CLIENTS else node, number, start_ns)
         ]
-        noted = [replace(one, at_ns=max(0, one.at_ns - start_ns)) for one in self._noted]
-        return sorted([*noted, *found], key=lambda one: one.at_ns) if found else []
+        noted = [replace(write, at_ns=max(0, write.at_ns - start_ns)) for write in self._noted]
+        return sorted([*noted, *found], key=lambda write: write.at_ns) if found else []

@@ -107,7 +107,7 @@ class AsynchronousIO:
     @handles("io_setup")
     def _set_up(self, thread: Thread, events: int, place: int, *_: int) -> None:
         contexts, events = thread.process.contexts, events & 0xFFFFFFFF
-        free = next((one for one in _IDS if one not in contexts), 0)
+        free = next((context_id for context_id in _IDS if context_id not in contexts), 0)
         if len(thread.peek(place, 8)) < 8:
             thread.answer(-errno.EFAULT)
         elif not events or thread.integer(place):

@@ -136,8 +136,10 @@ class ChildrenAndLocks:
         holder = unpack_from("24xi", fcntl.fcntl(thread.borrow(descriptor), fcntl.F_GETLK, wanted))[
             0
         ]
-        self._holders = {one: pid for one, pid in self._holders.items() if one.process.threads}
-        edges = {one.process.pid: pid for one, pid in self._holders.items()}
+        self._holders = {
+            waiter: pid for waiter, pid in self._holders.items() if waiter.process.threads
+        }
+        edges = {waiter.process.pid: pid for waiter, pid in self._holders.items()}
         waiter = holder
         while waiter in edges:
             waiter = edges.pop(waiter)

@@ -174,7 +174,7 @@ def _was_used(thread: Thread) -> bool:
 
 def _different_words(first: bytes, second: bytes) -> list[int]:
     pairs = zip(memoryview(first).cast("I"), memoryview(second).cast("I"), strict=True)
-    return [at for at, (one, other) in enumerate(pairs) if one != other]
+    return [at for at, (word, other) in enumerate(pairs) if word != other]
 
 
 def _vector_registers(thread: Thread) -> bytes:

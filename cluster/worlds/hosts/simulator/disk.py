@@ -309,7 +309,9 @@ class Disk:
 
     def end_syncs_of_killed(self) -> None:
         """Let the syncs of killed threads store nothing, except for those of writes."""
-        for thread in [one for one in self.syncing if one.tid not in one.process.threads]:
+        for thread in [
+            syncer for syncer in self.syncing if syncer.tid not in syncer.process.threads
+        ]:
             sync, path, ends_a_write = self.syncing.pop(thread)
             if ends_a_write:
                 with suppress(OSError):

@@ -170,7 +170,7 @@ def read_random(thread: Thread, pieces: list[tuple[int, int]]) -> None:
 
 
 def _is_of_node(thread: Thread, tid: int) -> bool:
-    return not tid or any(tid in one.threads for one in thread.node.processes.values())
+    return not tid or any(tid in process.threads for process in thread.node.processes.values())
 
 
 def _timeval(time_ns: int) -> bytes:

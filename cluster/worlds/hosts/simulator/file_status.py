@@ -96,7 +96,7 @@ class FileStatus:
             else:
                 inode = self._number_of(file) if shown != PROC_DEVICE else 1
             thread.poke(result, pack("QQQ", shown, inode, links))
-            times = (PAIR.pack(*divmod(one, SECOND_NS)) for one in self._times_of(file))
+            times = (PAIR.pack(*divmod(time_ns, SECOND_NS)) for time_ns in self._times_of(file))
             thread.poke(result + _TIMES_AT, b"".join(times))
 
         if self._is_shown_as_it_is(thread.path(folder, address)):
@@ -195,7 +195,8 @@ class FileStatus:
                 return
             times = self._times_of(file)
             accessed_ns, modified_ns = (
-                old if one is None else one for old, one in zip(times, new, strict=False)
+                old if new_time is None else new_time
+                for old, new_time in zip(times, new, strict=False)
             )
             self._times[file] = _Times(accessed_ns, modified_ns, times.changed_ns)
             if disk := self._disks.get(file[0]):

@@ -185,7 +185,9 @@ class Files:
     @handles("mprotect", timed=False)
     def _protect(self, thread: Thread, address: int, length: int, *_: int) -> None:
         for disk in self.disks.values():
-            if disk.node is thread.node and not all(one.writable for one in disk.mapped.values()):
+            if disk.node is thread.node and not all(
+                mapping.writable for mapping in disk.mapped.values()
+            ):
                 for _disk, inode, _span in self._mappings(_maps(thread), address, length):
                     _make_writable(disk, inode)
 

@@ -36,9 +36,9 @@ def thread_exited(scheduler: Scheduler, thread: Thread) -> None:
     """
     _wake(scheduler, _take(thread, thread.clears, 0, 1))
     for waiting in thread.node.futexes.values():
-        for one in waiting:
-            if one.again and one.integer(one.arguments[0], 4) & _OWNER_DIED:
-                scheduler.wake(one)
+        for waiter in waiting:
+            if waiter.again and waiter.integer(waiter.arguments[0], 4) & _OWNER_DIED:
+                scheduler.wake(waiter)
 
 
 class Futexes:
@@ -109,14 +109,14 @@ class Futexes:
             return
         taken = _take(thread, address, flags, count + most)
         table, key = _queue(thread, other, flags)
-        for at, one in enumerate(taken):
+        for at, waiter in enumerate(taken):
             # Another process may have the second futex at another address.
-            if at < count or one.process is not thread.process or one.arguments[0] != address:
-                _wake(self._scheduler, [one])
+            if at < count or waiter.process is not thread.process or waiter.arguments[0] != address:
+                _wake(self._scheduler, [waiter])
             else:
-                _, own_flags, _, *rest = one.arguments
-                one.arguments = (other, own_flags, thread.integer(other, 4), *rest)
-                table.setdefault(key, []).append(one)
+                _, own_flags, _, *rest = waiter.arguments
+                waiter.arguments = (other, own_flags, thread.integer(other, 4), *rest)
+                table.setdefault(key, []).append(waiter)
         thread.answer(min(len(taken), count + most))
 
     def _change_and_wake(
@@ -174,8 +174,8 @@ class Futexes:
         table, key = _queue(thread, address, flags)
         thread.poke(address, pack("I", _WAITERS if key in table else 0))
         thread.answer(0)
-        for one in table.get(key, ()):
-            self._scheduler.wake(one)
+        for waiter in table.get(key, ()):
+            self._scheduler.wake(waiter)
 
 
 def _queue(thread: Thread, address: int, flags: int) -> tuple[_Table, int]:
@@ -203,17 +203,23 @@ def _take(by: Thread, address: int, flags: int, count: int, bits: int = _WORD) -
     table, key = _queue(by, address, flags)
     if key not in table:
         return []
-    alive = [one for one in table.pop(key) if one.again]
+    alive = [waiter for waiter in table.pop(key) if waiter.again]
     taken = [
-        one for one in alive if one.arguments[1] & 127 != _WAIT_BITS or one.arguments[5] & bits
+        waiter
+        for waiter in alive
+        if waiter.arguments[1] & 127 != _WAIT_BITS or waiter.arguments[5] & bits
     ]
     sure = taken
     if not flags & _PRIVATE:
-        sure = [one for one in taken if one.process is by.process and one.arguments[0] == address]
+        sure = [
+            waiter
+            for waiter in taken
+            if waiter.process is by.process and waiter.arguments[0] == address
+        ]
     if sure is taken or len(sure) >= count:
         taken = sure[:count]
     if len(taken) < len(alive):
-        table[key] = [one for one in alive if one not in taken]
+        table[key] = [waiter for waiter in alive if waiter not in taken]
     return taken
 
 

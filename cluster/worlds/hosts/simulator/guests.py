@@ -129,7 +129,9 @@ class Node:
 
     def threads(self) -> list[Thread]:
         """Return all threads, oldest process first."""
-        return [one for process in self.processes.values() for one in process.threads.values()]
+        return [
+            thread for process in self.processes.values() for thread in process.threads.values()
+        ]
 
 
 class Program:

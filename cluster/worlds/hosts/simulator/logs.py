@@ -88,7 +88,9 @@ class Logs:
             libc.fallocate(log.fileno(), _PUNCH_HOLE, *map(ctypes.c_int64, (start, end - start)))
 
     def _new_file(self) -> BinaryIO:
-        place = next((one for one in self._places if os.access(one, os.W_OK)), self._places[-1])
+        place = next(
+            (folder for folder in self._places if os.access(folder, os.W_OK)), self._places[-1]
+        )
         return tempfile.TemporaryFile(dir=place)
 
 

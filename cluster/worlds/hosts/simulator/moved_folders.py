@@ -47,9 +47,9 @@ def renamed(value: Any, folders: Mapping[str, str]) -> Any:
     Of two folders the inner one counts, and a path that has a new name already keeps it.
     """
     if isinstance(value, dict):
-        return {name: renamed(one, folders) for name, one in value.items()}
+        return {name: renamed(item, folders) for name, item in value.items()}
     if isinstance(value, list):
-        return [renamed(one, folders) for one in value]
+        return [renamed(item, folders) for item in value]
     if not isinstance(value, str) or not folders:
         return value
     names = sorted({RUN, *folders, *folders.values()}, key=len, reverse=True)
@@ -65,7 +65,7 @@ class MovedFolders:
         self._waiting: list[Move] = []
         """An old folder stays as it is until the new one is named: the system may name the old."""
         self._covers: list[Path] = []
-        for move in sorted(moves, key=lambda one: one.then):  # outer folders first
+        for move in sorted(moves, key=lambda move: move.then):  # outer folders first
             if move.now == move.then:
                 continue
             world.show_named(f"{move.now} {move.then}")

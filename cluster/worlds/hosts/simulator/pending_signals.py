@@ -90,8 +90,10 @@ def signals_read(thread: Thread, descriptors: Iterable[int]) -> int:
         with suppress(FileNotFoundError):
             about = read_file(f"/proc/{thread.tid}/fdinfo/{descriptor}")
             mask |= int(found[1], 16) if (found := _MASK.search(about)) else 0
-            members = [int(one) for one in _MEMBER.findall(about)]
-            mask |= signals_read(thread, [one for one in members if _is_signalfd(thread, one)])
+            members = [int(member) for member in _MEMBER.findall(about)]
+            mask |= signals_read(
+                thread, [member for member in members if _is_signalfd(thread, member)]
+            )
     return mask
 
 

@@ -77,7 +77,7 @@ class Scheduler:
         timer = [when_ns, self._set, action, argument]
         heappush(self._timers, timer)
         if len(self._timers) > self._timers_max:
-            self._timers[:] = [one for one in self._timers if one[2]]
+            self._timers[:] = [timer for timer in self._timers if timer[2]]
             heapify(self._timers)
             self._timers_max = 2 * len(self._timers) + _CANCELLED_MAX
         return timer

@@ -181,7 +181,7 @@ def _choose_processor(claim: socket.socket, runner: int) -> None:
     """
     here = libc.sched_getcpu()
     for sharing in range(64):
-        for number in sorted(os.sched_getaffinity(0), key=lambda one: one != here):
+        for number in sorted(os.sched_getaffinity(0), key=lambda processor: processor != here):
             with suppress(OSError):
                 claim.bind(f"\0reprise-simulation/{number}/{sharing}")
                 os.sched_setaffinity(0, {number})

@@ -31,15 +31,17 @@ class Signals:
         if not 0 <= number <= signal.SIGRTMAX:
             thread.answer(-errno.EINVAL)
         elif pid == -1:  # the kernel would also reach the other nodes
-            others = [one for one in everyone if one is not thread.process]
+            others = [process for process in everyone if process is not thread.process]
             thread.answer(0 if others else -errno.ESRCH)
-            for one in others:
-                self._send_ourselves(one, number)
+            for other in others:
+                self._send_ourselves(other, number)
         elif pid > 0:
             self._send(thread, pid, number, _threads_of(thread.node, pid))
         else:
             group = -pid or os.getpgid(thread.tid)
-            targets = [one for one in thread.node.threads() if os.getpgid(one.tid) == group]
+            targets = [
+                target for target in thread.node.threads() if os.getpgid(target.tid) == group
+            ]
             self._send(thread, group, number, targets)
 
     @handles("rt_sigqueueinfo")
@@ -57,7 +59,7 @@ class Signals:
         tid, number = (first, second) if thread.number == NUMBERS["tkill"] else (second, third)
         tid = int32(tid)
         if min(tid, int32(first)) > 0:  # or the kernel refuses it
-            targets = [one for one in thread.node.threads() if one.tid == tid]
+            targets = [target for target in thread.node.threads() if target.tid == tid]
             self._send(thread, tid, int32(number), targets)
 
     @handles("pidfd_open", timed=False)
@@ -125,13 +127,13 @@ class Signals:
     def _signalfd(self, thread: Thread, _: int, mask: int, *__: int) -> None:
         """Waits look for a signalfd only in a process that has made one."""
         thread.process.signals_read |= thread.integer(mask)
-        for one in thread.process.threads.values():
-            one.signalled = True  # a signal may be older than the thread
+        for sibling in thread.process.threads.values():
+            sibling.signalled = True  # a signal may be older than the thread
 
 
 def _threads_of(node: Node, tid: int) -> list[Thread]:
     """Return the threads of the process that has this one; the first is its first."""
-    found = [one for one in node.processes.values() if tid in one.threads]
+    found = [process for process in node.processes.values() if tid in process.threads]
     return [*found[0].threads.values()] if found else []
 
 

@@ -28,11 +28,13 @@ def socket_table(
     """Return the table of the `sockets` of one family that listen or have a peer."""
     lines = [f"  sl  {_ADDRESSES[family]} {_COLUMNS}\n"]
     nobody = (ANY if family == AF_INET else ANY_6, 0)
-    listed = (one for one in sockets if one.family == family and one.state != CLOSED)
-    for number, one in enumerate(listed):
-        ends = f"{_in_hex(one.address, family)} {_in_hex(one.peer or nobody, family)}"
-        inode = shown_inode(one.inode)
-        lines.append(f"{number:4}: {ends} {one.state:02X} {_IDLE} {inode} 1 {0:016} 100 0 0 10 0\n")
+    listed = (socket for socket in sockets if socket.family == family and socket.state != CLOSED)
+    for number, socket in enumerate(listed):
+        ends = f"{_in_hex(socket.address, family)} {_in_hex(socket.peer or nobody, family)}"
+        inode = shown_inode(socket.inode)
+        lines.append(
+            f"{number:4}: {ends} {socket.state:02X} {_IDLE} {inode} 1 {0:016} 100 0 0 10 0\n"
+        )
     return "".join(lines)
 
 

@@ -514,7 +514,11 @@ class Supervisor:
 
     def children(self, name: str, pid: int) -> list[ProcessFacts]:
         """Return the processes of the program `pid` that may be killed alone."""
-        own = [one.pid for one in self._nodes[name].processes.values() if one.program.pid == pid]
+        own = [
+            process.pid
+            for process in self._nodes[name].processes.values()
+            if process.program.pid == pid
+        ]
         return victims_among(read_processes(own))
 
     def look(self, names: list[str]) -> None:

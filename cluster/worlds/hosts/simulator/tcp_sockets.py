@@ -157,14 +157,18 @@ class TcpSockets:
     def listeners(self, node: Node, address: Address) -> list[TcpSocket]:
         """Return those that share the connections to an address. Some may be closed by now."""
         on_port = self._listeners.get((node.network_owner, address[1]), ())
-        found = [one for one in on_port if one.state == LISTEN and one.covers(address[0])]
-        return [one for one in found if one.address[0] not in (ANY, ANY_6)] or found
+        found = [
+            socket for socket in on_port if socket.state == LISTEN and socket.covers(address[0])
+        ]
+        return [socket for socket in found if socket.address[0] not in (ANY, ANY_6)] or found
 
     def open_at(self, node: Node) -> list[TcpSocket]:
         """Return the sockets that the guests of a node have, oldest first."""
         self._sweep()
         return [
-            one for one in self.by_inode.values() if one.node.network_owner is node.network_owner
+            socket
+            for socket in self.by_inode.values()
+            if socket.node.network_owner is node.network_owner
         ]
 
     def time_wait(self, one: TcpSocket) -> None:
@@ -182,7 +186,7 @@ class TcpSockets:
         return any(map(one.collides_with, self._bound.get(key, ())))
 
     def _sweep(self) -> None:
-        nodes = dict.fromkeys(one.node for one in self.by_inode.values())
+        nodes = dict.fromkeys(socket.node for socket in self.by_inode.values())
         still_open = {inode for node in nodes for inode in self._open_inodes(node)}
         for inode in self.by_inode.keys() - still_open:
             one = self.by_inode.pop(inode)
@@ -190,7 +194,7 @@ class TcpSockets:
             if one.state == LISTEN:
                 one.state = CLOSED
         self._bound = _only(self._bound, self._keeps_port)
-        self._listeners = _only(self._listeners, lambda one: one.state == LISTEN)
+        self._listeners = _only(self._listeners, lambda socket: socket.state == LISTEN)
         self._until_sweep = _SWEEP_AFTER + sum(map(len, self._bound.values()))
 
     def _keeps_port(self, one: TcpSocket) -> bool:

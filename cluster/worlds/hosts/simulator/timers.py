@@ -78,7 +78,7 @@ class Timers:
 
     def follow_clocks(self, node: Node) -> None:
         """Call it when a clock of `node` was set, or has got another rate."""
-        for timer in [one for one in self._armed if one.process.program.node is node]:
+        for timer in [armed for armed in self._armed if armed.process.program.node is node]:
             self._arm(timer, timer.due_ns)
 
     @handles("alarm")
@@ -136,7 +136,7 @@ class Timers:
         number, _, _, name, _, value = INFO.unpack(info)
         if timer.process.timers.get(name) is not timer:  # the process has executed another program
             self._arm(timer, 0)
-        elif (FROM_TIMER, name) in (one[2:4] for one in queued(timer.process, timer.tid)):
+        elif (FROM_TIMER, name) in (pending[2:4] for pending in queued(timer.process, timer.tid)):
             timer.overruns = min(timer.overruns + expirations, _INT_MAX)
         elif number:
             timer.overruns = min(expirations - 1, _INT_MAX)
@@ -260,7 +260,9 @@ class Timers:
 
     def _state(self, timer: _Timer, unit_ns: int = 1) -> bytes:
         """Return the interval and the time that is left as an itimerspec or an itimerval."""
-        times = (divmod(one, SECOND_NS) for one in (timer.interval_ns, self._left_ns(timer)))
+        times = (
+            divmod(time_ns, SECOND_NS) for time_ns in (timer.interval_ns, self._left_ns(timer))
+        )
         return b"".join(PAIR.pack(seconds, part_ns // unit_ns) for seconds, part_ns in times)
 
 

@@ -262,7 +262,7 @@ class Tracer:
         os.close(process.memory)  # that of the old program
         process.memory = os.open(f"/proc/{thread.tid}/mem", os.O_RDWR)
         process.futexes.clear()
-        process.timers = {name: one for name, one in process.timers.items() if name < 0}
+        process.timers = {name: timer for name, timer in process.timers.items() if name < 0}
         process.on_fault = b""
         process.contexts = {}
         self.executed[os.readlink(f"/proc/{thread.tid}/exe")] = None

@@ -238,7 +238,11 @@ def _forget_closed(thread: Thread) -> None:
     """Let a poll that was woken by a closed descriptor look again at what has that number now."""
     if thread.poller is not None and len(thread.process.threads) > 1:
         ready = {copy for copy, _ in thread.poller.poll(0)}
-        if any(thread.has_lost(one) for one, copy in thread.copies.items() if copy in ready):
+        if any(
+            thread.has_lost(descriptor)
+            for descriptor, copy in thread.copies.items()
+            if copy in ready
+        ):
             thread.release()
 
 
@@ -278,5 +282,7 @@ def _selected(thread: Thread, count: int, sets: list[int]) -> dict[int, int]:
 def _signalfd_is_ready(thread: Thread, polled: Iterable[tuple[int, int]]) -> bool:
     if not thread.signalled or not thread.process.signals_read:
         return False
-    wanted = signals_read(thread, [one for one, events in polled if events & select.POLLIN])
+    wanted = signals_read(
+        thread, [descriptor for descriptor, events in polled if events & select.POLLIN]
+    )
     return bool(wanted) and has_signal(thread, 0, wanted)

@@ -44,7 +44,7 @@ def mac_address_in(listing: str, address: str) -> str:
     ``ip -json address``; ``""`` if there is none.
     """
     for device in json.loads(listing):
-        has_it = any(one.get("local") == address for one in device.get("addr_info", ()))
+        has_it = any(entry.get("local") == address for entry in device.get("addr_info", ()))
         if has_it and device.get("link_type") == "ether":
             return str(device["address"])
     return ""

@@ -109,7 +109,9 @@ class LocalLinks:
 
     def drops(self) -> int:
         """Return how many packets between nodes were dropped."""
-        shaped = self._old_queue_drops + sum(queue_drops(self._run, one) for one in self._shaped)
+        shaped = self._old_queue_drops + sum(
+            queue_drops(self._run, device) for device in self._shaped
+        )
         return self._table.drops().total() + self._queue.counts().lost + shaped
 
     def close(self) -> None:

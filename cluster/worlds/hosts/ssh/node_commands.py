@@ -103,7 +103,9 @@ class NodeCommands:
             for source, target, fault in faults
         }
         pairs = [(source, target) for source, target in cut]
-        hosts = {node: msgspec.convert(one, prepared(Equipment)) for node, one in equipment.items()}
+        hosts = {
+            node: msgspec.convert(fields, prepared(Equipment)) for node, fields in equipment.items()
+        }
         return await asyncio.to_thread(opened(self._links).apply, addresses, pairs, bad, hosts)
 
     async def drops(self) -> int:

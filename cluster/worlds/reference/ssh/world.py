@@ -208,7 +208,9 @@ class SshWorld(ProcessWorld):
                 asked = (host.ask("equipment", address=addresses[n]) for n, host in hosts.items())
                 self._equipment = dict(zip(hosts, await asyncio.gather(*asked), strict=True))
             links = {"addresses": addresses, "cut": self._cut, "faults": faults}
-            asked = (one.ask("links", **links, equipment=self._equipment) for one in hosts.values())
+            asked = (
+                host.ask("links", **links, equipment=self._equipment) for host in hosts.values()
+            )
             for gap in await asyncio.gather(*asked):
                 report_gap(gap)
 

@@ -32,7 +32,7 @@ def _start() -> None:
         pass
     # Step aside for the module of this name that the program would have had.
     here = os.path.dirname(os.path.abspath(__file__))
-    sys.path[:] = [one for one in sys.path if os.path.abspath(one) != here]
+    sys.path[:] = [folder for folder in sys.path if os.path.abspath(folder) != here]
     own = sys.modules.pop(__name__)
     try:
         __import__(__name__)
