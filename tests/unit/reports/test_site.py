@@ -109,7 +109,7 @@ def test_two_runs_are_compared(run: RunFolder) -> None:
 
     assert [(one.name, one.left, one.right) for one in found.facts] == [
         ("healed at", "5 ns", "2 ms"),
-        ("faults: cut", "2", "2"),
+        ("faults struck: cut", "2", "2"),
     ]
     assert [(one.name, one.left, one.right) for one in found.latencies] == [
         ("add info", "1", "1"),

@@ -94,6 +94,7 @@ def test_a_check_is_served_with_the_history_that_it_names(tmp_path):
     file = write_run(tmp_path / "mine", ["own"]) / "history.jsonl"
     folder = tmp_path / "store" / "check" / "t"
     folder.mkdir(parents=True)
-    (folder / "results.json").write_text(json.dumps({"valid": True, "file": str(file)}))
+    results = {"valid": True, "file": str(file), "format": "jsonl"}
+    (folder / "results.json").write_text(json.dumps(results))
 
     assert load_inside(tmp_path / "store", folder).history
