@@ -40,7 +40,7 @@ def simulated(seed, parts=None, compat="", **options):
 
 
 def broken(results):
-    lines = job_guarantees([Summary.from_json(results)], ["one seed"])
+    lines = job_guarantees([Summary.of_run(results)], ["one seed"])
     return [line.words for line in lines if line.mark == "✗"]
 
 
@@ -102,7 +102,7 @@ def test_only_the_aimed_power_loss_shows_entries_that_were_silently_not_synced()
 
         assert (spared.valid, results.valid) == (True, False)
         marks = {
-            line.words: line.mark for line in job_guarantees([Summary.from_json(results)], ["it"])
+            line.words: line.mark for line in job_guarantees([Summary.of_run(results)], ["it"])
         }
         assert marks["synced writes survived"] != "✓"
         assert results.duration_ns < 30 * 10**9

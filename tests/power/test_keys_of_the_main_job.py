@@ -78,7 +78,7 @@ def test_a_mistake_under_keys_of_one_age_gets_the_cross_at_its_line(age, right, 
     """The finding names that age."""
     results = simulated(wrong_under(age, right, wrong), data_key=age)
 
-    lines = job_guarantees([Summary.from_json(results)], ["one seed"])
+    lines = job_guarantees([Summary.of_run(results)], ["one seed"])
     assert [one.words for one in lines if one.mark == "✗"] == [line]
     assert f"under the {age} key" in results.evidence[0]["what"]
 
