@@ -49,7 +49,7 @@ def allowed_names(name: object, allowed: Iterable[str]) -> str:
     all `allowed`.
     """
     names = sorted(allowed)
-    by_letters = {one.lower(): one for one in names}
+    by_letters = {known.lower(): known for known in names}
     near = difflib.get_close_matches(str(name).lower(), by_letters, n=1)
     meant = f"did you mean {by_letters[near[0]]!r}? " if near else ""
     return f"{meant}allowed: {', '.join(names) if names else 'none'}"

@@ -60,7 +60,7 @@ def listed_faults(words: Iterable[str]) -> str:
 
 def listed_needs(abilities: Iterable[str]) -> str:
     """Return what a world lacks; an ability that is a fault has the name of that."""
-    return listed_faults(_OF_ABILITIES.get(one, one) for one in abilities)
+    return listed_faults(_OF_ABILITIES.get(ability, ability) for ability in abilities)
 
 
 def shown_word(word: str, place: Place) -> str:
@@ -97,7 +97,7 @@ def shown_value(value: Any) -> Any:
     for key, verb in (("steps", _VERB), ("seen", _NOTED_VERB)):
         if isinstance(texts := value.get(key), list):
             shown[key] = [
-                verb.sub(_named, one, count=1) if isinstance(one, str) else one for one in texts
+                verb.sub(_named, text, count=1) if isinstance(text, str) else text for text in texts
             ]
     return shown
 

@@ -54,7 +54,7 @@ def reason_in(message: str) -> str:
     clauses = [*_clauses(message)]
     places = range(len(clauses))
     troubles = [place for place in reversed(places) if _is_trouble(clauses[place].text)]
-    reasons = [one for place in troubles for one in places[place : place + 1 + _AFTER_TROUBLE]]
+    reasons = [line for place in troubles for line in places[place : place + 1 + _AFTER_TROUBLE]]
     if all(clauses[place].is_at_an_end for place in reasons):
         return _both_ends(message, _END)
     ends = [place for place in reversed(places) if clauses[place].is_at_an_end]

@@ -178,7 +178,9 @@ class RunResult(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def is_complete(self) -> bool:
         """Whether the faults that it needed struck, and all checkers have judged its data."""
-        return self.is_read_back and all(one.valid != "unknown" for one in self.checkers.values())
+        return self.is_read_back and all(
+            result.valid != "unknown" for result in self.checkers.values()
+        )
 
     @property
     def is_masked(self) -> bool:
@@ -224,7 +226,7 @@ class RunResult(msgspec.Struct, frozen=True, kw_only=True):
         """Return the checkers that make this run unknown."""
         if self.valid != "unknown":
             return {}
-        return {name: one for name, one in self.checkers.items() if one.valid == "unknown"}
+        return {name: result for name, result in self.checkers.items() if result.valid == "unknown"}
 
     def replace(self, **changes: Any) -> Self:
         """Return a copy with `changes`."""

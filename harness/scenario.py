@@ -308,7 +308,9 @@ def with_stored_words(scenario: Scenario, known: Known) -> Scenario:
     for fault in scenario.faults:
         value = dict(fault.value)
         if isinstance(steps := value.get("steps"), list):
-            value["steps"] = [stored_step(one) if isinstance(one, str) else one for one in steps]
+            value["steps"] = [
+                stored_step(step) if isinstance(step, str) else step for step in steps
+            ]
         when = _stored_moment(fault.when, operations)
         faults.append(replace(fault, f=operations[fault.f], value=value, when=when))
     return replace(scenario, nemesis=stored_nemeses(scenario.nemesis, known.nemeses), faults=faults)

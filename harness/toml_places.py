@@ -55,12 +55,12 @@ def place_of(message: str, text: str) -> Place | None:
         if is_missing and not _KEYS.match(head, position):
             keys = keys[:-1]
         for key in keys:
-            matches = [one for one in _inside(found, places) if one.keys[-1] == key]
+            matches = [place for place in _inside(found, places) if place.keys[-1] == key]
             if not matches:
                 break
-            found = min(matches, key=lambda one: len(one.keys))
+            found = min(matches, key=lambda place: len(place.keys))
     for quoted in _QUOTED.findall(head):
-        matches = [one for one in _inside(found, places) if _has(one, quoted)]
+        matches = [place for place in _inside(found, places) if _has(place, quoted)]
         # The name of an entry only tells which entry is meant.
         if matches and f"] {quoted}: " not in head:
             return matches[0]
@@ -69,7 +69,7 @@ def place_of(message: str, text: str) -> Place | None:
 
 def _inside(outer: Place | None, places: list[Place]) -> list[Place]:
     keys = outer.keys if outer else ()
-    return [one for one in places if one.keys[: len(keys)] == keys != one.keys]
+    return [place for place in places if place.keys[: len(keys)] == keys != place.keys]
 
 
 def _has(place: Place, quoted: str) -> bool:
@@ -84,7 +84,7 @@ class _Scanner:
 
     def __init__(self, text: str) -> None:
         tokens = _TOKEN.findall(text.replace("\r\n", "\n"))
-        self._tokens: Iterator[str] = (one for one in tokens if not one.startswith("#"))
+        self._tokens: Iterator[str] = (token for token in tokens if not token.startswith("#"))
         self._next = next(self._tokens, "")
         self._line = 1
         self._lengths: Counter[_Keys] = Counter()

@@ -50,8 +50,8 @@ def _forms(kind: Any) -> Iterator[Any]:
     if get_origin(kind) is Annotated:
         yield from _forms(get_args(kind)[0])
     elif get_origin(kind) in (Union, UnionType):
-        for one in get_args(kind):
-            yield from _forms(one)
+        for member in get_args(kind):
+            yield from _forms(member)
     else:
         yield kind
 
@@ -75,7 +75,7 @@ def _check_parts(value: object, forms: Sequence[Any], key: str) -> None:
 def _check_table(table: dict[str, Any], structs: Sequence[Any], key: str) -> None:
     struct = structs[0]
     if tag := struct.__struct_config__.tag_field:
-        by_tag = {one.__struct_config__.tag: one for one in structs}
+        by_tag = {struct.__struct_config__.tag: struct for struct in structs}
         if tag not in table:
             raise _missing(_below(key, tag), f"one of {', '.join(by_tag)}")
         if str(table[tag]) not in by_tag:

@@ -74,8 +74,8 @@ class _Finder:
         return spec_from_file_location(name, own, loader=loader)
 
     def _ask_others(self, name: str, path: Sequence[str] | None, own: str) -> ModuleSpec | None:
-        rest = None if path is None else [one for one in path if one != own]
-        specs = (one.find_spec(name, rest) for one in sys.meta_path if one is not self)
+        rest = None if path is None else [folder for folder in path if folder != own]
+        specs = (finder.find_spec(name, rest) for finder in sys.meta_path if finder is not self)
         return next(filter(None, specs), None)
 
 
@@ -113,9 +113,9 @@ def importable_beside(file: Path) -> list[Path]:
     except OSError:
         return []
     return [
-        one
-        for one in entries
-        if one.suffix in (".py", ".so") or one in imported or _is_file(one / "__init__.py")
+        entry
+        for entry in entries
+        if entry.suffix in (".py", ".so") or entry in imported or _is_file(entry / "__init__.py")
     ]
 
 

@@ -134,7 +134,9 @@ def judge(
     traits = {checker.name: traits_of(checker) for checker in checkers}
     _doubt_recovery(verdicts, traits)
     _mark_consequences(verdicts, traits, run)
-    _keep_facts_apart(verdicts, [one.name for one in checkers if isinstance(one, Added)])
+    _keep_facts_apart(
+        verdicts, [checker.name for checker in checkers if isinstance(checker, Added)]
+    )
     facts = _merged_facts(verdicts)
     seen = tuple(
         [
@@ -148,7 +150,7 @@ def judge(
     if explain and sightings:
         explain(verdicts, traits, run.trace)
         sightings = _without_consequences(sightings, verdicts, traits)
-    is_accepted = any(one.is_accepted for one in sightings)
+    is_accepted = any(sighting.is_accepted for sighting in sightings)
     valid = _merged_checkers(verdicts, excusing=is_accepted)
     masked = masking(verdicts, run, is_read_back=is_read_back) if is_accepted else None
     if masked is not None and valid is not False:
@@ -183,20 +185,22 @@ def _without_consequences(
 
 def safety_checkers(checkers: Iterable[Checker]) -> list[Checker]:
     """Return the checkers that need no end of the run."""
-    return [one for one in checkers if traits_of(one).judges_part]
+    return [checker for checker in checkers if traits_of(checker).judges_part]
 
 
 def fails_so_far(checkers: Sequence[Checker], run: Run, acceptance: Acceptance) -> bool:
     """Return whether the beginning of a run has a cause that is not accepted."""
     if not acceptance.entries and not acceptance.dependencies:
-        return any(check_safely(one, run).valid is False for one in checkers)
+        return any(check_safely(checker, run).valid is False for checker in checkers)
     composed = compose_checkers(checkers)
     return judge(composed, run, stimuli={}, harness_facts={}, acceptance=acceptance).valid is False
 
 
 def _keep_facts_apart(verdicts: dict[str, Verdict], added: Sequence[str]) -> None:
     """Number each fact of the `added` checkers whose name another checker has used."""
-    taken = {fact for name, one in verdicts.items() if name not in added for fact in one.facts}
+    taken = {
+        fact for name, verdict in verdicts.items() if name not in added for fact in verdict.facts
+    }
     for name in added:
         facts = {}
         for fact, value in verdicts[name].facts.items():
@@ -216,7 +220,7 @@ def _doubt_recovery(verdicts: dict[str, Verdict], traits: Mapping[str, Traits]) 
         verdict = verdicts[name]
         is_of_recovery = verdict.valid is False and own.promise in ("progress", "recovery")
         if is_of_recovery or (verdict.valid == "unknown" and not own.explains_unknown):
-            kept = [one for one in verdict.evidence if one.get("blocks_pass")]
+            kept = [finding for finding in verdict.evidence if finding.get("blocks_pass")]
             evidence = [] if is_of_recovery else kept
             verdicts[name] = Verdict(valid="unknown", facts=verdict.facts, evidence=evidence)
 

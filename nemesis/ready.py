@@ -123,10 +123,12 @@ async def _exit_as_in_an_earlier_seed(
     """
     if not (known := settings_of(world).lasting_exits):
         return False
-    ends = [one for one in world.trace() if isinstance(one, Stopped) and one.at_ns >= since_ns]
+    ends = [
+        event for event in world.trace() if isinstance(event, Stopped) and event.at_ns >= since_ns
+    ]
     for node in nodes:
-        last = [one for one in ends if one.node == node][-_SAME_EXITS:]
-        messages = [message_of(one, world.nodes) for one in last]
+        last = [stop for stop in ends if stop.node == node][-_SAME_EXITS:]
+        messages = [message_of(stop, world.nodes) for stop in last]
         if not any(messages == [message] * _SAME_EXITS for message in known):
             return False
     not_ready = await cast("ReadyChecks", world).not_ready()

@@ -103,7 +103,8 @@ class Acknowledged:
             self.lists = {key: lists.get(key, set()) for key in self.lists}
             for changes in self._changes.values():
                 changes[:] = [
-                    one._replace(returned=NEVER) if one.returned > step else one for one in changes
+                    change._replace(returned=NEVER) if change.returned > step else change
+                    for change in changes
                 ]
 
         return go_back

@@ -78,7 +78,7 @@ async def carry_set_of_keys(caller: NodeCaller, operation: Operation) -> Any:
             raise
         code = ALL_NODES_DID if caller.all_nodes_answered("read") else READS_WORKED
         raise Unsuccessful(outcome.kind, f"{code}: {outcome}") from None
-    found = {one: value for one, value in zip(asked, seen, strict=True) if value is not None}
+    found = {key: value for key, value in zip(asked, seen, strict=True) if value is not None}
     for element, value in found.items():
         _require_element(caller.node, element, value)
     return [*found]
@@ -113,7 +113,7 @@ async def _read_a_sample(caller: NodeCaller) -> None:
 async def carry_append(caller: NodeCaller, operation: Operation) -> Any:
     """Carry out an operation on lists."""
     reads = all(f == "r" for f, _, _ in operation.value)
-    return [list(one) for one in await caller.ask("txn", operation.value, reads=reads)]
+    return [list(step) for step in await caller.ask("txn", operation.value, reads=reads)]
 
 
 async def carry_counter(caller: NodeCaller, operation: Operation) -> Any:

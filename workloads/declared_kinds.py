@@ -36,7 +36,7 @@ def kinds_of_promise(definition: Definition) -> list[Kind]:
     """Return a kind for each operation of a promise."""
     kinds = []
     for name, action in definition.actions.items():
-        earlier = [one for one in action.sources if isinstance(one, Earlier)]
+        earlier = [source for source in action.sources if isinstance(source, Earlier)]
         kind = Kind(
             name,
             reads=action.reads,
@@ -45,8 +45,12 @@ def kinds_of_promise(definition: Definition) -> list[Kind]:
             is_users=not issubclass(definition.kind, AtLeastOnce),
             refusals=action.refusals,
             listed=listed_places(action),
-            needs_result_of=tuple(one.action.name for one in earlier if one.position is None),
-            needs_argument_of=tuple(one.action.name for one in earlier if one.position is not None),
+            needs_result_of=tuple(
+                source.action.name for source in earlier if source.position is None
+            ),
+            needs_argument_of=tuple(
+                source.action.name for source in earlier if source.position is not None
+            ),
         )
         kinds.append(kind)
     return kinds

@@ -55,8 +55,9 @@ class DrainedQueue(TotalQueue):
         verdict = super().check(run)
         healed_ns = healed_at_ns(run.history)
         found_empty = any(
-            (one.type, one.f, one.value) == ("ok", "dequeue", None) and one.time_ns >= healed_ns
-            for one in run.history
+            (operation.type, operation.f, operation.value) == ("ok", "dequeue", None)
+            and operation.time_ns >= healed_ns
+            for operation in run.history
         )
         if found_empty or verdict.facts["queue_unexpected"] or not verdict.facts["queue_lost"]:
             return verdict
@@ -64,7 +65,11 @@ class DrainedQueue(TotalQueue):
             "the queue was not empty when the run ended; a slow one needs a longer final_timeout_s"
         )
         facts = {**verdict.facts, "queue_lost": 0}
-        ended = [one for one in run.history if one.f == "dequeue" and one.type != "invoke"]
+        ended = [
+            operation
+            for operation in run.history
+            if operation.f == "dequeue" and operation.type != "invoke"
+        ]
         if ended and ended[-1].error and ended[-1].time_ns >= healed_ns:
             return obstructed(self.name, facts, f"{what}; the last error: {ended[-1].error}")
         return untested(self.name, facts, what)

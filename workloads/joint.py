@@ -75,7 +75,7 @@ def joined(parts: Sequence[Part], threads: int, burst: int) -> Workload:
         name="+".join(names),
         client=_JointClient([part.workload.client for part in parts], threads),
         generator=SharedLoad(
-            tuple(of_each("generator")), tuple(one.threads for one in parts), burst
+            tuple(of_each("generator")), tuple(part.threads for part in parts), burst
         ),
         readers=any_of(*of_each("readers")),
         final_generator=any_of(*of_each("final_generator")),

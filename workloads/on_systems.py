@@ -264,8 +264,8 @@ ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
         *(
             replace(
                 _WATCH,
-                methods=tuple(one for one in _WATCH.methods if one not in lacking),
-                fixed={f"{one}_percent": 0 for one in lacking},
+                methods=tuple(method for method in _WATCH.methods if method not in lacking),
+                fixed={f"{method}_percent": 0 for method in lacking},
             )
             for lacking in (["compact"], ["delete"], ["compact", "delete"])
         ),
@@ -328,7 +328,7 @@ def on_system(
     limits = limits or recovery_limits(System, first_start_ns)
     timeouts = ClientTimeouts(timeout_ns) if isinstance(timeout_ns, int) else timeout_ns
     final = workload.final_generator if variant.final is None else variant.final(timeouts.final_ns)
-    aside = tuple(one.name for one in workload.checkers if _needs_trace(one))
+    aside = tuple(checker.name for checker in workload.checkers if _needs_trace(checker))
     own, stimuli = _own_checkers(workload, variant, promise)
     definition = definition_in(own)
     is_built_in = variant.checker is not None and definition is None
@@ -405,7 +405,7 @@ def _as_promise(
     rules = PromiseChecker(definition, wait_ns)
     checkers = (
         WithCircumstances(rules),
-        *(one for one in workload.checkers if definition_in([one]) is not definition),
+        *(checker for checker in workload.checkers if definition_in([checker]) is not definition),
         *([ReadBack(limits.recovery_ns)] if definition.reads else []),
         WorksAgain(kinds, limits.recovery_ns),
         Accounts(definition.name, kinds),
@@ -419,7 +419,7 @@ def _as_promise(
     hooks = {"local_state"} - definition.actions.keys()
     clients = replace(clients, methods=clients.methods & hooks)
     # Readers show early which nodes serve reads. A single node needs none.
-    ready = [one for one in definition.reads if one.weight and load.can_draw(one)]
+    ready = [action for action in definition.reads if action.weight and load.can_draw(action)]
     reads = load.generator(ready) if ready and len(threads) > 1 else None
     variant = replace(ANY_METHODS, carry=load.carry)
     timeouts = limits.timeouts
@@ -449,8 +449,8 @@ def _own_checkers(
     """Return the checkers of the workload's data, and the stimuli of a pass."""
     stimuli = variant.stimuli or workload.stimuli
     if variant.checker is None:
-        own = [one for one in workload.checkers if not _needs_trace(one)]
-        return [one for one in own if type(one) not in _REPLACED], stimuli
+        own = [checker for checker in workload.checkers if not _needs_trace(checker)]
+        return [checker for checker in own if type(checker) not in _REPLACED], stimuli
     checker = variant.checker(promise)
     if isinstance(checker, LinearizableObject):  # whatever the object is
         stimuli = {"operations_judged": 1}
@@ -503,7 +503,7 @@ def _with_ending(
 
 def _trying_again(variant: OnSystem, kinds: Collection[Kind], limit_ns: int) -> OnSystem:
     """Return `variant` with an epilogue in which each of `kinds` has `limit_ns` to work again."""
-    names = [one.name for one in kinds if one.is_tried_again]
+    names = [kind.name for kind in kinds if kind.is_tried_again]
     if names and isinstance(variant.carry, KeyWrites):
         return replace(variant, carry=FurtherKinds(variant.carry, names, limit_ns))
     if "release" in names:

@@ -47,8 +47,8 @@ def scalars(value: Any) -> Iterator[Scalar]:
     if type(value) is int or (type(value) is str and value):
         yield value
     elif isinstance(value, list | tuple):
-        for one in value:
-            yield from scalars(one)
+        for item in value:
+            yield from scalars(item)
     elif isinstance(value, set | frozenset):
         yield from scalars(sorted(value, key=repr))
     elif isinstance(value, Mapping):
@@ -79,5 +79,5 @@ class _Raised(Wrapper, frozen=True):
             case "cas", [key, [old, new]]:
                 return [key, [old, new + self.base]]
             case "txn", steps:
-                return [[f, key, one if f == "r" else one + self.base] for f, key, one in steps]
+                return [[f, key, item if f == "r" else item + self.base] for f, key, item in steps]
         return operation.value

@@ -62,8 +62,13 @@ def cut_history(history: Sequence[Operation], at_ns: int) -> list[Operation]:
     """Return `history` until `at_ns`. The operations that were pending then end as unknown."""
     kept = history[: bisect_right(history, at_ns, key=lambda event: event.time_ns)]
     unanswered = [
-        replace(one, type="info", time_ns=at_ns, error="" if one.process == NEMESIS else _CRASHED)
-        for one in pending_operations(kept)
+        replace(
+            operation,
+            type="info",
+            time_ns=at_ns,
+            error="" if operation.process == NEMESIS else _CRASHED,
+        )
+        for operation in pending_operations(kept)
     ]
     return [*kept, *unanswered]
 
@@ -81,7 +86,11 @@ class NewWrites:
 
     def further_load(self, history: Sequence[Operation]) -> Generator:
         """Write until a snapshot is due, and delete the spare keys that `history` has left."""
-        last = {one.value[0]: (one.f, one.type) for one in history if one.f in _SPARES}
+        last = {
+            operation.value[0]: (operation.f, operation.type)
+            for operation in history
+            if operation.f in _SPARES
+        }
         left = [key for key in last if last[key] != (SPARE_DELETE, "ok")]
         deletes = [{"f": SPARE_DELETE, "value": [key]} for key in left]
         return phases(time_limit(_FURTHER_NS, limit(_FURTHER_WRITES, self._writes())), deletes)
@@ -99,7 +108,10 @@ def recall(test: Test, history: Sequence[Operation], trace: Sequence[Event]) -> 
     It then knows what it has to read back, and which nodes serve, just as if it had made that
     history itself.
     """
-    past, faults = _Past(test.nodes), [one for one in trace if isinstance(one, Fault | Stopped)]
+    past, faults = (
+        _Past(test.nodes),
+        [event for event in trace if isinstance(event, Fault | Stopped)],
+    )
     spares = dict.fromkeys(event.value[0] for event in history if event.f in _SPARES)
     newest_spares = [*spares][-_SPARES_READ:]
     clients: dict[int, SystemClient] = {}
@@ -108,7 +120,7 @@ def recall(test: Test, history: Sequence[Operation], trace: Sequence[Event]) -> 
         process = event.process
         if process == NEMESIS or (event.f in _SPARES and event.value[0] not in newest_spares):
             continue
-        past.faults = [one for one in faults[:1] if one.at_ns <= event.time_ns]
+        past.faults = [fault for fault in faults[:1] if fault.at_ns <= event.time_ns]
         if process not in clients:
             opened = test.client.open(cast("World", past), test.nodes[0], process)
             clients[process] = _finish(opened, None)

@@ -19,7 +19,7 @@ def loads_around(named: Sequence[Operation], steps: Sequence[ExactStep]) -> list
     The step of the same client before a named one stays too. It may be the one that finds a
     connection broken.
     """
-    times_ns = {one.time_ns for one in named}
+    times_ns = {operation.time_ns for operation in named}
     own = [step for step in steps if step.at_ns in times_ns]
     keys = {*keys_of(named)}
     clients = {step.client for step in own}
@@ -39,12 +39,12 @@ def loads_around(named: Sequence[Operation], steps: Sequence[ExactStep]) -> list
 def keys_of(operations: Iterable[ExactStep | Operation]) -> list[Any]:
     """Return the keys that `operations` read or write, each once."""
     keys = []
-    for one in operations:
-        match plain_name(one.f), one.value:
+    for operation in operations:
+        match plain_name(operation.f), operation.value:
             case "read" | "write" | "cas", [str(key), _]:
                 keys.append(key)
             case "txn", [[_, int() | str(), _], *_]:
-                keys += [part[1] for part in one.value]
+                keys += [part[1] for part in operation.value]
     return [*dict.fromkeys(keys)]
 
 

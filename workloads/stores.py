@@ -40,13 +40,15 @@ def side_by_side(loads: Sequence[StoreLoad], burst: int, of_the_run: Collection[
     """
 
     def of_each(field: str) -> tuple[Generator, ...]:
-        return tuple(_AtStore(one.store, generator(getattr(one.workload, field))) for one in loads)
+        return tuple(
+            _AtStore(load.store, generator(getattr(load.workload, field))) for load in loads
+        )
 
     first = loads[0].workload
     checkers: list[Checker] = [
-        OfStore(checker, one.store, one.workload.options)
-        for one in loads
-        for checker in compose_checkers(one.workload.checkers)
+        OfStore(checker, load.store, load.workload.options)
+        for load in loads
+        for checker in compose_checkers(load.workload.checkers)
         if checker.name not in of_the_run
     ]
     checkers += [checker for checker in first.checkers if checker.name in of_the_run]
@@ -54,16 +56,16 @@ def side_by_side(loads: Sequence[StoreLoad], burst: int, of_the_run: Collection[
         first,
         client=_StoreClient(loads),
         generator=SharedLoad(
-            of_each("generator"), tuple(one.store.threads for one in loads), burst
+            of_each("generator"), tuple(load.store.threads for load in loads), burst
         ),
         readers=any_of(*of_each("readers")),
         final_generator=any_of(*of_each("final_generator")),
         epilogue=any_of(*of_each("epilogue")),
         checkers=(*checkers, Stats(only_counts=True)),
         stimuli={
-            fact_of(one.store.name, fact): least
-            for one in loads
-            for fact, least in one.workload.stimuli.items()
+            fact_of(load.store.name, fact): least
+            for load in loads
+            for fact, least in load.workload.stimuli.items()
         },
     )
 
@@ -122,7 +124,7 @@ class _StoreClient:
         self._loads, self._opened = loads, opened
 
     async def open(self, world: World, node: str, process: int) -> _StoreClient:
-        [own] = [one for one in self._loads if one.store.has(process)]
+        [own] = [load for load in self._loads if load.store.has(process)]
         seen = cast("World", _WorldOfStore(world, own.nodes))
         opened = await own.workload.client.open(seen, node, own.store.inside(process))
         return _StoreClient([own], opened)

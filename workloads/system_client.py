@@ -188,7 +188,9 @@ class NodeCaller:
 
     def all_nodes_answered(self, method: str) -> bool:
         """Return whether every node has answered this read before the first fault."""
-        return all(self.tried.read_at_first.get((method, one)) for one in client_nodes(self.world))
+        return all(
+            self.tried.read_at_first.get((method, node)) for node in client_nodes(self.world)
+        )
 
     def require_healthy_node(self) -> None:
         """Fail if the node need not catch up, so that waiting for it proves nothing."""
@@ -228,7 +230,7 @@ class NodeCaller:
             node = self._home if node == server else server
         lost = [*damaged_nodes(self.world.trace()), *given_up(self.world)] if is_final else []
         if node in lost:
-            others = [one for one in client_nodes(self.world) if one not in lost] or [node]
+            others = [other for other in client_nodes(self.world) if other not in lost] or [node]
             node = others[self.tried.failures.total() % len(others)]
         self.go_to(node)
 
@@ -282,7 +284,7 @@ class NodeCaller:
         for _ in range(readers):
             await ended.get(None)
         if failed:
-            raise next((one for one in failed if isinstance(one, WrongAnswer)), failed[0])
+            raise next((error for error in failed if isinstance(error, WrongAnswer)), failed[0])
         return [found[key] for key in keys]
 
     async def _ask(
@@ -339,7 +341,7 @@ class NodeCaller:
                 tried.last_readers[read].append(self.node)
             self._failures = 0 if succeeded else self._failures + 1
         elif read and succeeded and (read, self.node) not in tried.read_at_first:
-            had_fault = any(isinstance(one, Fault | Stopped) for one in self.world.trace())
+            had_fault = any(isinstance(event, Fault | Stopped) for event in self.world.trace())
             tried.read_at_first[read, self.node] = not had_fault
 
     def _connect(self) -> SystemConnection:

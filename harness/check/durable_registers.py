@@ -36,17 +36,19 @@ class DurableRegisters:
     def check(self, run: Run) -> Verdict:
         """See `Checker`; the facts of linearizability, and ``registers_read_in_the_end``."""
         operations = paired(run.history)
-        reads = [one for one in operations if one.f == "read" and one.ok]
-        healed = max((at for at, one in enumerate(run.history) if one.f == CATCH_UP), default=-1)
+        reads = [operation for operation in operations if operation.f == "read" and operation.ok]
+        healed = max(
+            (at for at, operation in enumerate(run.history) if operation.f == CATCH_UP), default=-1
+        )
         last = {
-            (run.history[one.returned].node, one.result[0]): one.returned
-            for one in reads
-            if one.called > healed and not run.is_cut_off
+            (run.history[read.returned].node, read.result[0]): read.returned
+            for read in reads
+            if read.called > healed and not run.is_cut_off
         }
         history, fresh = [*run.history], {*last.values()}
-        for one in reads:
-            if one.returned not in fresh:  # as a failed one it says nothing, and positions stay
-                history[one.returned] = replace(history[one.returned], type="fail")
+        for read in reads:
+            if read.returned not in fresh:  # as a failed one it says nothing, and positions stay
+                history[read.returned] = replace(history[read.returned], type="fail")
         verdict = Linearizability("register").check(replace(run, history=history))
         facts = {**verdict.facts, "registers_read_in_the_end": len({key for _, key in last})}
         evidence = [{**found, "checker": self.name} for found in verdict.evidence]
@@ -59,10 +61,12 @@ class DurableRegisters:
 
     def _invented(self, operations: list[Paired], reads: list[Paired]) -> Iterator[dict[str, Any]]:
         written: dict[tuple[Any, Any], int] = {}
-        for one in operations:
-            if one.f in ("write", "cas") and one.possible:
-                key, value = one.argument
-                written.setdefault((key, value[1] if one.f == "cas" else value), one.called)
+        for operation in operations:
+            if operation.f in ("write", "cas") and operation.possible:
+                key, value = operation.argument
+                written.setdefault(
+                    (key, value[1] if operation.f == "cas" else value), operation.called
+                )
         for read in reads:
             key, value = read.result
             if value is not None and written.get((key, value), read.returned) >= read.returned:

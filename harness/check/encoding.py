@@ -78,7 +78,9 @@ def calls_of(
     if joined and "append" in columns.fs:
         encoder.encode(effects, _string_cutter(columns, backwards=unknown))
     elif joined:
-        encoder.encode({f: READ if one.joined else one for f, one in effects.items()}, _items)
+        encoder.encode(
+            {f: READ if effect.joined else effect for f, effect in effects.items()}, _items
+        )
         encoder.empty_string_is_nil()
     else:
         encoder.encode(effects, _items)
@@ -120,7 +122,7 @@ class _Encoder:
             chosen = np.flatnonzero(columns.f[rows] == code)
             effect = effects.get(columns.fs[code])
             if effect is None or effect.kind is None:
-                known = ", ".join(f for f, one in effects.items() if one.kind is not None)
+                known = ", ".join(f for f, effect in effects.items() if effect.kind is not None)
                 raise self._misfit(chosen, f"cannot be judged with {known}")
             self._kind[chosen] = effect.kind
             self._fill(self._value, chosen, effect.value, amount=effect.amount)

@@ -151,19 +151,19 @@ class RunHistory:
         facts = {
             "keys_judged": len(results),
             "operations_judged": definite,
-            "judged_by": " and ".join(dict.fromkeys(one.by for one in results.values()))
+            "judged_by": " and ".join(dict.fromkeys(result.by for result in results.values()))
             or "nobody",
-            "search_steps": sum(one.steps for one in results.values()),
+            "search_steps": sum(result.steps for result in results.values()),
         }
         if not definite:
             return _nothing_judged(facts)
-        failing = [(key, one) for key, one in results.items() if one.what]
+        failing = [(key, result) for key, result in results.items() if result.what]
         failing.sort(key=lambda pair: self._wrong_at(pair[1]))
         evidence = [
-            self._failed.named_in(self._finding(key, one), one.rows)
-            for key, one in failing[:EVIDENCE_MAX]
+            self._failed.named_in(self._finding(key, result), result.rows)
+            for key, result in failing[:EVIDENCE_MAX]
         ]
-        valid = merge_valid([one.valid for one in results.values()])
+        valid = merge_valid([result.valid for result in results.values()])
         return Verdict(valid=valid, facts=facts, evidence=evidence)
 
     def _wrong_at(self, result: _KeyResult) -> int:
@@ -242,7 +242,10 @@ class RunHistory:
                 found["contradicts"] = place
             elif np.isin(result.rows, unknown).any():
                 # Reports blame the last operation to end, which may be a removal that timed out.
-                ends = [one["returned"] if one["type"] == "ok" else -1 for one in operations]
+                ends = [
+                    operation["returned"] if operation["type"] == "ok" else -1
+                    for operation in operations
+                ]
                 found["contradicts"] = ends.index(max(ends))
             return found
         for operation in operations:
@@ -289,7 +292,7 @@ def _contradiction(key: Any, operations: list[dict[str, Any]], place: int | None
         f"replaced it and was known {since_ms:,.1f} ms before the {read['f']} began",
         "time_ns": read["completed_ns"],
         "node": read["node"],
-        "contradicts": [one is read for one in operations].index(True),
+        "contradicts": [operation is read for operation in operations].index(True),
         "operations": operations,
     }
 

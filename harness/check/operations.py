@@ -90,19 +90,21 @@ def is_compared(specs: Specs) -> bool:
     return all(spec.effect is not TRANSACTION for spec in specs.values())
 
 
-def problem_with(one: Paired, specs: Specs, *, keyed: bool) -> tuple[bool, str]:
+def problem_with(operation: Paired, specs: Specs, *, keyed: bool) -> tuple[bool, str]:
     """Return whether the completion is at fault, not the invocation, and the problem or ``""``.
 
     With `keyed`, values are [key, value], which was checked before.
     """
-    spec = specs.get(one.f, OperationSpec())
-    if not spec.invoked.fits(_without_key(one.argument, keyed=keyed)):
+    spec = specs.get(operation.f, OperationSpec())
+    if not spec.invoked.fits(_without_key(operation.argument, keyed=keyed)):
         return False, f"has a value that is not {spec.invoked.words}"
-    completed = one.ok or (spec.completed_always and one.result is not None)
-    if completed and not spec.completed.fits(_without_key(one.result, keyed=keyed)):
+    completed = operation.ok or (spec.completed_always and operation.result is not None)
+    if completed and not spec.completed.fits(_without_key(operation.result, keyed=keyed)):
         return True, f"returns a value that is not {spec.completed.words}"
-    if one.ok and spec.invoked is spec.completed and spec.invoked is not ANY:
-        invoked, answer = (_without_key(value, keyed=keyed) for value in (one.argument, one.result))
+    if operation.ok and spec.invoked is spec.completed and spec.invoked is not ANY:
+        invoked, answer = (
+            _without_key(value, keyed=keyed) for value in (operation.argument, operation.result)
+        )
         problem = problem_with_answer(invoked, answer)
         return bool(problem), problem
     return False, ""

@@ -114,12 +114,12 @@ class Question:
         """The operations of clients, whose values were checked. Raises HistoryDamaged."""
         found = self._load(held_columns_of)
         with self.refusing():
-            for one in paired(found):
-                in_completion, problem = problem_with(one, self.specs, keyed=self.keyed)
+            for call in paired(found):
+                in_completion, problem = problem_with(call, self.specs, keyed=self.keyed)
                 if problem:
-                    ended = in_completion and one.type != "info"
-                    position = one.returned if ended else one.called
-                    raise Misfit(position, f"({one.f} of process {one.process}) {problem}")
+                    ended = in_completion and call.type != "info"
+                    position = call.returned if ended else call.called
+                    raise Misfit(position, f"({call.f} of process {call.process}) {problem}")
         return [operation for operation in found if operation.process != NEMESIS]
 
     @cached_property
@@ -190,7 +190,9 @@ class Question:
         """Return all operations, after `encode` has checked them and made the columns."""
         require_one_store(self.path)
         found, source = load_operations(self.path, self.format_name)
-        if self.format_name == "jsonl" and (among := workloads_among(one.f for one in found)):
+        if self.format_name == "jsonl" and (
+            among := workloads_among(operation.f for operation in found)
+        ):
             require_workload(self.workload, among, self.path, CHOOSE_A_MODEL)
             found = part_of(found, self.workload)
         with self.refusing():
@@ -198,7 +200,10 @@ class Question:
         self._add_notes(source, self.columns)
         if beside := left_out(self.columns.fs, self._convention):
             # Like those of the nemesis they keep their places, by which messages find their lines.
-            return [replace(one, process=NEMESIS) if one.f in beside else one for one in found]
+            return [
+                replace(operation, process=NEMESIS) if operation.f in beside else operation
+                for operation in found
+            ]
         return found
 
     def _add_notes(self, source: Source, columns: Columns) -> None:

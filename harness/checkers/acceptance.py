@@ -78,11 +78,11 @@ class Acceptance(msgspec.Struct, frozen=True):
         self, verdicts: Mapping[str, Verdict], traits: Mapping[str, Traits], run: Run
     ) -> list[Sighting]:
         """Set ``is_accepted`` in the findings of failed checkers, and return all causes."""
-        failed = {name: one for name, one in verdicts.items() if one.valid is False}
+        failed = {name: verdict for name, verdict in verdicts.items() if verdict.valid is False}
         if not failed:
             return []
         # What workloads do to each other in a trial is no bug; they must be run apart instead.
-        if self.entries and any(one.facts.get(DISTURBED) for one in verdicts.values()):
+        if self.entries and any(verdict.facts.get(DISTURBED) for verdict in verdicts.values()):
             return NOTHING_ACCEPTED.mark(verdicts, traits, run)
         faults = FaultsBefore(run)
         sightings = []
@@ -111,13 +111,13 @@ class Acceptance(msgspec.Struct, frozen=True):
             to_blame &= {REPAIR}  # its place tells more than the faults before it
         weaknesses = self.weaknesses.get(found.node or found.store, ())
         known = max(
-            known_as(str(_entry(one, to_blame)), weaknesses) for one in (signature, by_line)
+            known_as(str(_entry(name, to_blame)), weaknesses) for name in (signature, by_line)
         )
         of_dependency = bool(known) and not faults and found.node in self.dependencies
         precise = self._covering(signature, before)
-        wider = [one for one in self._covering(rough, before) if one not in precise]
+        wider = [entry for entry in self._covering(rough, before) if entry not in precise]
         is_listed = bool(precise or wider)
-        if is_listed and not any(self._covering(one, to_blame) for one in (signature, rough)):
+        if is_listed and not any(self._covering(name, to_blame) for name in (signature, rough)):
             to_blame = before  # a night asks later whether the file still covers this entry
         return Sighting(
             cause=signature.stored,
@@ -146,36 +146,38 @@ NOTHING_ACCEPTED: Final = Acceptance()
 def is_excused(verdict: Verdict) -> bool:
     """Return whether a checker has failed for nothing but accepted causes and consequences."""
     findings = [*map(Finding.of, verdict.evidence)]
-    is_explained = any(one.is_accepted or one.is_consequence for one in findings)
+    is_explained = any(finding.is_accepted or finding.is_consequence for finding in findings)
     return verdict.valid is False and is_explained and not any(map(is_cause, findings))
 
 
 def was_read_back(verdicts: Mapping[str, Verdict], traits: Mapping[str, Traits], run: Run) -> bool:
     """Return whether the system served after its faults, so that wrong data would have shown."""
-    facts = {name: value for one in verdicts.values() for name, value in one.facts.items()}
-    findings = [Finding.of(found) for one in verdicts.values() for found in one.evidence]
+    facts = {name: value for verdict in verdicts.values() for name, value in verdict.facts.items()}
+    findings = [Finding.of(found) for verdict in verdicts.values() for found in verdict.evidence]
     return (
-        any(one.promise == "data" for one in traits.values())
+        any(trait.promise == "data" for trait in traits.values())
         # Each of several stores has this fact, after its name.
         and all(facts[name] != -1 for name in facts if name.endswith("recovered_after_ns"))
-        and not any(one.invariant == "data-is-readable" for one in findings)
-        and not any(one.is_wrong_answer for one in run.history[end_of_faults(run.history) :])
+        and not any(finding.invariant == "data-is-readable" for finding in findings)
+        and not any(
+            operation.is_wrong_answer for operation in run.history[end_of_faults(run.history) :]
+        )
         # The whole system failed while a node was down, and that may have had a second reason.
-        and not any(one.is_consequence and not one.node for one in findings)
+        and not any(finding.is_consequence and not finding.node for finding in findings)
     )
 
 
 def masking(verdicts: Mapping[str, Verdict], run: Run, *, is_read_back: bool) -> Verdict | None:
     """Return the verdict `MASKED` for a run whose causes are all accepted, if it needs one."""
-    last_repairs = {one.node: one for one in run.trace if isinstance(one, Repaired)}
-    if failed := next((one for one in last_repairs.values() if one.error), None):
+    last_repairs = {event.node: event for event in run.trace if isinstance(event, Repaired)}
+    if failed := next((repair for repair in last_repairs.values() if repair.error), None):
         return obstructed(MASKED, {}, f"the hook repair failed at {failed.node}: {failed.error}")
-    findings = [Finding.of(found) for one in verdicts.values() for found in one.evidence]
-    gaps = [one for one in findings if one.unchecked]
-    if obstacle := next((one for one in gaps if one.blocks_pass), None):
+    findings = [Finding.of(found) for verdict in verdicts.values() for found in verdict.evidence]
+    gaps = [finding for finding in findings if finding.unchecked]
+    if obstacle := next((gap for gap in gaps if gap.blocks_pass), None):
         return obstructed(MASKED, {}, obstacle.unchecked)
-    is_undecided = any(one.valid == "unknown" for one in verdicts.values())
-    stays_down = any(one.stays_down for one in findings)
+    is_undecided = any(verdict.valid == "unknown" for verdict in verdicts.values())
+    stays_down = any(finding.stays_down for finding in findings)
     if is_read_back and not (is_undecided and stays_down):
         return untested(MASKED, {}, gaps[0].unchecked) if gaps else None
     what = "one of them kept the run from reading its data back after all its faults"

@@ -60,7 +60,7 @@ def compose_checkers(
 def free_name(name: str, taken: Collection[str]) -> str:
     """Return `name`, or the first of ``name (2)``, ``name (3)`` ... that is not `taken`."""
     numbered = (f"{name} ({number})" for number in count(2))
-    return next(one for one in chain([name], numbered) if one not in taken)
+    return next(candidate for candidate in chain([name], numbered) if candidate not in taken)
 
 
 def _require_checker(checker: Checker) -> Checker:

@@ -18,29 +18,35 @@ def mark_consequences(found: Mapping[Promise, Sequence[Finding]], trace: Sequenc
     """Set ``is_consequence`` in the findings of failed checkers, which are given by promise."""
     # A panic that ends a node is found in its exit and again in its log.
     first_checker: dict[tuple[str, str, str], str] = {}
-    for one in found["nodes"]:
-        first = first_checker.setdefault((one.invariant, *error_and_place(one)), one.checker)
-        if one.message and first != one.checker:
-            one["is_consequence"] = True
-    failed = dict.fromkeys(one.node for one in found["nodes"])
+    for finding in found["nodes"]:
+        first = first_checker.setdefault(
+            (finding.invariant, *error_and_place(finding)), finding.checker
+        )
+        if finding.message and first != finding.checker:
+            finding["is_consequence"] = True
+    failed = dict.fromkeys(finding.node for finding in found["nodes"])
 
-    def down_at(one: Finding) -> list[str]:
-        return [node for node in failed if exit_that_keeps_down(trace, node, one.time_ns or 0)]
+    def down_at(symptom: Finding) -> list[str]:
+        return [node for node in failed if exit_that_keeps_down(trace, node, symptom.time_ns or 0)]
 
-    for one in found["recovery"]:
-        if one.invariant == REPAIR_CURES:
+    for finding in found["recovery"]:
+        if finding.invariant == REPAIR_CURES:
             continue
-        down = down_at(one)
-        if exit_that_keeps_down(trace, one.node, one.time_ns or 0):
+        down = down_at(finding)
+        if exit_that_keeps_down(trace, finding.node, finding.time_ns or 0):
             # Where programs may exit, this finding is the only one with the reason.
-            told = [error_and_place(other) for other in found["nodes"] if other.node == one.node]
-            follows = one.node in down and (not one.message or error_and_place(one) in told)
+            told = [
+                error_and_place(other) for other in found["nodes"] if other.node == finding.node
+            ]
+            follows = finding.node in down and (
+                not finding.message or error_and_place(finding) in told
+            )
         else:
             # It may wait for the nodes that are down, but not if the system serves without them.
             follows = bool(down and found["progress"])
         if follows:
-            one["is_consequence"] = True
-    for one in found["progress"]:
-        down = down_at(one) + [other.node for other in found["recovery"] if other.stays_down]
-        if one.node in down or (down and not one.node):
-            one["is_consequence"] = True
+            finding["is_consequence"] = True
+    for finding in found["progress"]:
+        down = down_at(finding) + [other.node for other in found["recovery"] if other.stays_down]
+        if finding.node in down or (down and not finding.node):
+            finding["is_consequence"] = True

@@ -38,7 +38,7 @@ class Entry(NamedTuple):
         # A repair may discard any amount of data, whichever fault has made it necessary.
         if REPAIR in other.faults - self.faults:
             return False
-        is_named = any(reads_as(one, other.signature) for one in self._signatures())
+        is_named = any(reads_as(signature, other.signature) for signature in self._signatures())
         return is_named and self.faults <= other.faults
 
     def _signatures(self) -> list[str]:
@@ -76,13 +76,15 @@ def mistake_in(text: str) -> str:
 def escaped(text: str) -> str:
     """Return `text` as one printable line in which no ``#`` begins a comment."""
     line = " ".join(text.split()).replace("\\", "\\\\").replace("#", r"\#")
-    return "".join(one if one.isprintable() else ascii(one)[1:-1] for one in line)
+    return "".join(
+        character if character.isprintable() else ascii(character)[1:-1] for character in line
+    )
 
 
 def is_covered(entry: str, entries: Iterable[str]) -> bool:
     """Return whether one of `entries` accepts all that `entry` does."""
     wanted = parse_entry(entry)
-    return any(parse_entry(one).covers(wanted) for one in entries)
+    return any(parse_entry(entry).covers(wanted) for entry in entries)
 
 
 def without_covered(entries: Iterable[str]) -> list[str]:
@@ -90,5 +92,5 @@ def without_covered(entries: Iterable[str]) -> list[str]:
     kept: list[str] = []
     for entry in dict.fromkeys(entries):
         if not is_covered(entry, kept):
-            kept = [*(one for one in kept if not is_covered(one, [entry])), entry]
+            kept = [*(earlier for earlier in kept if not is_covered(earlier, [entry])), entry]
     return kept

@@ -27,7 +27,7 @@ def signal_of(ending: Stopped) -> str:
 
 def excused_exits(trace: Sequence[Event]) -> set[tuple[str, int]]:
     """Return node and incarnation of the processes that ended while a needed node was away."""
-    return {(one.node, one.incarnation) for one in trace if isinstance(one, ExitExcused)}
+    return {(event.node, event.incarnation) for event in trace if isinstance(event, ExitExcused)}
 
 
 class ExitSigner:
@@ -36,9 +36,9 @@ class ExitSigner:
     def __init__(self, trace: Sequence[Event], nodes: Collection[str]) -> None:
         self._nodes = nodes
         self._crashes = {
-            (one.node, one.incarnation): Crash(one.error, one.place)
-            for one in trace
-            if isinstance(one, Backtrace) and one.is_fatal
+            (event.node, event.incarnation): Crash(event.error, event.place)
+            for event in trace
+            if isinstance(event, Backtrace) and event.is_fatal
         }
 
     def words(self, ending: Stopped) -> str:
@@ -81,10 +81,12 @@ def exit_that_keeps_down(trace: Sequence[Event], node: str, time_ns: int) -> Sto
 
     One exit before a start that hangs explains nothing: these are two bugs.
     """
-    own = [one for one in trace if isinstance(one, Started | Stopped) and one.node == node]
-    current = max((one.incarnation for one in own if one.at_ns <= time_ns), default=0)
+    own = [event for event in trace if isinstance(event, Started | Stopped) and event.node == node]
+    current = max((event.incarnation for event in own if event.at_ns <= time_ns), default=0)
     exits = {
-        one.incarnation: one for one in own if isinstance(one, Stopped) and one.cause in _BY_ITSELF
+        event.incarnation: event
+        for event in own
+        if isinstance(event, Stopped) and event.cause in _BY_ITSELF
     }
     if current in exits:
         return exits[current]

@@ -58,7 +58,9 @@ def in_order(checker: str, findings: Iterable[Mapping[str, Any]], traits: Traits
     evidence = [Finding.of({**found, "checker": checker}) for found in findings]
     evidence.sort(key=lambda found: (not is_cause(found), moment(found)))
     if traits.first_explains_rest:
-        evidence[1:] = [one.replace(signed_as=evidence[0].invariant) for one in evidence[1:]]
+        evidence[1:] = [
+            finding.replace(signed_as=evidence[0].invariant) for finding in evidence[1:]
+        ]
     return evidence
 
 
@@ -106,6 +108,8 @@ def moment(found: Finding) -> tuple[int, bool]:
     """
     at_ns = found.time_ns
     if not isinstance(at_ns, int):
-        shown = [one for one in found.operations if isinstance(one, Mapping)]
-        at_ns = max((one["time_ns"] for one in shown if "time_ns" in one), default=_LATER)
+        shown = [operation for operation in found.operations if isinstance(operation, Mapping)]
+        at_ns = max(
+            (operation["time_ns"] for operation in shown if "time_ns" in operation), default=_LATER
+        )
     return at_ns, found.invariant not in _DECISIONS

@@ -60,7 +60,9 @@ def _listed(evidence: Any) -> list[Any]:
 def _finding(given: Any, checker: str, nodes: Collection[str]) -> Finding:
     fields = dict(given) if isinstance(given, Mapping) else {"what": given}
     if isinstance(shown := fields.get("operations"), list | tuple):
-        fields["operations"] = [one.index if isinstance(one, Operation) else one for one in shown]
+        fields["operations"] = [
+            item.index if isinstance(item, Operation) else item for item in shown
+        ]
     fields = _plain(fields)
     fields.pop("checker", None)
     what = fields.pop("what", None) or fields.get("message") or fields
@@ -79,9 +81,9 @@ def _finding(given: Any, checker: str, nodes: Collection[str]) -> Finding:
 def _fits(name: str, value: Any) -> bool:
     try:
         msgspec.convert(value, prepared(_TYPES.get(name, Any)))
-        for one in value if name == "operations" else ():
-            if isinstance(one, dict):
-                msgspec.convert({"f": "", **one}, prepared(Operation))
+        for item in value if name == "operations" else ():
+            if isinstance(item, dict):
+                msgspec.convert({"f": "", **item}, prepared(Operation))
     except msgspec.ValidationError:
         return False
     return True
@@ -96,9 +98,9 @@ def _plain(value: Any, depth: int = 0) -> Any:
     if value is None or type(value) in (bool, int):
         return value
     if depth < _DEPTH_MAX and isinstance(value, Mapping):
-        return {_text(key): _plain(one, depth + 1) for key, one in value.items()}
+        return {_text(key): _plain(item, depth + 1) for key, item in value.items()}
     if depth < _DEPTH_MAX and isinstance(value, list | tuple | AbstractSet):
-        items = [_plain(one, depth + 1) for one in value]
+        items = [_plain(item, depth + 1) for item in value]
         return sorted(items, key=str) if isinstance(value, AbstractSet) else items
     try:
         return msgspec.json.decode(msgspec.json.encode(value))

@@ -61,11 +61,11 @@ def read(source: Source, content: bytes) -> Iterator[Operation]:
     if len(sessions) > SESSIONS_MAX:
         raise source.damage(f"belongs to more than {SESSIONS_MAX:,} sessions")
     for process, session in enumerate(sessions):
-        for one in session:
-            micro_operations = [_micro_operation(source, event) for event in one.events]
-            if one.committed and micro_operations:
+        for stored in session:
+            micro_operations = [_micro_operation(source, event) for event in stored.events]
+            if stored.committed and micro_operations:
                 yield from transaction(process, micro_operations)
-            elif not one.committed:
+            elif not stored.committed:
                 for micro in micro_operations:
                     yield from failed_transaction(process, micro) if micro[0] == "w" else ()
             source.line += 1

@@ -236,7 +236,7 @@ def read_form(
 
 def _open_field(stack: _Stack) -> Any:
     """Return the key or position that is being read in the outermost collection, if any."""
-    opener, items = next((one for one in stack if one[0] in _CLOSERS), ("{", []))
+    opener, items = next((level for level in stack if level[0] in _CLOSERS), ("{", []))
     if opener != "{":
         return len(items)
     return frozen(items[-1]) if len(items) % 2 else None

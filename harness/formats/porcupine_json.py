@@ -154,7 +154,7 @@ def _with_processes(
     source: Source, events: list[tuple[int, int, int, Operation]]
 ) -> Iterator[Operation]:
     """Yield the operations of `events`, each with a process that is free."""
-    unused = 1 + max((one.process for *_, one in events), default=0)
+    unused = 1 + max((event.process for *_, event in events), default=0)
     free: dict[int, list[int]] = {}
     """Client -> processes that its operations may use."""
     invoked_by: dict[int, int] = {}

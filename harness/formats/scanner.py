@@ -358,7 +358,7 @@ class Scanner:
             self._blocks.append(tuple(column[:count].copy() for column in columns))
         return int(stopped)
 
-    def add(self, one: Any) -> None:
+    def add(self, operation: Any) -> None:
         """Add an `Operation` from the ordinary reader. Raise NotScannable if there are too many, or
         if a number has more than 63 bits.
         """
@@ -366,14 +366,14 @@ class Scanner:
         if added >= self._parts * max(_ADDED_MAX, _ADDED_SHARE_MAX * self._scanned):
             raise NotScannable
         known = len(self._fs)
-        f = self._fs[one.f]
-        self._added_values += (one.value, one.error, one.node)[: self._parts]
+        f = self._fs[operation.f]
+        self._added_values += (operation.value, operation.error, operation.node)[: self._parts]
         numbers = (
-            one.process,
-            _KINDS.index(one.type),
+            operation.process,
+            _KINDS.index(operation.type),
             f,
-            one.time_ns,
-            one.index,
+            operation.time_ns,
+            operation.index,
             *range(-added - 1, -added - 1 - self._parts, -1),
         )
         kinds = (np.int64, np.int8, np.int32, np.int64, np.int64, *[np.int32] * self._parts)

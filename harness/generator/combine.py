@@ -240,7 +240,7 @@ def any_of(*generators: Generatorish) -> Generator:
 
 def beside(leading: Generatorish, *others: Generatorish) -> Generator:
     """Take each item from the generator that has one first, until `leading` is exhausted."""
-    return _AnyOf(tuple([generator(one) for one in (leading, *others)]), led=True)
+    return _AnyOf(tuple([generator(source) for source in (leading, *others)]), led=True)
 
 
 def mix(*generators: Generatorish) -> Generator:

@@ -169,11 +169,13 @@ class EventsBuilder:
         try:
             self._blocks.append(
                 (
-                    np.fromiter([one.process for one in operations], np.int64, count),
-                    np.fromiter([_KINDS[one.type] for one in operations], np.int8, count),
-                    np.fromiter([fs[one.f] for one in operations], np.int32, count),
-                    np.fromiter([one.time_ns for one in operations], np.int64, count),
-                    np.fromiter([one.index for one in operations], np.int64, count),
+                    np.fromiter([operation.process for operation in operations], np.int64, count),
+                    np.fromiter(
+                        [_KINDS[operation.type] for operation in operations], np.int8, count
+                    ),
+                    np.fromiter([fs[operation.f] for operation in operations], np.int32, count),
+                    np.fromiter([operation.time_ns for operation in operations], np.int64, count),
+                    np.fromiter([operation.index for operation in operations], np.int64, count),
                     *(
                         np.fromiter([codes[key] for key in some], np.int32, count)
                         for some in (keys, *answer)
@@ -186,8 +188,8 @@ class EventsBuilder:
 
     def _too_large(self, operations: Sequence[Any]) -> Misfit:
         """Return the error for the first event with a number that no column can hold."""
-        for offset, one in enumerate(operations):
-            if max(map(abs, (one.process, one.time_ns, one.index))) > NUMBER_MAX:
+        for offset, operation in enumerate(operations):
+            if max(map(abs, (operation.process, operation.time_ns, operation.index))) > NUMBER_MAX:
                 return Misfit(self._count + offset, "has a number of more than 63 bits")
         raise AssertionError("numbers that fit one by one fit together")
 
@@ -218,7 +220,7 @@ def events_from(operations: Iterable[Operation]) -> Events:
     remaining = iter(operations)
     with without_collector():
         while block := list(islice(remaining, BLOCK_OPERATIONS)):
-            values = [one.value for one in block]
+            values = [operation.value for operation in block]
             keys = frozen_all(values)
             builder.add(block, keys)
             codes = builder.codes
@@ -389,7 +391,10 @@ def _refuse_unnamed_keys(events: Events, position: int, completed: Integers, rol
     if isinstance(asked, list) and len(asked) == 2 and asked[1] is None:
         first = completed[completed >= 0][:1].tolist()
         results = [events.values[events.value[at]] for at in first]
-        if any(not isinstance(one, list) or len(one) != 2 or one[0] != asked[0] for one in results):
+        if any(
+            not isinstance(result, list) or len(result) != 2 or result[0] != asked[0]
+            for result in results
+        ):
             return
         what = f"is invoked with [{asked[0]!r}, nil]: for values [key, value], use --independent "
         what += "(in Python independent=True)"
@@ -405,7 +410,7 @@ def held_columns_of(operations: Sequence[Operation], convention: Convention) -> 
     """Return `operations` in columns. Comparing values is most of the work, and left out."""
     builder = EventsBuilder()
     builder.add(operations, range(len(operations)))
-    values = [one.value for one in operations]
+    values = [operation.value for operation in operations]
     return columns(builder.events(lambda _keys: values), convention, compared=False)
 
 

@@ -68,14 +68,17 @@ def part_of(history: Sequence[Operation], workload: str, *, places: bool = True)
     With `places` a blank, which no checker reads, stands for each operation of another workload, so
     that findings name positions of the whole history.
     """
-    names = {f: (workload_of(f), plain_name(f)) for f in dict.fromkeys(one.f for one in history)}
+    names = {
+        f: (workload_of(f), plain_name(f))
+        for f in dict.fromkeys(operation.f for operation in history)
+    }
     part = []
-    for one in history:
-        owner, f = names[one.f]
+    for operation in history:
+        owner, f = names[operation.f]
         if not owner:
-            part.append(one)
+            part.append(operation)
         elif owner == workload:
-            part.append(replace(one, f=f))
+            part.append(replace(operation, f=f))
         elif places:
             part.append(BLANK)
     return part

@@ -40,8 +40,8 @@ class StoreThreads(NamedTuple):
     def part_of(self, history: Sequence[Operation], *, places: bool) -> list[Operation]:
         """Return the store's history. See `harness.history.joint.part_of` for `places`."""
         if places:
-            return [one if self.has(one.process) else BLANK for one in history]
-        return [one for one in history if self.has(one.process)]
+            return [operation if self.has(operation.process) else BLANK for operation in history]
+        return [operation for operation in history if self.has(operation.process)]
 
 
 def history_of_store(whole: Path, store: str) -> Path:

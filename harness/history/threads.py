@@ -20,6 +20,6 @@ def threads_of(history: Sequence[Operation]) -> int:
 
     def explains(threads: int) -> bool:
         later = [process for process in began if process >= threads]
-        return all(ended.get(one - threads, len(history)) < began[one] for one in later)
+        return all(ended.get(process - threads, len(history)) < began[process] for process in later)
 
     return next(filter(explains, count(1)))

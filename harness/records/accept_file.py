@@ -56,7 +56,9 @@ class AcceptFile:
         try:
             old = self._path.read_bytes() if self._path.exists() else b""
             ending = "\r\n" if b"\r" in old else "\n"
-            write_atomically(self._path.resolve(), "".join(one + ending for one in lines).encode())
+            write_atomically(
+                self._path.resolve(), "".join(line + ending for line in lines).encode()
+            )
         except OSError as error:
             raise UserMistake(f"--accept-all cannot write {self._path}: {error.strerror}") from None
 
@@ -77,7 +79,7 @@ def add_accepted(path: Path, entries: Iterable[str]) -> list[str]:
     None is removed: a search that has missed a cause does not show that it is gone.
     """
     file = AcceptFile(path, mistake_in, _HEAD)
-    new = sorted(one for one in without_covered(entries) if not is_covered(one, file.entries))
+    new = sorted(entry for entry in without_covered(entries) if not is_covered(entry, file.entries))
     if new or not path.exists():
         file.write([*file.lines, *new])
     return new

@@ -43,8 +43,8 @@ def stacks_of_crashes(
     why = _why_not_taken(results) if taken is None else _NOT_AT_THE_CALL
     stacks = []
     for end, since_ns in armed_crashes(trace):
-        of_node = (one for one in taken or () if one.node == end.node)
-        in_time = (one for one in of_node if since_ns < one.time_ns <= end.at_ns)
+        of_node = (crash for crash in taken or () if crash.node == end.node)
+        in_time = (crash for crash in of_node if since_ns < crash.time_ns <= end.at_ns)
         stack = next(in_time, CrashStack(node=end.node, time_ns=0, why_missing=why))
         stacks.append(replace(stack, time_ns=end.at_ns))
     return tuple(stacks)

@@ -91,11 +91,11 @@ def with_entries(groups: Iterable[Group], sightings: Collection[Sighting]) -> li
     """Return `groups` with what the `sightings` of their causes tell."""
     completed = []
     for group in groups:
-        own = [one for one in sightings if one.signature == group.signature]
-        entries = without_covered(one.entry for one in own if not one.of_dependency)
-        known = max((one.known for one in own), default="")
+        own = [sighting for sighting in sightings if sighting.signature == group.signature]
+        entries = without_covered(sighting.entry for sighting in own if not sighting.of_dependency)
+        known = max((sighting.known for sighting in own), default="")
         checker = own[0].checker if own else ""
-        rough = max((one.rough_entry for one in own), default="")
+        rough = max((sighting.rough_entry for sighting in own), default="")
         completed.append(
             msgspec.structs.replace(
                 group, entries=entries, known=known, checker=checker, rough_entry=rough
@@ -106,7 +106,7 @@ def with_entries(groups: Iterable[Group], sightings: Collection[Sighting]) -> li
 
 def groups_of_run(results: RunResult, *, accepted: bool) -> list[dict[str, Any]]:
     """Return the causes of one run that are `accepted`, or the others, as results store groups."""
-    sightings = [one for one in results.sightings if one.is_accepted == accepted]
-    causes = dict.fromkeys(one.signature for one in sightings)
+    sightings = [sighting for sighting in results.sightings if sighting.is_accepted == accepted]
+    causes = dict.fromkeys(sighting.signature for sighting in sightings)
     groups = [group_of_one(cause, results.seed, "") for cause in causes]
     return [msgspec.to_builtins(group) for group in with_entries(groups, sightings)]

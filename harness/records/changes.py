@@ -81,7 +81,10 @@ def hunks_of(
                 lines += [ChangedLine(" ", number, after[number - 1]) for number in numbers]
                 continue
             lines += [ChangedLine("-", 0, text) for text in before[old_first:old_end]]
-            lines += [ChangedLine("+", one, after[one - 1], one in executed) for one in numbers]
+            lines += [
+                ChangedLine("+", number, after[number - 1], number in executed)
+                for number in numbers
+            ]
             added += numbers
             # A line that is gone cannot run, but the run may have come to where it was.
             if len(_code(before[old_first:old_end])) > len(_code(after[first:end])):
@@ -93,7 +96,7 @@ def hunks_of(
         yield Hunk(
             file=file,
             function=", ".join(dict.fromkeys(filter(None, map(functions.get, reached or places)))),
-            commit=", ".join(one for one in dict.fromkeys(blamed) if one.strip("0")),
+            commit=", ".join(commit for commit in dict.fromkeys(blamed) if commit.strip("0")),
             lines=tuple(lines[:_LINES_MAX]),
             more_lines=len(lines[_LINES_MAX:]),
             is_executed=bool(reached),
@@ -117,8 +120,10 @@ def hunk_between(
         *numbered(" ", added.stop, added.stop + _CONTEXT),
     ]
     # Indentation that all lines share would push them out of a narrow window.
-    margin = min((len(one.text) - len(one.text.lstrip()) for one in lines if one.text), default=0)
-    lines = [replace(one, text=one.text[margin:]) for one in lines]
+    margin = min(
+        (len(line.text) - len(line.text.lstrip()) for line in lines if line.text), default=0
+    )
+    lines = [replace(line, text=line.text[margin:]) for line in lines]
     functions = _functions_by_line("\n".join(after)) if file.endswith(".py") else {}
     numbers = [place + 1 for place in added] or [added.start]
     return Hunk(

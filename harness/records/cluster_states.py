@@ -44,8 +44,8 @@ class ClusterCrash(msgspec.Struct, frozen=True, kw_only=True):
     def place(self) -> str:
         """Where `node` stood."""
         own = self.operations[self.node]
-        sides = [f"after {one}" for one in own.before[-1:]]
-        return " and ".join([*sides, *(f"before {one}" for one in own.after[:1])])
+        sides = [f"after {operation}" for operation in own.before[-1:]]
+        return " and ".join([*sides, *(f"before {operation}" for operation in own.after[:1])])
 
 
 class StateCounts(msgspec.Struct, kw_only=True):

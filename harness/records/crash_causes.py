@@ -167,7 +167,9 @@ class StoredCause(msgspec.Struct, frozen=True, kw_only=True):
 
 def cause_folder(path: Path) -> Path | None:
     """Return `path` if it holds a cause, or the first cause of the exploration there; else None."""
-    return next((one for one in (path, path / "cause-1") if (one / _CAUSE_FILE).is_file()), None)
+    return next(
+        (folder for folder in (path, path / "cause-1") if (folder / _CAUSE_FILE).is_file()), None
+    )
 
 
 def read_cause(folder: Path) -> StoredCause:

@@ -27,7 +27,7 @@ class Excerpt(msgspec.Struct, frozen=True):
     def around(cls, line: int, lines: Sequence[str]) -> Excerpt | None:
         """Return the part of a file's `lines` that leads up to `line`; None if it has no such."""
         first = max(1, line - _LINES_BEFORE)
-        shown = tuple(one.rstrip()[:_LINE_MAX] for one in lines[first - 1 : line + _LINES_AFTER])
+        shown = tuple(text.rstrip()[:_LINE_MAX] for text in lines[first - 1 : line + _LINES_AFTER])
         return cls(first, line, shown) if 0 < line <= len(lines) else None
 
 

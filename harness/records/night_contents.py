@@ -67,8 +67,10 @@ class Contents(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         if file in self.files or file in self.written:
             return False
         path = PurePosixPath(file)
-        steps = [one for one in (path, *path.parents) if one.name not in ("", "..")]
-        return any(one.name not in self.folders.get(str(one.parent), [one.name]) for one in steps)
+        steps = [part for part in (path, *path.parents) if part.name not in ("", "..")]
+        return any(
+            step.name not in self.folders.get(str(step.parent), [step.name]) for step in steps
+        )
 
     @property
     def words(self) -> str:
@@ -76,7 +78,7 @@ class Contents(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         groups = {
             "files": [*self.files],
             "packages": [*self.releases.values()],
-            "executables and libraries": [PurePosixPath(one).name for one in self.installed],
+            "executables and libraries": [PurePosixPath(path).name for path in self.installed],
         }
         parts = [f"{kind} ({some_names(names)})" for kind, names in groups.items() if names]
         return "; ".join([*parts, *sorted(self.others), "the entry's options"])

@@ -88,8 +88,8 @@ def with_waits(
             return found
         if is_about_recovery(found) and not found.advice:
             found = found.replace(advice=longer_wait())
-        waits = [wait for one in _nearest(seen, at_ns, trace) for wait in waits_of(one, trace)]
-        waits = [one for one in waits if not one.dead or one.dead.quiet_since_ns <= at_ns]
+        waits = [wait for look in _nearest(seen, at_ns, trace) for wait in waits_of(look, trace)]
+        waits = [wait for wait in waits if not wait.dead or wait.dead.quiet_since_ns <= at_ns]
         if not waits:
             return found
         waits.sort(key=lambda wait: (not wait.is_stuck, wait.node != found.node))
@@ -104,21 +104,28 @@ def with_waits(
 
 def _nearest(seen: Sequence[SeenNode], at_ns: int, trace: Sequence[Event]) -> Iterator[SeenNode]:
     """Yield the nodes of the look nearest to a finding, unless they were restarted in between."""
-    look_ns = min((one.time_ns for one in seen), key=lambda one: abs(one - at_ns), default=at_ns)
+    look_ns = min(
+        (look.time_ns for look in seen), key=lambda time_ns: abs(time_ns - at_ns), default=at_ns
+    )
     since_ns, until_ns = sorted((look_ns, at_ns))
-    starts = (one for one in trace if isinstance(one, Started) and since_ns < one.at_ns < until_ns)
-    restarted = {one.node for one in starts}
-    return (one for one in seen if one.time_ns == look_ns and one.node not in restarted)
+    starts = (
+        event for event in trace if isinstance(event, Started) and since_ns < event.at_ns < until_ns
+    )
+    restarted = {start.node for start in starts}
+    return (look for look in seen if look.time_ns == look_ns and look.node not in restarted)
 
 
 def waits_of(seen: SeenNode, trace: Sequence[Event]) -> list[Wait]:
     """Return the most telling waits of a node. Threads that wait alike are one of them."""
     alike: dict[object, Wait] = {}
     for thread in seen.threads:
-        dead = [one for one in thread.awaited if _is_dead(one, seen)]
-        blocking = [one for one in dead if _holds_up(one, thread, seen)]
+        dead = [connection for connection in thread.awaited if _is_dead(connection, seen)]
+        blocking = [connection for connection in dead if _holds_up(connection, thread, seen)]
         # A server has a thread for each client that has vanished, and is none the worse for it.
-        told = next(iter(blocking or [one for one in dead if not one.is_incoming]), None)
+        told = next(
+            iter(blocking or [connection for connection in dead if not connection.is_incoming]),
+            None,
+        )
         wait = Wait(
             node=seen.node,
             time_ns=seen.time_ns,
@@ -148,15 +155,17 @@ def _is_dead(connection: Connection, seen: SeenNode) -> bool:
 def _holds_up(dead: Connection, thread: SeenThread, seen: SeenNode) -> bool:
     """Return whether the wait of `thread` on a dead connection keeps its node from working."""
     if dead.is_incoming:
-        return not any(one.may_accept for one in seen.threads)
+        return not any(other.may_accept for other in seen.threads)
     # Without an open request it may be a subscription, or an idle one that an event loop watches.
-    has_another = any(one.peer == dead.peer and not one.is_dead for one in seen.connections)
+    has_another = any(
+        connection.peer == dead.peer and not connection.is_dead for connection in seen.connections
+    )
     return dead.is_unanswered or not (has_another or thread.may_accept)
 
 
 def _power_loss_ns(dead: Connection, trace: Sequence[Event]) -> int | None:
-    ends = (one for one in trace if isinstance(one, Stopped) and one.node == dead.peer)
-    first = next((one for one in ends if one.at_ns >= dead.quiet_since_ns - _TICK_NS), None)
+    ends = (event for event in trace if isinstance(event, Stopped) and event.node == dead.peer)
+    first = next((stop for stop in ends if stop.at_ns >= dead.quiet_since_ns - _TICK_NS), None)
     return first.at_ns if first and first.cause == "power" else None
 
 
@@ -164,9 +173,9 @@ def telling(frames: Sequence[Frame]) -> list[Frame]:
     """Return the innermost call of each library, up to that of the user's code. Without such code
     they end with the outermost library, which the user has chosen. Standard libraries are left out.
     """
-    owned = [(_owner(one), one) for one in frames if _owner(one)]
+    owned = [(_owner(frame), frame) for frame in frames if _owner(frame)]
     # The top of a script may only start a library.
-    owners = [name for name, one in owned if (name, one.function) != (_USER, "<module>")]
+    owners = [name for name, frame in owned if (name, frame.function) != (_USER, "<module>")]
     last = _USER if _USER in owners or not owners else owners[-1]
     firsts: dict[str, Frame] = {}
     for name, frame in owned:
@@ -183,7 +192,7 @@ def _owner(frame: Frame) -> str:
 
 def _signed(found: Finding, frames: Sequence[Frame]) -> dict[str, str]:
     """Return what a signature gets of a stuck thread. Only Python has a stack in every world."""
-    calls = [one for one in telling(frames) if one.file.endswith(".py")]
+    calls = [frame for frame in telling(frames) if frame.file.endswith(".py")]
     place = calls[-1].function if calls else "a wait on a dead connection"
     if found.signed_message or found.message:
         return {"signed_place": place}

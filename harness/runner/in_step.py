@@ -63,7 +63,7 @@ class InStep:
             held = await self._held()
             await self._world.sleep(pause * (self._world.now_ns() - began_ns))
             # Some nodes learn only from the next write what is committed.
-            is_behind = any(_is_same(one, old) for one in held.values() for old in earlier)
+            is_behind = any(_is_same(state, old) for state in held.values() for old in earlier)
             if is_behind or not await self._is_at_rest(held):
                 return False
         await self._world.sleep(_LAST_PAUSE_NS)
@@ -93,8 +93,8 @@ def _differ(held: Held) -> bool:
     return bool(differences(held)["differing"])
 
 
-def _is_same(one: Any, other: Any) -> bool:
-    return not _differ({"one": one, "other": other})
+def _is_same(state: Any, other: Any) -> bool:
+    return not _differ({"one": state, "other": other})
 
 
 def _changed(before: Held, now: Held) -> set[str]:

@@ -122,8 +122,8 @@ def comparison(replies: Mapping[str, Reply]) -> dict[str, Any]:
     """Return the `differences`, and the errors of the nodes that were ``silent``. A node that
     answers None is left out.
     """
-    silent = {node: one.message for node, one in replies.items() if one.status != "ok"}
-    told = {node: one.value for node, one in replies.items() if node not in silent}
+    silent = {node: reply.message for node, reply in replies.items() if reply.status != "ok"}
+    told = {node: reply.value for node, reply in replies.items() if node not in silent}
     states = {node: state for node, state in told.items() if state is not None}
     return {**differences(states), "silent": silent, DIGEST: digest_of(states)}
 
@@ -213,7 +213,7 @@ async def compare_nodes(world: World, limit_ns: int, methods: Collection[str]) -
     `comparison`. If the client's `methods` have ``write``, a write comes first.
     """
     must_write = writes = "write" in methods
-    method = next((one for one in ("write", "txn") if one in methods), "")
+    method = next((name for name in ("write", "txn") if name in methods), "")
     end_ns = world.now_ns() + limit_ns
     found: dict[str, Any] = {}
     with connected(world, client_nodes(world)) as connections:

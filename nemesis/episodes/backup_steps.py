@@ -102,7 +102,7 @@ class BackupSteps:
         faults.release_reads()
 
     def _checkpoints(self, *, is_kept: bool) -> list[Callable[[], None]]:
-        return [one.checkpoint(is_kept=is_kept) for one in signals_of(self._world).memories]
+        return [memory.checkpoint(is_kept=is_kept) for memory in signals_of(self._world).memories]
 
     async def _has_applied_all(self, node: str) -> bool:
         """Return whether `node` has applied all that was acknowledged before this call.

@@ -49,7 +49,9 @@ def line_kind(line: str) -> str:
 def disk_steps(records: Iterable[LedgerRecord]) -> Counter[Step]:
     """Return how often a node has taken each step on its disk."""
     steps: Counter[Step] = Counter()
-    for (operation, path), count in Counter((one.operation, one.path) for one in records).items():
+    for (operation, path), count in Counter(
+        (record.operation, record.path) for record in records
+    ).items():
         if operation in _OPERATIONS:
             steps[operation, file_kind(path)] += count
     return steps
@@ -138,7 +140,7 @@ class LearnedSteps:
         rank = {
             step: (
                 self._tried[step],
-                sum(one[step] for one in self._seen.values()).bit_length(),
+                sum(counts[step] for counts in self._seen.values()).bit_length(),
                 draw.fraction(),
             )
             for step in steps

@@ -52,7 +52,7 @@ class Crashes:
                 self.learned.see(before, records, lines, now_ns - since_ns)
                 if before not in (START, REJOIN):
                     self.replaced += sum(
-                        one.operation in ("create", "rename", "unlink") for one in records
+                        record.operation in ("create", "rename", "unlink") for record in records
                     )
             self._places[node] = (phase, now_ns, world.disk_position(node), world.log_end(node))
 
@@ -81,7 +81,7 @@ class Crashes:
         for node, position in self._disk_positions.items():
             records = self._world.disk_records(node, position)
             most |= Counter({" ".join(step): count for step, count in disk_steps(records).items()})
-            paths |= {path for one in records for path in (one.path, one.source) if path}
+            paths |= {path for record in records for path in (record.path, record.source) if path}
         is_used = any(fnmatchcase(path, files) or is_of_kind(path, files) for path in paths)
         return {f"{operation} {files} {number}": dict(most)} if has_struck or is_used else {}
 

@@ -137,7 +137,9 @@ def cheapest_first(entries: Collection[Entry]) -> list[Entry]:
     Each further place of a fault waits longer than the one before, so that a program with many
     files still gets its other faults soon.
     """
-    with_files = {one.target.name for one in entries if isinstance(one.place, FilePlace)}
+    with_files = {
+        planned.target.name for planned in entries if isinstance(planned.place, FilePlace)
+    }
     turns: Counter[tuple[str, Fault[Any], bool, bool]] = Counter()
 
     def weight(entry: Entry) -> float:

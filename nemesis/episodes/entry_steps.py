@@ -304,4 +304,6 @@ def everyday_episodes(
         value = {ENTRY: entry.name, "steps": steps, "order": order, "end_ns": end_ns}
         return {"f": EPISODE, "value": value}
 
-    return nemesis([once(partial(draw, one)) for one in entries for _ in range(rounds(one))])
+    return nemesis(
+        [once(partial(draw, planned)) for planned in entries for _ in range(rounds(planned))]
+    )

@@ -81,7 +81,7 @@ class Faults:
             self.newest_leader = self.deposed = ""
             self.other_leaders.clear()
         service = service_of(order[0])
-        self.elsewhere = [one for one in self.world.nodes if service_of(one) != service]
+        self.elsewhere = [name for name in self.world.nodes if service_of(name) != service]
         await self.follow_members()
 
     async def follow_members(self) -> None:
@@ -91,7 +91,11 @@ class Faults:
 
     def serving(self) -> list[str]:
         """Return the members that no fault keeps from serving."""
-        return [one for one in self.members if one not in self.out and self.world.running(one)]
+        return [
+            member
+            for member in self.members
+            if member not in self.out and self.world.running(member)
+        ]
 
     def is_calm(self) -> bool:
         """Return whether all members may serve, with good disks."""
@@ -101,7 +105,9 @@ class Faults:
         """Return whether a member has ended that was not taken out: at an armed crash, or by
         itself.
         """
-        return any(one not in self.out and not self.world.running(one) for one in self.members)
+        return any(
+            member not in self.out and not self.world.running(member) for member in self.members
+        )
 
     def with_errors(self) -> list[str]:
         """Return those of the nodes whose disks were made to fail last that have got an error."""
@@ -135,7 +141,9 @@ class Faults:
         successor of its leader is a node that leads more than it did before.
         """
         gained = leaders - self.other_leaders
-        leader = next((one for one in (self.newest_leader, *self.members) if one in gained), "")
+        leader = next(
+            (member for member in (self.newest_leader, *self.members) if member in gained), ""
+        )
         if leader:
             self.other_leaders = leaders - Counter([leader])
         return leader
@@ -155,8 +163,8 @@ class Faults:
         count = len(self.members)
         if role in ("leader", "follower", "former-leader", "not-yet-leader", "minority"):
             leader = await self.leader()
-            rest = [one for one in serving if one != leader]
-            rest.sort(key=lambda one: one in self.other_leaders)
+            rest = [member for member in serving if member != leader]
+            rest.sort(key=lambda member: member in self.other_leaders)
             former = self._former_leader if leader else self.newest_leader
             # A service of one or two nodes has no minority, but the others must do without one.
             few = max((count - 1) // 2, 1 if self.elsewhere else 0)
@@ -164,7 +172,7 @@ class Faults:
                 "leader": [leader],
                 "follower": rest[:1],
                 "former-leader": [former],
-                "not-yet-leader": [one for one in rest if one not in self._have_led][:1],
+                "not-yet-leader": [member for member in rest if member not in self._have_led][:1],
                 "minority": [*filter(None, [leader]), *rest][:few],
             }[role]
         else:
@@ -176,7 +184,7 @@ class Faults:
                 "majority": [*self.out, *serving][: count // 2 + 1],
                 "all": self.members,
             }.get(role, [role])
-        return [one for one in found if one in self.world.nodes] or [*serving, *self.members][:1]
+        return [name for name in found if name in self.world.nodes] or [*serving, *self.members][:1]
 
     def note(self, nodes: Sequence[str], how: str = "") -> None:
         """Note that a fault hit `nodes`, and `how` they are out, if they are."""
@@ -208,7 +216,7 @@ class Faults:
         """Cut `nodes` off from all others, or make a partition of `shape` around the first."""
         self.note(nodes, "cut")
         rest = [
-            one for one in dict.fromkeys([*self.members, *self.world.nodes]) if one not in nodes
+            name for name in dict.fromkeys([*self.members, *self.world.nodes]) if name not in nodes
         ]
         order = first_service([*nodes, *rest])
         links = links_of(shape, order, self.world.nodes) if shape else None
@@ -226,7 +234,7 @@ class Faults:
         """Delay everything from and to `nodes`."""
         self.note(nodes)
         self._slow_links = True
-        rest = [one for one in (*self.members, *self.elsewhere) if one not in nodes]
+        rest = [name for name in (*self.members, *self.elsewhere) if name not in nodes]
         slow = LinkFault(delay_ns=int(delay_ms) * MS_NS)
         await self.world.degrade(between(nodes, rest), slow)
 
@@ -254,7 +262,9 @@ class Faults:
     async def fail_disk(self, nodes: Sequence[str], error: str, pattern: str) -> None:
         """Let the files of `nodes` that match `pattern` fail with `error`."""
         self.note(nodes)
-        self.errors_before = {one: cast("Programs", self.world).disk_errors(one) for one in nodes}
+        self.errors_before = {
+            name: cast("Programs", self.world).disk_errors(name) for name in nodes
+        }
         kind: Literal["full", "eio"] = "full" if error == FULL else "eio"
         for node in nodes:
             self.failing[node] = kind if self.failing.get(node) != "eio" else "eio"

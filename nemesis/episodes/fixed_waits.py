@@ -26,7 +26,11 @@ def at_recorded_times(
     faults: Sequence[FaultEntry], history: Sequence[Operation], end_s: float
 ) -> tuple[FaultEntry, ...]:
     """Return the `faults` of a run; its episodes keep their times in `history`, until `end_s`."""
-    events = [one for one in history if one.process == NEMESIS and one.f == EPISODE]
+    events = [
+        operation
+        for operation in history
+        if operation.process == NEMESIS and operation.f == EPISODE
+    ]
     recorded = deque(zip(events[::2], events[1::2], strict=False))
 
     def fixed(fault: FaultEntry) -> FaultEntry:

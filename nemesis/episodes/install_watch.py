@@ -60,7 +60,7 @@ class InstallWatch:
         """Note who is away. The step that follows may bring a node back."""
         for node in filter(self._may_see, self._faults.out):
             members = self._faults.members if self._has_ledgers else ()
-            now = {one: self._world.disk_position(one) for one in members}
+            now = {member: self._world.disk_position(member) for member in members}
             absence = _Absence(now, now, self._world.log_end(node))
             self._absences.setdefault(node, absence).back = now
 
@@ -101,7 +101,7 @@ class InstallWatch:
         """Record the installs since the last calm."""
         for node, absence in self._absences.items():
             own = self._records(node, absence.left)
-            peers = [self._peer(one, absence) for one in absence.left if one != node]
+            peers = [self._peer(peer, absence) for peer in absence.left if peer != node]
             if self._is_hinted(node) if self._hint else installs.has_skipped_the_log(own, peers):
                 snapshot = installs.largest_new_file(own, installs.log_of(peers))
                 install = {"node": node, "bytes": snapshot.bytes if snapshot else 0}
@@ -120,7 +120,7 @@ class InstallWatch:
 
     def _peer(self, node: str, absence: _Absence) -> installs.Peer:
         records, back = self._records(node, absence.left), absence.back.get(node, 0)
-        meanwhile = [one for one in records if one.sequence <= back]
+        meanwhile = [record for record in records if record.sequence <= back]
         return installs.Peer(meanwhile, records[len(meanwhile) :])
 
 

@@ -40,7 +40,7 @@ class NewFile(NamedTuple):
 
 def log_of(peers: Iterable[Peer]) -> str | None:
     """Return the kind of file that is the log; None if the peers show none."""
-    synced = Counter(one.path for peer in peers for one in peer.meanwhile if _is_sync(one))
+    synced = Counter(record.path for peer in peers for record in peer.meanwhile if _is_sync(record))
     kinds: Counter[str] = Counter()
     for path, count in synced.items():
         kinds[kind_of_path(path)] += count
@@ -50,12 +50,12 @@ def log_of(peers: Iterable[Peer]) -> str | None:
 def largest_new_file(records: Records, log: str | None) -> NewFile | None:
     """Return the largest file that `records` create and write, other than a `log`."""
     created: dict[str, int] = {}
-    for index, one in enumerate(records):
-        if one.operation == "create" and kind_of_path(one.path) != log:
-            created.setdefault(one.path, index)
+    for index, record in enumerate(records):
+        if record.operation == "create" and kind_of_path(record.path) != log:
+            created.setdefault(record.path, index)
     writes = _writes_by_path(records)
     files = [NewFile(_covered(writes[path]), index) for path, index in created.items()]
-    return max((one for one in files if one.bytes), key=lambda one: one.bytes, default=None)
+    return max((file for file in files if file.bytes), key=lambda file: file.bytes, default=None)
 
 
 def has_skipped_the_log(own: Records, peers: Sequence[Peer]) -> bool:
@@ -84,24 +84,24 @@ def _is_sync(record: LedgerRecord) -> bool:
 
 def _writes_by_path(records: Records) -> defaultdict[str, list[LedgerRecord]]:
     writes = defaultdict(list)
-    for one in records:
-        if one.operation == "write":
-            writes[one.path].append(one)
+    for record in records:
+        if record.operation == "write":
+            writes[record.path].append(record)
     return writes
 
 
 def _logged_bytes(records: Records, log: str) -> int:
     by_file = defaultdict(list)
     for path, writes in _writes_by_path(records).items():
-        for one in writes if kind_of_path(path) == log else ():
-            by_file[one.file].append(one)
+        for write in writes if kind_of_path(path) == log else ():
+            by_file[write.file].append(write)
     return sum(map(_covered, by_file.values()))
 
 
 def _covered(writes: Records) -> int:
     """Return how many bytes of one file were written. A page that is written again counts once."""
     total = end = 0
-    for offset, length in sorted((one.offset, one.length) for one in writes):
+    for offset, length in sorted((write.offset, write.length) for write in writes):
         total += max(0, offset + length - max(offset, end))
         end = max(end, offset + length)
     return total

@@ -62,7 +62,7 @@ def _has_peers(target: Target) -> bool:
 
 def _created_in_install(places: Sequence[FilePlace]) -> list[FilePlace]:
     """Nothing tells which of the files that a returning follower writes is the snapshot."""
-    return [one for one in places if is_in_install(one) and one.operation == "create"]
+    return [site for site in places if is_in_install(site) and site.operation == "create"]
 
 
 def _one_for_each_file(places: Sequence[FilePlace], operation: str) -> list[FilePlace]:
@@ -461,7 +461,9 @@ def fault_of(entry: str) -> ListedFault | None:
     """Return the fault of the entry with this name. A user's scenario may have any name."""
     name, place = fault_and_place(target_and_fault(entry)[1])
     wanted = (name, isinstance(place, FilePlace), isinstance(place, ChildPlace))
-    found = (one for one in FAULTS if (one.name, bool(one.at_files), one.at_children) == wanted)
+    found = (
+        fault for fault in FAULTS if (fault.name, bool(fault.at_files), fault.at_children) == wanted
+    )
     return next(found, None)
 
 

@@ -78,16 +78,16 @@ def _seen(message: Message, place: float) -> _Seen:
 def _divide(part: _Part) -> Iterator[_Part]:
     left, unwanted = part.members, part.unwanted
     for word in _dividing_words(part) if len(part.wanted) < DIVISIONS_MAX else []:
-        if members := [one for one in left if word in one.words]:
+        if members := [member for member in left if word in member.words]:
             yield from _divide(_Part(members, (*part.wanted, word), unwanted))
-            left = [one for one in left if word not in one.words]
+            left = [member for member in left if word not in member.words]
             unwanted += (word,)
     if left:
         yield _Part(left, part.wanted, unwanted)
 
 
 def _shared(members: Sequence[_Seen]) -> list[_Word]:
-    return [word for word in members[0].telling if all(word in one.words for one in members)]
+    return [word for word in members[0].telling if all(word in member.words for member in members)]
 
 
 def _dividing_words(part: _Part) -> list[_Word]:
@@ -97,16 +97,16 @@ def _dividing_words(part: _Part) -> list[_Word]:
     limit = VARIANTS_MAX if part.wanted else TYPES_MAX
     for _ in range(DATA_WORDS_MAX):
         places: dict[_Word, list[float]] = {}
-        for one in part.members:
-            if first := next((word for word in one.telling if word not in passed), None):
-                places.setdefault(first, []).append(one.place)
+        for member in part.members:
+            if first := next((word for word in member.telling if word not in passed), None):
+                places.setdefault(first, []).append(member.place)
         if is_at_verb:  # there may be any number of verbs, and some come only in bursts
             data = _data_among(places, len(places), 0 if _most_last(places) else LASTING_SHARE)
         else:
             data = _data_among(places, limit, LASTING_SHARE)
         if not data:
             # A batch has the verbs of single messages in it, so it must be taken out before them.
-            anywhere = Counter(word for one in part.members for word in one.words)
+            anywhere = Counter(word for member in part.members for word in member.words)
             return sorted(places, key=lambda word: (anywhere[word] > len(places[word]), word))
         passed |= data
     return sorted(places.keys() - passed)
@@ -130,7 +130,7 @@ def _data_among(places: dict[_Word, list[float]], limit: int, lasting: float) ->
 
 
 def _group(part: _Part, sample: Sequence[_Seen]) -> Group:
-    messages = [one.message for one in part.members]
+    messages = [member.message for member in part.members]
     # A single message does not show which of its words are data.
     is_rare = not part.wanted and part.members[-1].place - part.members[0].place < LASTING_SHARE
     shared = [] if is_rare else _shared(part.members)
@@ -138,8 +138,12 @@ def _group(part: _Part, sample: Sequence[_Seen]) -> Group:
     beginning = tuple(word.text for word in shared[:BEGINNING_WORDS] if not word.is_in_request)
     while any(message.words[: len(beginning)] != beginning for message in messages):
         beginning = beginning[:-1]
-    alike = [one for one in sample if one.message.words[: len(beginning)] == beginning]
-    unwanted = _needed(part.unwanted, [one for one in alike if one.words.issuperset(wanted)])
+    alike = [
+        candidate for candidate in sample if candidate.message.words[: len(beginning)] == beginning
+    ]
+    unwanted = _needed(
+        part.unwanted, [candidate for candidate in alike if candidate.words.issuperset(wanted)]
+    )
     implied = [word for word in _shared(alike) if word.text in beginning]
     conditions = [word for word in wanted if word not in implied]
     conditions += [word._replace(text=WITHOUT + word.text) for word in unwanted]
@@ -156,7 +160,9 @@ def _group(part: _Part, sample: Sequence[_Seen]) -> Group:
 
 def _needed(unwanted: Sequence[_Word], alike: Sequence[_Seen]) -> list[_Word]:
     """Return those of the `unwanted` words without which one of `alike` would match wrongly."""
-    firsts = {next((word for word in unwanted if word in one.words), None) for one in alike}
+    firsts = {
+        next((word for word in unwanted if word in candidate.words), None) for candidate in alike
+    }
     return [word for word in unwanted if word in firsts]
 
 

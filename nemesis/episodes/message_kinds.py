@@ -56,7 +56,8 @@ class Kind(NamedTuple):
 def is_enough(sample: Sequence[Message], least: int = SAMPLE_MIN) -> bool:
     """Return whether most kinds have come again. One that was seen once would pass for data."""
     different = {
-        (one.receiver, one.is_answer, one.request[:NAME_WORDS] or one.words) for one in sample
+        (message.receiver, message.is_answer, message.request[:NAME_WORDS] or message.words)
+        for message in sample
     }
     return len(sample) >= min(SAMPLE_ENOUGH, max(least, SIGHTINGS * len(different)))
 
@@ -103,7 +104,9 @@ def _kind_of(group: Group) -> Kind:
     point = group.point
     words = tuple(dict.fromkeys([*group.shared[:NAME_WORDS], *group.telling]))
     if calls_statement(point):  # its answers end with what it has done
-        verbs = Counter(word for one in group.messages for word in one.answer if word.isupper())
+        verbs = Counter(
+            word for message in group.messages for word in message.answer if word.isupper()
+        )
         words = (*(verb for verb, _ in verbs.most_common(1)), "statement")
     name = f"{'to' if point.after else 'answers'} {point.receiver}: {' '.join(words) or 'other'}"
     return Kind(name, point, len(group.messages), words, _purpose_of(group, words))

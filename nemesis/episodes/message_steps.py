@@ -78,7 +78,7 @@ class MessageSteps:
                 sample += await world.sample_messages(nodes, time_ns)
                 if len(sample) >= SAMPLE_MIN and not self._faults.elsewhere:
                     break  # only a service among others gets a crash for every kind
-                if may_prolong and all(one.is_answer for one in sample):
+                if may_prolong and all(message.is_answer for message in sample):
                     may_prolong, time_ns = False, LONG_SAMPLE_NS
                 elif is_enough(sample, least):
                     break

@@ -156,7 +156,7 @@ class PlaceWatch:
         if self._is_on and "process-kills" in self._faults.world.capabilities:
             for node in self._faults.serving():
                 numbers = [child.number for child in self._world.children(node)]
-                places = [ChildPlace(one, BUSY) for one in numbers if one <= CHILDREN_MAX]
+                places = [ChildPlace(number, BUSY) for number in numbers if number <= CHILDREN_MAX]
                 self._seen[self._target(node)].update(places)
 
     def _target(self, node: str) -> str:

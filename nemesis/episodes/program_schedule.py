@@ -297,7 +297,7 @@ class ProgramAuthor(Author):
     def all_maintenance(self) -> Steps:
         """Each maintenance operation is completed once, and then a crash comes in each."""
         names = self.in_any_order(*self.scope.maintenance)
-        steps = [step for one in names for step in (f"maintain all {one}", "await-maintenance")]
+        steps = [step for name in names for step in (f"maintain all {name}", "await-maintenance")]
         for name in (names * TURNS)[:TURNS]:
             role = self.pick("leader", "follower", "follower", "all")
             steps += ["await-writes 20", *self.crash_in(name, role), "await-calm"]

@@ -37,7 +37,9 @@ def kinds_of_random_names(created: Mapping[str, int], least: int) -> dict[str, s
     kinds: dict[str, str] = {}
     for (before, after), words in alike.items():
         if len(words) >= least:
-            columns = takewhile(lambda one: len({*one}) == 1, zip(*words.values(), strict=False))
+            columns = takewhile(
+                lambda column: len({*column}) == 1, zip(*words.values(), strict=False)
+            )
             shared = "".join(column[0] for column in columns).rstrip("*")
             kinds |= dict.fromkeys(words, f"{before}{shared}{LETTERS}{after}")
     return kinds

@@ -139,7 +139,7 @@ class Refusals:
         signals = signals_of(world)
 
         def awaited() -> frozenset[str]:
-            due = frozenset(one for one in self._calls_worked if not self._calls_since.get(one))
+            due = frozenset(call for call in self._calls_worked if not self._calls_since.get(call))
             signals.awaited_kinds = frozenset() if signals.has_failed else due
             return signals.awaited_kinds
 
@@ -177,7 +177,7 @@ class Refusals:
 
     def all_operations_work(self) -> bool:
         """Return whether each operation that once succeeded has done so again."""
-        return all(one.kind != "operation" for one in self._ever_granted - self._granted)
+        return all(refused.kind != "operation" for refused in self._ever_granted - self._granted)
 
     def lasting(self, nodes: Collection[str], tried_since_ns: int) -> dict[Refused, str]:
         """Return what once worked and now only fails, with its last error. Only these `nodes`
@@ -192,5 +192,7 @@ class Refusals:
             and (refused.kind != "node" or refused.name in nodes)
         }
         if Refused("writes") in found:  # one cause, and not one more for each workload
-            return {one: error for one, error in found.items() if one.kind != "operation"}
+            return {
+                refused: error for refused, error in found.items() if refused.kind != "operation"
+            }
         return found

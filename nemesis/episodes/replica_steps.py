@@ -56,7 +56,7 @@ class ReplicaSteps:
         if self._stores:
             await self._faults.hold_writes()
         for store in [*self._stores]:
-            nodes = [one for one in store if one not in self._faults.out]
+            nodes = [member for member in store if member not in self._faults.out]
             with connected(self._world, [*filter(self._world.running, nodes)]) as connections:
                 found = await self._polled(connections) if len(connections) > 1 else None
             if found is not None:

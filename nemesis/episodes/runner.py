@@ -194,7 +194,9 @@ class _Runner:
         done = self._course.done
         self._is_exact = "targets" in value  # each fault of a scenario has them, no drawn episode
         if self._serve_everywhere is None:
-            self._serve_everywhere = all(one in self._clients.served_at for one in faults.members)
+            self._serve_everywhere = all(
+                member in self._clients.served_at for member in faults.members
+            )
             self._crashes.enter(faults.members)
         if ENTRY in value and isinstance(self._world, Programs):
             await self.places.begin()
@@ -316,7 +318,7 @@ class _Runner:
             leader = await faults.leader()
             if leader in ("", node) or node not in faults.serving():
                 break
-            only_node = star([node, *(one for one in faults.members if one != node)])
+            only_node = star([node, *(member for member in faults.members if member != node)])
             if len(faults.members) == 3:  # in a larger cluster the leader has no majority then
                 await faults.set_links(only_node)
                 await self._await_writes(1)
@@ -390,7 +392,7 @@ class _Runner:
         def recovered() -> bool:
             if not since_ns and self._clients.served_at.keys() & nodes:
                 since_ns.append(self._world.now_ns())
-            return any(self._world.now_ns() > one + REACTION_NS for one in since_ns)
+            return any(self._world.now_ns() > began_ns + REACTION_NS for began_ns in since_ns)
 
         return recovered
 

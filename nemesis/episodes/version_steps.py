@@ -41,7 +41,9 @@ class VersionSteps:
 
     async def _roll(self, nodes: Sequence[str], step: int, counted: str) -> None:
         world = cast("Versions", self._faults.world)
-        wanted = {one: next_version(world.versions, world.version_of(one), step) for one in nodes}
+        wanted = {
+            node: next_version(world.versions, world.version_of(node), step) for node in nodes
+        }
         changing = [node for node in nodes if wanted[node] != world.version_of(node)]
         if not changing:
             self._course.step.cannot_work("there is no further version for its nodes")
@@ -68,6 +70,10 @@ class VersionSteps:
         world = cast("Any", self._faults.world)
         began_ns = world.now_ns()
         await self._faults.stop([node])
-        ends = [one for one in world.trace() if isinstance(one, Stopped) and one.at_ns >= began_ns]
-        was_killed = any((one.node, one.cause) == (node, "kill") for one in ends)
+        ends = [
+            event
+            for event in world.trace()
+            if isinstance(event, Stopped) and event.at_ns >= began_ns
+        ]
+        was_killed = any((stop.node, stop.cause) == (node, "kill") for stop in ends)
         return not was_killed or world.system.upgrades_after_crash

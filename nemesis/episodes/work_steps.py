@@ -77,7 +77,7 @@ class WorkSteps:
             is_thin = self._awaited() == 1
             await (outage(world, polling, BACKLOG) if is_thin else polling)
             # The load of a shrunk run may have no reads left.
-            return self._is_done() or not any(one.answers for one in signals.backlogs)
+            return self._is_done() or not any(backlog.answers for backlog in signals.backlogs)
 
     async def _while_it_progresses(self, end_ns: int) -> None:
         while not self._is_done() and self._world.now_ns() < end_ns:
@@ -93,13 +93,15 @@ class WorkSteps:
         return await wait_until(self._world, has_changed, self._settings.standstill_ns)
 
     def _awaited(self) -> int:
-        return sum(len(one.awaited) for one in self._signals.backlogs)
+        return sum(len(backlog.awaited) for backlog in self._signals.backlogs)
 
     def _changes(self) -> int:
-        return sum(one.changes for one in self._signals.backlogs)
+        return sum(backlog.changes for backlog in self._signals.backlogs)
 
     def _is_done(self) -> bool:
-        return self._signals.has_failed or all(one.is_done() for one in self._signals.backlogs)
+        return self._signals.has_failed or all(
+            backlog.is_done() for backlog in self._signals.backlogs
+        )
 
     def _only_read(self) -> None:
         for backlog in self._signals.backlogs:

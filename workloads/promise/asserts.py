@@ -30,7 +30,7 @@ def is_last_of_rule(error: AssertionError) -> bool:
     """
     _caller, (frame, line), *helpers = traceback.walk_tb(error.__traceback__)
     around = _around(_tree(_source(frame)), line)
-    starts = [at for at, one in enumerate(around) if isinstance(one, ast.FunctionDef)]
+    starts = [at for at, statement in enumerate(around) if isinstance(statement, ast.FunctionDef)]
     if helpers or not starts:
         return False
     return all(
@@ -65,7 +65,11 @@ def _tree(source: str) -> ast.Module:
 
 def _around(tree: ast.Module, line: int) -> list[ast.stmt]:
     """Return the statements that contain `line`, the innermost last."""
-    return [one for one in _statements(tree) if one.lineno <= line <= (one.end_lineno or 0)]
+    return [
+        statement
+        for statement in _statements(tree)
+        if statement.lineno <= line <= (statement.end_lineno or 0)
+    ]
 
 
 @lru_cache(maxsize=256)
@@ -76,14 +80,19 @@ def _statement(source: str, line: int) -> str:
     if not around:
         return ""
     own = around[-1]
-    function = next((one for one in reversed(around) if isinstance(one, ast.FunctionDef)), tree)
-    number = [one for one in _statements(function) if _text(one) == _text(own)].index(own) + 1
+    function = next(
+        (statement for statement in reversed(around) if isinstance(statement, ast.FunctionDef)),
+        tree,
+    )
+    number = [
+        statement for statement in _statements(function) if _text(statement) == _text(own)
+    ].index(own) + 1
     return _text(own) if number == 1 else f"{_text(own)} [{number}]"
 
 
 def _statements(tree: ast.AST) -> list[ast.stmt]:
-    found = (one for one in ast.walk(tree) if isinstance(one, ast.stmt))
-    return sorted(found, key=lambda one: one.lineno)
+    found = (node for node in ast.walk(tree) if isinstance(node, ast.stmt))
+    return sorted(found, key=lambda statement: statement.lineno)
 
 
 def _text(statement: ast.stmt) -> str:

@@ -110,15 +110,19 @@ class PromiseBacklog:
         writes = sorted(
             (
                 (time_ns, call)
-                for one in self._definition.writes
+                for action in self._definition.writes
                 for time_ns, call in zip(
-                    self._acknowledged_ns[one.name], self._log.acknowledged[one.name], strict=True
+                    self._acknowledged_ns[action.name],
+                    self._log.acknowledged[action.name],
+                    strict=True,
                 )
             ),
             key=lambda write: write[0],
         )
         if not self._unmet(read, 0):
-            first = bisect_left(writes, True, key=lambda one: bool(self._unmet(read, one[0] + 1)))
+            first = bisect_left(
+                writes, True, key=lambda write: bool(self._unmet(read, write[0] + 1))
+            )
             return writes[first][0] if first < len(writes) else None
         # The rule is about the arguments of the read, as in "this order is shipped".
         about = (

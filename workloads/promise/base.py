@@ -62,7 +62,7 @@ class Promise:
     def workload(cls) -> Workload:
         """Return the promise as a workload for systems. Raises UserMistake if it is incomplete."""
         definition = define(cls)
-        if not any(one.weight for one in definition.actions.values()):
+        if not any(action.weight for action in definition.actions.values()):
             raise UserMistake(f"{cls.__name__} has no load; add a line like `put = operation()`")
         if not definition.rules and cls.model is None:
             raise UserMistake(

@@ -30,10 +30,10 @@ class Call(Generic[Args_co]):
     ok: bool = False
 
 
-def call_of(one: Paired) -> Call[Any]:
+def call_of(operation: Paired) -> Call[Any]:
     """Return an operation of the history as a call."""
-    result = restored(one.result[RESULT]) if one.ok else None
-    return Call(one.f, tuple(one.argument[ARGS]), result, one.ok)
+    result = restored(operation.result[RESULT]) if operation.ok else None
+    return Call(operation.f, tuple(operation.argument[ARGS]), result, operation.ok)
 
 
 def copied(value: Any) -> Any:
@@ -64,18 +64,18 @@ class CallLog:
         """Where in the history each of `possible` began."""
         self.returned: defaultdict[str, list[int]] = defaultdict(list)
         """Where each of `acknowledged` ended."""
-        possible = [one for one in operations if one.possible]
-        calls = {one.called: call_of(one) for one in possible}
+        possible = [operation for operation in operations if operation.possible]
+        calls = {operation.called: call_of(operation) for operation in possible}
         self._mutable = {call.name for call in calls.values() if _is_mutable(call)}
         self.asked: set[str] = set()
         """The names of the calls that rules have asked for."""
-        for one in possible:
-            self.possible[one.f].append(calls[one.called])
-            self.called[one.f].append(one.called)
-        for one in sorted(possible, key=attrgetter("returned")):
-            if one.ok:
-                self.acknowledged[one.f].append(calls[one.called])
-                self.returned[one.f].append(one.returned)
+        for operation in possible:
+            self.possible[operation.f].append(calls[operation.called])
+            self.called[operation.f].append(operation.called)
+        for operation in sorted(possible, key=attrgetter("returned")):
+            if operation.ok:
+                self.acknowledged[operation.f].append(calls[operation.called])
+                self.returned[operation.f].append(operation.returned)
 
     def add(self, call: Call[Any]) -> None:
         """Add a call of a run that goes on. It lies before any moment that will be asked for."""
@@ -92,7 +92,7 @@ class CallLog:
         self.asked.add(name)
         if name not in self._mutable:
             return calls
-        return [Call(name, copied(one.args), copied(one.result), one.ok) for one in calls]
+        return [Call(name, copied(call.args), copied(call.result), call.ok) for call in calls]
 
 
 class Moment(NamedTuple):

@@ -59,7 +59,7 @@ class PromiseChecker:
 
     def _tick_of_rule(self, rule: Rule) -> Tick:
         tick = self._tick(rule.name, _words(rule), "call" if rule.action else "operation")
-        evidence, writes = tick.evidence, [one.name for one in self.definition.writes]
+        evidence, writes = tick.evidence, [action.name for action in self.definition.writes]
         if rule.action:
             evidence += f" of {rule.action.name}"
             # A few reads may have checked hundreds of writes.
@@ -99,8 +99,13 @@ class PromiseChecker:
 
 def definition_in(checkers: Iterable[Checker]) -> Definition | None:
     """Return the promise that one of a workload's `checkers` judges."""
-    plain = (one.checker if isinstance(one, WithCircumstances) else one for one in checkers)
-    return next((one.definition for one in plain if isinstance(one, PromiseChecker)), None)
+    plain = (
+        checker.checker if isinstance(checker, WithCircumstances) else checker
+        for checker in checkers
+    )
+    return next(
+        (checker.definition for checker in plain if isinstance(checker, PromiseChecker)), None
+    )
 
 
 def _words(rule: Rule) -> str:
@@ -122,13 +127,13 @@ class _Judge:
         self._definition = definition
         self._run = run
         self._operations = [
-            one
-            for one in paired(run.history)
-            if one.f in definition.actions and is_call(one.argument)
+            operation
+            for operation in paired(run.history)
+            if operation.f in definition.actions and is_call(operation.argument)
         ]
         self._log = CallLog(self._operations)
         end = end_of_faults(run.history)
-        self._final = [one for one in self._operations if one.called > end]
+        self._final = [operation for operation in self._operations if operation.called > end]
         self._evaluated: dict[Rule, Paired | None] = {}
         """With the last answer that each has judged."""
         self._undecided: list[str] = []
@@ -139,7 +144,7 @@ class _Judge:
 
     def acknowledged(self) -> dict[str, int]:
         """Return the fact with the number of writes that have succeeded."""
-        count = sum(len(self._log.acknowledged[one.name]) for one in self._definition.writes)
+        count = sum(len(self._log.acknowledged[action.name]) for action in self._definition.writes)
         return {f"{self._definition.name}_writes_acknowledged": count}
 
     def always(self, rule: Rule) -> None:
@@ -148,7 +153,7 @@ class _Judge:
             if rule.action is not None:
                 self._each_answer(rule, rule.action.name)
             elif not self._run.is_cut_off:
-                self._count(rule, None, sum(one.ok for one in self._operations))
+                self._count(rule, None, sum(operation.ok for operation in self._operations))
                 if breach := breach_of(self._definition, rule, Moment(self._log), None):
                     self._report(rule, breach)
         except PromiseMistake as mistake:
@@ -156,15 +161,21 @@ class _Judge:
 
     def _each_answer(self, rule: Rule, name: str) -> None:
         # A call that is still pending may yet get a result which the rule needs.
-        pending = (one.called for one in self._operations if one.index == one.called)
+        pending = (
+            operation.called
+            for operation in self._operations
+            if operation.index == operation.called
+        )
         known_until = next(pending, NEVER) if self._run.is_cut_off else NEVER
         reported: set[str] = set()
-        for one in self._operations:
-            if one.f == name and one.ok and one.returned < known_until:
-                self._count(rule, one)
-                if breach := breach_of(self._definition, rule, self._moment(one), call_of(one)):
+        for operation in self._operations:
+            if operation.f == name and operation.ok and operation.returned < known_until:
+                self._count(rule, operation)
+                if breach := breach_of(
+                    self._definition, rule, self._moment(operation), call_of(operation)
+                ):
                     if (statement := name_of_assert(breach.error)) not in reported:
-                        self._report(rule, breach, one)
+                        self._report(rule, breach, operation)
                     if not statement:
                         return
                     reported.add(statement)
@@ -175,25 +186,34 @@ class _Judge:
         left: dict[Any, tuple[Paired, Unmet]] = {}
         relapses = Relapses(patience_ns)
         broken_again: list[tuple[Rule, Breach, Paired]] = []
-        answers = sorted((one for one in self._final if one.ok), key=attrgetter("returned"))
-        for one in answers:
-            if not is_read(one.argument):
+        answers = sorted(
+            (operation for operation in self._final if operation.ok), key=attrgetter("returned")
+        )
+        for answer in answers:
+            if not is_read(answer.argument):
                 polling.restart()
                 relapses.restart()
             try:
-                unmet = polling.unmet(one.process, call_of(one), self._moment(one), one.returned_ns)
+                unmet = polling.unmet(
+                    answer.process, call_of(answer), self._moment(answer), answer.returned_ns
+                )
             except PromiseMistake as mistake:
                 self.obstacles.append(str(mistake))
                 return
-            node = self._run.history[one.returned].node
-            repeated = relapses.see(node, call_of(one), unmet, one.returned_ns)
-            broken_again += [(each.rule, Breach(each.words, each.error), one) for each in repeated]
-            for rule in self._definition.rules_of(one.f, eventual=True):
-                self._count(rule, one)
-                left.pop((rule, one.process, frozen(one.argument)), None)
-            left |= {(each.rule, one.process, frozen(one.argument)): (one, each) for each in unmet}
-        for one, each in left.values():
-            self._conclude(one, each)
+            node = self._run.history[answer.returned].node
+            repeated = relapses.see(node, call_of(answer), unmet, answer.returned_ns)
+            broken_again += [
+                (each.rule, Breach(each.words, each.error), answer) for each in repeated
+            ]
+            for rule in self._definition.rules_of(answer.f, eventual=True):
+                self._count(rule, answer)
+                left.pop((rule, answer.process, frozen(answer.argument)), None)
+            left |= {
+                (each.rule, answer.process, frozen(answer.argument)): (answer, each)
+                for each in unmet
+            }
+        for answer, each in left.values():
+            self._conclude(answer, each)
         broken_again += vanished_work(self._definition, self._log, answers, self._run.history)
         if broken_again and all_can_serve(self._run):
             self._report_relapses(broken_again)
@@ -243,14 +263,16 @@ class _Judge:
 
         work = WORK_MAX // (_SHARE_WHILE_RUNNING if self._run.is_cut_off else 1)
         outcomes = check_model(self._definition, self._operations, work)
-        self.counts[_MODEL] = sum(one.ok for one in self._operations)
-        for one in outcomes:
-            if one.valid is False:
-                fields = shown(*one.operations)
-                self.evidence.append(finding(self._definition.name, _MODEL, one.words, **fields))
-            elif one.valid is not True:
-                may_settle = self._run.is_cut_off and not one.is_mistake
-                (self._undecided if may_settle else self.obstacles).append(one.words)
+        self.counts[_MODEL] = sum(operation.ok for operation in self._operations)
+        for outcome in outcomes:
+            if outcome.valid is False:
+                fields = shown(*outcome.operations)
+                self.evidence.append(
+                    finding(self._definition.name, _MODEL, outcome.words, **fields)
+                )
+            elif outcome.valid is not True:
+                may_settle = self._run.is_cut_off and not outcome.is_mistake
+                (self._undecided if may_settle else self.obstacles).append(outcome.words)
 
     def gaps(self) -> Iterator[str]:
         """Yield what the run has not tested. A kind that never ran is left to its account."""
@@ -262,13 +284,19 @@ class _Judge:
             has_run = bool(self._log.acknowledged[name]) or not self._final
             if name and has_run and rule not in self._evaluated:
                 yield f"the rule {rule.name} was never evaluated: no final {name} succeeded"
-        answered = {(one.f, frozen(one.argument)) for one in self._final if one.ok}
-        for one in self._final:
-            if is_read(one.argument) and (one.f, frozen(one.argument)) not in answered:
-                yield f"{call_words(one.f, one.argument)} got no answer after the faults"
+        answered = {
+            (operation.f, frozen(operation.argument)) for operation in self._final if operation.ok
+        }
+        for operation in self._final:
+            if (
+                is_read(operation.argument)
+                and (operation.f, frozen(operation.argument)) not in answered
+            ):
+                call = call_words(operation.f, operation.argument)
+                yield f"{call} got no answer after the faults"
 
-    def _moment(self, one: Paired) -> Moment:
-        return Moment(self._log, one.called, one.returned)
+    def _moment(self, operation: Paired) -> Moment:
+        return Moment(self._log, operation.called, operation.returned)
 
     def _count(self, rule: Rule, answer: Paired | None, count: int = 1) -> None:
         self.counts[rule.name] += count
@@ -287,7 +315,11 @@ class _Judge:
                     "a rule of its own, outside loops and helper functions"
                 )
         if not self._run.is_cut_off:  # that check only decides whether the run goes on
-            writes = [call_of(one) for one in self._operations if not is_read(one.argument)]
+            writes = [
+                call_of(operation)
+                for operation in self._operations
+                if not is_read(operation.argument)
+            ]
             fields[FOLLOWED] = followed = offending_values(breach.error, writes)
             if followed and not str(breach.error) and str(followed[0]) not in what:
                 what = _with_rule(f"{breach.words}; it fails for {followed[0]!r}", rule)

@@ -26,17 +26,17 @@ class Definition:
     @property
     def reads(self) -> list[Action[Any]]:
         """The operations that change nothing."""
-        return [one for one in self.actions.values() if one.reads]
+        return [action for action in self.actions.values() if action.reads]
 
     @property
     def writes(self) -> list[Action[Any]]:
         """All other operations."""
-        return [one for one in self.actions.values() if not one.reads]
+        return [action for action in self.actions.values() if not action.reads]
 
     def rules_of(self, name: str, *, eventual: bool) -> list[Rule]:
         """Return the rules of one kind about the answers of an operation."""
-        about = [one for one in self.rules if one.action and one.action.name == name]
-        return [one for one in about if one.is_eventual == eventual]
+        about = [rule for rule in self.rules if rule.action and rule.action.name == name]
+        return [rule for rule in about if rule.is_eventual == eventual]
 
     def at(self, moment: Moment) -> Any:
         """Return the ``self`` of a rule. Each is new, since an answer may be judged repeatedly."""
@@ -47,8 +47,10 @@ class Definition:
 
 def define(kind: Any) -> Definition:
     """Return the definition of a subclass of `Promise`. Raises TypeError for a mistake in it."""
-    members = {name: one for base in reversed(kind.__mro__) for name, one in vars(base).items()}
-    actions = {name: one for name, one in members.items() if isinstance(one, Action)}
+    members = {
+        name: member for base in reversed(kind.__mro__) for name, member in vars(base).items()
+    }
+    actions = {name: member for name, member in members.items() if isinstance(member, Action)}
     methods = filter(callable, members.values())
     rules = tuple(rule for method in methods for rule in getattr(method, RULES, ()))
     for name, member in members.items():
@@ -62,8 +64,8 @@ def define(kind: Any) -> Definition:
         if name != action.name:
             raise TypeError(f"{name} and {action.name} each need a declaration of their own")
     sources = [source for action in actions.values() for source in action.sources]
-    used = [one.action for one in (*rules, *sources) if isinstance(one, Rule | Earlier)]
-    if any(one is not None and one.name not in actions for one in used):
+    used = [part.action for part in (*rules, *sources) if isinstance(part, Rule | Earlier)]
+    if any(action is not None and action.name not in actions for action in used):
         raise TypeError("a rule or an argument names an operation that this class does not have")
     if kind.model is not None:
         _check_model(kind.model, actions)

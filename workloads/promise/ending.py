@@ -127,14 +127,16 @@ class Ending:
         if self._relapses.see(read.node, call, unmet, read.time_ns):
             self._has_relapsed_again = True
         is_over = self._limits.timeouts.is_hopeless or any(
-            one.wait is not Wait.GOES_ON for one in unmet
+            pending.wait is not Wait.GOES_ON for pending in unmet
         )
         self._is_lost |= is_over
         self._signals.is_overdue |= is_over and bool(unmet)
         return is_over or not unmet
 
     def _writes(self) -> int:
-        return sum(len(self._load.log.acknowledged[one.name]) for one in self._definition.writes)
+        return sum(
+            len(self._load.log.acknowledged[action.name]) for action in self._definition.writes
+        )
 
     def _reads(self, further: Generatorish = None) -> Generatorish:
         # `is_settled` alone decides when polling ends.
@@ -170,7 +172,7 @@ class Ending:
             return answers[name] > 0 or has_tries_left or not self._writes()
 
         def due() -> list[Action[Any]]:
-            return [one for one in writes if load.can_draw(one) and is_due(one.name)]
+            return [action for action in writes if load.can_draw(action) and is_due(action.name)]
 
         return _While(due, delay(RETRY_NS // nodes, load.last_writes(due)))
 
@@ -212,8 +214,8 @@ class Ending:
         again: list[Generatorish] = []
         for action in self._definition.reads:
             if self._definition.rules_of(action.name, eventual=True):
-                newest = [one for one in reads if one["f"] == action.name][-_CONFIRMED_READS:]
-                again += [one for one in newest for _ in range(count // len(newest))]
+                newest = [read for read in reads if read["f"] == action.name][-_CONFIRMED_READS:]
+                again += [read for read in newest for _ in range(count // len(newest))]
         return again
 
 

@@ -15,7 +15,9 @@ FEW_VALUES: Final = 100
 def listed_places(action: Action[Any]) -> tuple[int, ...]:
     """Return the places of the arguments that a write takes from a short list."""
     sources = () if action.reads else enumerate(action.sources)
-    return tuple(at for at, one in sources if isinstance(one, Sequence) and len(one) <= FEW_VALUES)
+    return tuple(
+        at for at, source in sources if isinstance(source, Sequence) and len(source) <= FEW_VALUES
+    )
 
 
 class StalledValues:

@@ -67,7 +67,7 @@ class Load:
         self.stalled = StalledValues()
         self._highest = base
         self._sizes: dict[str, int] = {}
-        sources = [source for one in definition.actions.values() for source in one.sources]
+        sources = [source for action in definition.actions.values() for source in action.sources]
         self._supplied: dict[Earlier, set[Any]] = {
             source: set() for source in sources if isinstance(source, Earlier)
         }
@@ -76,15 +76,15 @@ class Load:
 
     def generator(self, among: Sequence[Action[Any]] = ()) -> Generator:
         """Return an endless mix of all operations, or of those `among`."""
-        actions = [one for one in among or self.definition.actions.values() if one.weight]
+        actions = [action for action in among or self.definition.actions.values() if action.weight]
 
         def make(random: RandomSource, number: int) -> NextOperation:
             awaited = [*self.backlog.awaited.items()]
             if awaited and (self.backlog.only_reads or random.below(2)):
                 (name, _), args = awaited[random.below(len(awaited))]
                 return NextOperation(name, call_value(args, reads=True))
-            ready = [one for one in actions if self.can_draw(one)]
-            if wanted := [one for one in ready if one.name in self._signals.awaited_kinds]:
+            ready = [action for action in actions if self.can_draw(action)]
+            if wanted := [action for action in ready if action.name in self._signals.awaited_kinds]:
                 return self._towards(wanted, ready, random, number)
             bounds = [*accumulate(map(self._weight, ready))]
             action = ready[bisect_right(bounds[:-1], random.fraction() * bounds[-1])]
@@ -235,7 +235,9 @@ class Load:
         return [
             {"f": action.name, "value": call_value(args, reads=True)}
             for action in self.definition.reads
-            for args in {frozen(one): one for one in self._all_arguments(action)}.values()
+            for args in {
+                frozen(arguments): arguments for arguments in self._all_arguments(action)
+            }.values()
         ]
 
     def _all_arguments(self, action: Action[Any]) -> Iterator[list[Any]]:
@@ -253,8 +255,10 @@ class Load:
         for row in rows:
             chosen = dict(zip(axes, row, strict=True))
             yield [
-                _taken(one, chosen[one.action.name]) if isinstance(one, Earlier) else chosen[place]
-                for place, one in enumerate(action.sources)
+                _taken(source, chosen[source.action.name])
+                if isinstance(source, Earlier)
+                else chosen[place]
+                for place, source in enumerate(action.sources)
             ]
 
     def _written_combinations(self, action: Action[Any]) -> Iterator[list[Any]]:
@@ -285,7 +289,7 @@ def _next(action: Action[Any], args: list[Any]) -> NextOperation:
 
 
 def _has_faults(trace: Sequence[Event]) -> bool:
-    return any(isinstance(one, Fault | Stopped) for one in trace)
+    return any(isinstance(event, Fault | Stopped) for event in trace)
 
 
 def _is_among(value: Any, values: Sequence[Any]) -> bool:

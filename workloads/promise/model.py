@@ -62,18 +62,20 @@ def check_model(
     by_key: defaultdict[Hashable, list[Paired]] = defaultdict(list)
     mistakes: list[Outcome] = []
     strays: list[Paired] = []
-    for one in operations:
-        writes = one.possible and not definition.actions[one.f].reads
-        if not (one.ok or writes):
+    for operation in operations:
+        writes = operation.possible and not definition.actions[operation.f].reads
+        if not (operation.ok or writes):
             continue
         try:
-            by_key[promise.key(Call(one.f, tuple(copied(one.argument[ARGS]))))].append(one)
+            by_key[promise.key(Call(operation.f, tuple(copied(operation.argument[ARGS]))))].append(
+                operation
+            )
         except Exception as error:  # noqa: BLE001 - the user's code
             if not mistakes:
                 words = str(mistake_of("the key of the model", error))
                 mistakes.append(Outcome("unknown", words, is_mistake=True))
             if writes:
-                strays.append(one)
+                strays.append(operation)
     outcomes = []
     undecided = 0
     for own in by_key.values():
@@ -95,8 +97,8 @@ def _stands(
     """Return whether a key is violated, whichever of the writes without a key belong to it."""
     if not strays:
         return True
-    optional = [replace(one, type="info", returned=NEVER) for one in strays]
-    together = sorted([*own, *optional], key=lambda one: one.called)
+    optional = [replace(stray, type="info", returned=NEVER) for stray in strays]
+    together = sorted([*own, *optional], key=lambda operation: operation.called)
     try:
         return _Key(definition, together).check(work).valid is False
     except PromiseMistake:
@@ -109,10 +111,12 @@ class _Key:
     def __init__(self, definition: Definition, operations: Sequence[Paired]) -> None:
         self._operations = operations
         self._calls = [*map(call_of, operations)]
-        self._reads = [definition.actions[one.f].reads for one in operations]
+        self._reads = [definition.actions[operation.f].reads for operation in operations]
         # Equal calls share the row of the first, by which the search knows them to be equal.
-        self._asked = _first_rows([(one.name, one.args) for one in self._calls])
-        self._alike = _first_rows([(one.name, one.args, one.result, one.ok) for one in self._calls])
+        self._asked = _first_rows([(call.name, call.args) for call in self._calls])
+        self._alike = _first_rows(
+            [(call.name, call.args, call.result, call.ok) for call in self._calls]
+        )
         self._models = [definition.kind.model()]
         self._numbers: dict[Hashable, int] = {}
         self._sizes = [0]
@@ -126,7 +130,7 @@ class _Key:
         Most take effect at once or never, so the first searches try only that.
         """
         found = first = self._search(work, self._expiries(0))
-        if not all(one.ok for one in self._calls):
+        if not all(call.ok for call in self._calls):
             if found.valid is False:
                 found = self._search(work // 4, self._expiries(_LATE_READS))
             if found.valid is not True:
@@ -145,21 +149,27 @@ class _Key:
         """Return for each operation the end of the first read that began after it was over, or
         that of so many `further` reads.
         """
-        answers = [one for one in self._operations if one.ok]
-        reads = [one for one, reads in zip(self._operations, self._reads, strict=True) if reads]
+        answers = [operation for operation in self._operations if operation.ok]
+        reads = [
+            operation
+            for operation, reads in zip(self._operations, self._reads, strict=True)
+            if reads
+        ]
         witnesses = reads or answers
-        began_ns = [one.called_ns for one in witnesses]
-        ends = [one.returned for one in witnesses[further:]] + [NEVER] * (further + 1)
+        began_ns = [witness.called_ns for witness in witnesses]
+        ends = [witness.returned for witness in witnesses[further:]] + [NEVER] * (further + 1)
         return [
-            ends[bisect_left(began_ns, one.returned_ns + 1)] if one.returned_ns >= 0 else NEVER
-            for one in self._operations
+            ends[bisect_left(began_ns, operation.returned_ns + 1)]
+            if operation.returned_ns >= 0
+            else NEVER
+            for operation in self._operations
         ]
 
     def _search(self, work: int, expiries: Sequence[int]) -> Found:
         zeros = np.zeros(len(self._calls), dtype=np.int64)
         calls = Calls(
-            called=np.array([one.called for one in self._operations]),
-            returned=np.array([one.returned for one in self._operations]),
+            called=np.array([operation.called for operation in self._operations]),
+            returned=np.array([operation.returned for operation in self._operations]),
             key=zeros,
             kind=np.where(self._reads, Kind.READ, Kind.WRITE),
             value=np.array(self._alike),
@@ -223,9 +233,9 @@ class _Key:
             f"which fits no order of the operations; after the longest order, the model {instead}"
         )
         # The fault that matters mostly lies after the last read that still fitted.
-        before = [one for one in order if self._operations[one].returned < stuck.called]
-        witnesses = [one for one in before if self._reads[one]] or before
-        return Outcome(False, words, [self._operations[one] for one in [*witnesses[-1:], row]])
+        before = [index for index in order if self._operations[index].returned < stuck.called]
+        witnesses = [index for index in before if self._reads[index]] or before
+        return Outcome(False, words, [self._operations[index] for index in [*witnesses[-1:], row]])
 
 
 def _first_rows(values: Sequence[Any]) -> list[int]:
@@ -237,7 +247,7 @@ def _first_rows(values: Sequence[Any]) -> list[int]:
 def _matches(expected: Any, result: Any) -> bool:
     """Return whether the client's `result` is the model's. JSON has no sets and no tuples."""
     if isinstance(expected, set | frozenset) and isinstance(result, list):
-        rows = [tuple(one) if isinstance(one, list) else one for one in result]
+        rows = [tuple(row) if isinstance(row, list) else row for row in result]
         try:
             return len(rows) == len(expected) and {*rows} == expected
         except TypeError:  # what cannot be hashed is in no set

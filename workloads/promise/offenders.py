@@ -28,7 +28,7 @@ def offending_values(error: AssertionError, writes: Iterable[Call[Any]]) -> list
     A small number counts only as a member of a collection: elsewhere it may be a count or a sum.
     """
     written = Counter(
-        one for call in writes for one in dict.fromkeys(scalars([call.args, call.result]))
+        value for call in writes for value in dict.fromkeys(scalars([call.args, call.result]))
     )
     by_text = {str(value): value for value in written}
     words = [*re.findall(r"[\w@-]+(?:\.[\w@-]+)*", str(error)), *re.findall(r"\d+", str(error))]
@@ -47,13 +47,22 @@ def offending_values(error: AssertionError, writes: Iterable[Call[Any]]) -> list
                 elif isinstance(value, int | str):
                     variables.append(value)
     # Of the fields of a row, one that many calls share tells least.
-    odd = [sorted(scalars(row), key=lambda one: (written[one], -len(str(one)))) for row in members]
-    numbers = [one for one in said if isinstance(one, int) and is_recognisable(one)]
-    others = [one for one in scalars([variables, said]) if type(one) is str or is_recognisable(one)]
+    odd = [
+        sorted(scalars(row), key=lambda value: (written[value], -len(str(value))))
+        for row in members
+    ]
+    numbers = [value for value in said if isinstance(value, int) and is_recognisable(value)]
+    others = [
+        value
+        for value in scalars([variables, said])
+        if type(value) is str or is_recognisable(value)
+    ]
     ranked = [*scalars(odd), *sorted(others, key=written.__getitem__)]
     if len({*numbers}) == 1 or not members:  # otherwise the message may print the whole answer
         ranked = [*numbers, *ranked]
-    return [*dict.fromkeys(one for one in chain(ranked, numbers) if one in written)][:VALUES_MAX]
+    return [*dict.fromkeys(value for value in chain(ranked, numbers) if value in written)][
+        :VALUES_MAX
+    ]
 
 
 def _condition(frame: FrameType, line: int) -> Iterator[ast.AST]:
@@ -79,7 +88,7 @@ def _odd_members(node: ast.AST, scope: dict[str, Any]) -> list[Any]:
             ast.Call(ast.Name("len"), [left]), _, [ast.Call(ast.Name("len"), [right])]
         ):
             lists = [] if value_of(node) else [value_of(left), value_of(right)]
-            odd = [one for each in lists for one in _surplus(each, {*each})]
+            odd = [value for each in lists for value in _surplus(each, {*each})]
         case ast.Compare(left, [ast.Eq()], [right]):
             odd = _difference(value_of(left), value_of(right))
         case (
@@ -94,8 +103,8 @@ def _odd_members(node: ast.AST, scope: dict[str, Any]) -> list[Any]:
         case ast.Call(ast.Name("all"), [ast.GeneratorExp(test, loops) | ast.ListComp(test, loops)]):
             item = ast.parse(ast.unparse(loops[-1].target), mode="eval").body
             pairs = value_of(ast.ListComp(ast.Tuple([item, test], ast.Load()), loops))
-            odd = [one for one, holds in pairs if not holds]
-    return [[one.args, one.result] if isinstance(one, Call) else one for one in odd]
+            odd = [member for member, holds in pairs if not holds]
+    return [[member.args, member.result] if isinstance(member, Call) else member for member in odd]
 
 
 def _difference(left: Any, right: Any) -> list[Any]:
@@ -106,7 +115,7 @@ def _surplus(part: Any, whole: Any) -> list[Any]:
     """Return what `part` has more often than `whole`."""
     members = _members(part)
     extra = Counter(map(repr, members)) - Counter(map(repr, _members(whole)))
-    return [one for one in members if repr(one) in extra]
+    return [member for member in members if repr(member) in extra]
 
 
 def _members(value: object) -> list[Any]:

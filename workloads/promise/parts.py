@@ -114,7 +114,7 @@ class _Declare:
         for source in sources:
             _check_source(source, reads=self._reads)
         texts = tuple(refusals) if isinstance(refusals, list | tuple) else (refusals,)
-        words = tuple(one for one in texts if isinstance(one, str) and one.strip())
+        words = tuple(text for text in texts if isinstance(text, str) and text.strip())
         if words != texts:
             raise TypeError(f'refusals must be texts, as in ["sold out"], not {brief(refusals)}')
         if words and self._reads:

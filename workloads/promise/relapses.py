@@ -39,9 +39,9 @@ class Relapses:
             return []
         self._good.remove(asked)
         repeated = []
-        for one in unmet:
-            if one.rule not in self.first_ns:
-                self.first_ns[one.rule] = time_ns
-            elif time_ns - self.first_ns[one.rule] >= self._patience_ns:
-                repeated.append(one)
+        for pending in unmet:
+            if pending.rule not in self.first_ns:
+                self.first_ns[pending.rule] = time_ns
+            elif time_ns - self.first_ns[pending.rule] >= self._patience_ns:
+                repeated.append(pending)
         return repeated

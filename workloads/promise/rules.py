@@ -138,7 +138,7 @@ class Polling:
             for rule in rules
             if (found := breach_of(self._definition, rule, moment, call))
         ]
-        self._is_overdue |= any(one.wait is Wait.OVERDUE for one in unmet)
+        self._is_overdue |= any(pending.wait is Wait.OVERDUE for pending in unmet)
         return unmet
 
     def _wait(self, rule: Rule, waited_ns: int, unchanged_ns: int) -> Wait:

@@ -25,13 +25,15 @@ def vanished_work(
     if not all(map(_makes_new_item, definition.writes)):
         return
     held: dict[Any, Paired] = {}
-    for one in answers:
-        for rule in definition.rules_of(one.f, eventual=True):
-            asked = (rule, history[one.returned].node, frozen(one.argument))
-            if not breach_of(definition, rule, Moment(log, one.called, one.returned), call_of(one)):
-                held[asked] = one
-            elif asked in held and (breach := _loss(definition, rule, log, held[asked], one)):
-                yield rule, breach, one
+    for answer in answers:
+        for rule in definition.rules_of(answer.f, eventual=True):
+            asked = (rule, history[answer.returned].node, frozen(answer.argument))
+            if not breach_of(
+                definition, rule, Moment(log, answer.called, answer.returned), call_of(answer)
+            ):
+                held[asked] = answer
+            elif asked in held and (breach := _loss(definition, rule, log, held[asked], answer)):
+                yield rule, breach, answer
 
 
 def _makes_new_item(write: Action[Any]) -> bool:

@@ -106,7 +106,7 @@ class _HiddenRegisters(RegisterClient):
     async def ask(self, connection: KeyValueConnection, operation: Operation) -> Operation:
         """See `KeyValueClient`."""
         key, value = operation.value
-        sent = [hidden(one) for one in value] if operation.f == "cas" else hidden(value)
+        sent = [hidden(item) for item in value] if operation.f == "cas" else hidden(value)
         asked = msgspec.structs.replace(operation, value=[key, sent])
         completed = await super().ask(connection, asked)
         seen = revealed(completed.value[1]) if operation.f == "read" else value

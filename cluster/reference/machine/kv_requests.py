@@ -147,7 +147,7 @@ def stamped(data: bytes, next_ts: Callable[[], int]) -> bytes:
     body = body_of(data)
     try:
         if opcode_of(data) == OPCODE_BATCH:
-            payload = encode_batch([_at(next_ts(), one) for one in decode_batch(body)])
+            payload = encode_batch([_at(next_ts(), request) for request in decode_batch(body)])
         else:
             payload = encode_kv(_at(next_ts(), decode_kv(body)))
     except KvMalformed:

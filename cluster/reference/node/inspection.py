@@ -197,10 +197,10 @@ def _meaning(entry: Entry) -> tuple[str, str]:
     if opcode == OPCODE_LEASE:
         return "lease", f"clock ceiling {decode_lease(body)} ms"
     if opcode == OPCODE_REGISTRATION:
-        one = decode_registration(body)
+        writer = decode_registration(body)
         return (
             "registration",
-            f"{one.full_node_id:016x} under key {one.dek_id}, epoch {one.local_epoch}",
+            f"{writer.full_node_id:016x} under key {writer.dek_id}, epoch {writer.local_epoch}",
         )
     if opcode == OPCODE_BOOTSTRAP:
         first = decode_bootstrap(body)

@@ -167,8 +167,8 @@ class RequestHandlers:
         """Return the question to the other members of all groups; see `member_poll`."""
         members = {
             name: None
-            for one in self._replicas.values()
-            for name in one.raft.configuration.members
+            for replica in self._replicas.values()
+            for name in replica.raft.configuration.members
             if name != self._config.name
         }
         return MemberPoll(

@@ -74,24 +74,30 @@ def judge_from_any_start(calls: Calls, model: str, budget: Budget) -> Judgement:
     share = replace(budget, steps_max=max(1, budget.steps_max // rounds))
     judgements = []
     for turn in range(rounds):
-        tried = {key: one[turn] for key, one in starts.items() if turn < len(one) and each[key] < 1}
+        tried = {
+            key: candidates[turn]
+            for key, candidates in starts.items()
+            if turn < len(candidates) and each[key] < 1
+        }
         if not tried:
             break
         judgements.append(judge(_begun(calls, rows, tried)[0], model, share, explain=False))
         for key in tried:
             each[key] = judgements[-1].each[key] or each[key]
     merged = replace(
-        next((one for one in judgements if one.valid == "unknown"), judgements[0]),
+        next(
+            (judgement for judgement in judgements if judgement.valid == "unknown"), judgements[0]
+        ),
         valid=False if (each == 0).any() else "unknown" if (each < 0).any() else True,
         each=each,
-        steps=sum(one.steps for one in judgements),
+        steps=sum(judgement.steps for judgement in judgements),
     )
     if merged.valid is not False:
         return merged
     key = int(np.argmax(each == 0))
     tries = starts[key][:_EXPLAINED_MAX]
     shown = [_explained(calls, rows[key], start, model, share) for start in tries]
-    window, general, _ = max(shown, key=lambda one: (one[1], one[2]))
+    window, general, _ = max(shown, key=lambda candidate: (candidate[1], candidate[2]))
     return replace(merged, window=window, whatever_before=general)
 
 

@@ -22,9 +22,11 @@ def false_compactions(
     A system that compacts `by_itself` may do so at any time.
     """
     spans = [
-        (one.called, one.returned) for one in operations if one.f == "compact" and one.possible
+        (operation.called, operation.returned)
+        for operation in operations
+        if operation.f == "compact" and operation.possible
     ]
-    spans += [(at, NEVER) for at, one in enumerate(history) if _is_maintenance(one)]
+    spans += [(at, NEVER) for at, operation in enumerate(history) if _is_maintenance(operation)]
     spans = [(-1, NEVER)] if by_itself else sorted(spans)
     latest_ends = [*accumulate((end for _, end in spans), max)]
     changes = sorted(acknowledged_changes(operations), key=_revision)
@@ -47,8 +49,10 @@ def false_compactions(
 
 def acknowledged_changes(operations: Sequence[Paired]) -> list[Paired]:
     """Return the writes and deletes that returned a revision."""
-    changes = (one for one in operations if one.f in ("write", "delete") and one.ok)
-    return [one for one in changes if _revision(one) is not None]
+    changes = (
+        operation for operation in operations if operation.f in ("write", "delete") and operation.ok
+    )
+    return [change for change in changes if _revision(change) is not None]
 
 
 def _revision(change: Paired) -> int:

@@ -58,7 +58,9 @@ class CounterBounds:
         Facts: ``counter_adds``, ``counter_adds_indeterminate``, ``counter_reads``,
         ``counter_reads_wrong``.
         """
-        operations = [one for one in paired(run.history) if one.f in ("add", "read")]
+        operations = [
+            operation for operation in paired(run.history) if operation.f in ("add", "read")
+        ]
         readings = _readings(operations)
         if self._any_initial and readings:
             readings = _from_any_start(readings)
@@ -90,12 +92,12 @@ def _from_any_start(readings: list[_Reading]) -> list[_Reading]:
     first = readings[0]
     least, most = first.read.result - first.high, first.read.result - first.low
     found = []
-    for one in readings:
-        found.append(_Reading(one.low + least, one.high + most, one.read))
+    for reading in readings:
+        found.append(_Reading(reading.low + least, reading.high + most, reading.read))
         if found[-1].fits:
             least, most = (
-                max(least, one.read.result - one.high),
-                min(most, one.read.result - one.low),
+                max(least, reading.read.result - reading.high),
+                min(most, reading.read.result - reading.low),
             )
     return found
 

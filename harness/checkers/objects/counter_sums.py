@@ -35,8 +35,10 @@ class CounterSums(CounterBounds):
     def check(self, run: Run) -> Verdict:
         verdict = super().check(run)
         operations = paired(run.history)
-        adds = [one for one in operations if one.f == "add" and one.possible]
-        reads = [one for one in operations if one.f == "read" and one.ok]
+        adds = [
+            operation for operation in operations if operation.f == "add" and operation.possible
+        ]
+        reads = [operation for operation in operations if operation.f == "read" and operation.ok]
         reads.sort(key=lambda read: (read.result, read.called))
         facts = {**verdict.facts, "operations_judged": len(adds) + len(reads)}
         verdict = replace(verdict, facts=facts)
@@ -59,8 +61,8 @@ def _going_back(reads: Sequence[Paired]) -> _WrongRead | None:
     by_return = sorted(reads, key=lambda read: read.returned)
     highest: list[Paired] = []
     for read in by_return:
-        highest.append(max([read, *highest[-1:]], key=lambda one: one.result))
-        ended = bisect_left(by_return, read.called, key=lambda one: one.returned)
+        highest.append(max([read, *highest[-1:]], key=lambda candidate: candidate.result))
+        ended = bisect_left(by_return, read.called, key=lambda candidate: candidate.returned)
         if ended and (before := highest[ended - 1]).result > read.result:
             what = f"the counter went back from {before.result:,} to {read.result:,}"
             return _WrongRead(what, before, read, is_low=True)
@@ -107,7 +109,9 @@ def _least_surplus(adds: Sequence[Paired], reads: Sequence[Paired]) -> int:
     """Return the least that any of `reads` has beyond what was acknowledged before it."""
     acknowledged = sorted((add.returned, add.argument) for add in adds if add.ok)
     totals = [0, *accumulate(amount for _, amount in acknowledged)]
-    return int(min(one.result - totals[bisect_left(acknowledged, (one.called,))] for one in reads))
+    return int(
+        min(read.result - totals[bisect_left(acknowledged, (read.called,))] for read in reads)
+    )
 
 
 def _sums(starts: int, amounts: Sequence[int], most: int) -> int:

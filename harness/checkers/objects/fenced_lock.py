@@ -157,7 +157,11 @@ class FencedWrites(FencedLock):
         what = "no write was accepted, not even that of the lock's holder"
         if accepted:
             what = "no write with an old token was refused; for that, fenced_write must raise Fail"
-        errors = [one.error for one in run.history if one.f == "write" and one.error]
+        errors = [
+            operation.error
+            for operation in run.history
+            if operation.f == "write" and operation.error
+        ]
         what += f"; the last error: {errors[-1]}" if errors else ""
         return untested(self.name, facts, what)
 

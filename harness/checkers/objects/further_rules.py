@@ -46,7 +46,9 @@ class AfterFinalRead:
     def check(self, run: Run) -> Verdict:
         """See `Checker`."""
         ending = run.history[end_of_faults(run.history) :]
-        if run.is_cut_off or any(one.f == "read" and one.type == "ok" for one in ending):
+        if run.is_cut_off or any(
+            operation.f == "read" and operation.type == "ok" for operation in ending
+        ):
             return self._checker.check(run)
         verdict = self._checker.check(replace(run, is_cut_off=True))
         if verdict.valid is False:
@@ -60,8 +62,12 @@ def set_at_each_node(name: str, run: Run) -> Iterator[dict[str, Any]]:
     Where reads may be stale, the last read of all would decide, whichever node has answered it.
     """
     operations, healed = paired(run.history), end_of_faults(run.history)
-    reads = [one for one in operations if one.f == "read" and one.ok and one.called > healed]
-    last = {} if run.is_cut_off else {run.history[one.returned].node: one for one in reads}
+    reads = [
+        operation
+        for operation in operations
+        if operation.f == "read" and operation.ok and operation.called > healed
+    ]
+    last = {} if run.is_cut_off else {run.history[read.returned].node: read for read in reads}
     for node in sorted(last.keys() - broken_at(run.trace)):
         read, elements = last[node], {*last[node].result}
         for add in operations:
@@ -82,12 +88,12 @@ def lists_at_each_node(name: str, run: Run) -> Iterator[dict[str, Any]]:
     healed, may_lag = end_of_faults(run.history), broken_at(run.trace)
     appends: defaultdict[Any, list[tuple[Any, Paired]]] = defaultdict(list)
     last: dict[tuple[str, Any], tuple[set[Any], Paired]] = {}
-    for one in () if run.is_cut_off else paired(run.history):
-        for f, key, value in one.result if one.f == "txn" and one.ok else ():
+    for operation in () if run.is_cut_off else paired(run.history):
+        for f, key, value in operation.result if operation.f == "txn" and operation.ok else ():
             if f == "append":
-                appends[key].append((value, one))
-            elif one.called > healed:
-                last[run.history[one.returned].node, key] = ({*(value or ())}, one)
+                appends[key].append((value, operation))
+            elif operation.called > healed:
+                last[run.history[operation.returned].node, key] = ({*(value or ())}, operation)
     for (node, key), (elements, read) in last.items():
         for element, append in appends[key]:
             if element not in elements and node not in may_lag:
@@ -107,30 +113,35 @@ def balances_within_reach(name: str, run: Run) -> Iterator[dict[str, Any]]:
     paid: Counter[str] = Counter()
     received: Counter[str] = Counter()
     operations = paired(run.history)
-    for one in sorted(operations, key=lambda one: one.returned if one.f == "read" else one.called):
-        if one.f == "transfer" and one.possible:
-            paid[one.argument["from"]] += one.argument["amount"]
-            received[one.argument["to"]] += one.argument["amount"]
-        elif one.f == "read" and one.ok:
-            for account, balance in balances_of(one.result).items():
+    for operation in sorted(
+        operations,
+        key=lambda operation: operation.returned if operation.f == "read" else operation.called,
+    ):
+        if operation.f == "transfer" and operation.possible:
+            paid[operation.argument["from"]] += operation.argument["amount"]
+            received[operation.argument["to"]] += operation.argument["amount"]
+        elif operation.f == "read" and operation.ok:
+            for account, balance in balances_of(operation.result).items():
                 if not -paid[account] <= balance <= received[account]:
                     what = (
                         f"a read has a balance of {balance:,} for {account}, but the transfers "
                         f"until then allow only {-paid[account]:,} to {received[account]:,}"
                     )
-                    yield finding(name, "balance-invented", what, **shown(one))
+                    yield finding(name, "balance-invented", what, **shown(operation))
                     break
 
 
 def mismatches_are_true(name: str, run: Run) -> Iterator[dict[str, Any]]:
     """A compare-and-set finds another value only if the key can have held one meanwhile."""
     by_key: defaultdict[Any, list[Paired]] = defaultdict(list)
-    for one in paired(run.history):
-        if one.f in ("read", "write", "cas"):
-            by_key[one.argument[0]].append(one)
+    for operation in paired(run.history):
+        if operation.f in ("read", "write", "cas"):
+            by_key[operation.argument[0]].append(operation)
     for key, operations in by_key.items():
-        failed = (one for one in operations if one.f == "cas" and not one.possible)
-        refused = [one for one in failed if run.history[one.returned].error.endswith(MISMATCH)]
+        failed = (
+            operation for operation in operations if operation.f == "cas" and not operation.possible
+        )
+        refused = [cas for cas in failed if run.history[cas.returned].error.endswith(MISMATCH)]
         for write, cas in _false_mismatches(operations, refused) if refused else ():
             what = (
                 f"a compare-and-set of {key} found another value than {cas.argument[1][0]!r}, "
@@ -143,19 +154,23 @@ def _false_mismatches(
     operations: Sequence[Paired], refused: Sequence[Paired]
 ) -> Iterator[tuple[Paired, Paired]]:
     """Yield each `refused` operation on one key that had to match, after the write of its value."""
-    possible = [one for one in operations if one.f != "read" and one.possible]
-    writes = {one.argument[1][1] if one.f == "cas" else one.argument[1]: one for one in possible}
+    possible = [
+        operation for operation in operations if operation.f != "read" and operation.possible
+    ]
+    writes = {
+        write.argument[1][1] if write.f == "cas" else write.argument[1]: write for write in possible
+    }
     if len(writes) < len(possible):  # only a listed load repeats values
         return
     # A value was written by `there_since`, and was not overwritten before `there_until`.
     there_since = {value: write.returned for value, write in writes.items()}
     there_until = {value: write.called for value, write in writes.items()}
-    for one in operations:
-        if one.ok and one.f != "write":
-            seen = one.result[1] if one.f == "read" else one.argument[1][0]
+    for operation in operations:
+        if operation.ok and operation.f != "write":
+            seen = operation.result[1] if operation.f == "read" else operation.argument[1][0]
             if seen in writes:
-                there_since[seen] = min(there_since[seen], one.returned)
-                there_until[seen] = max(there_until[seen], one.called)
+                there_since[seen] = min(there_since[seen], operation.returned)
+                there_until[seen] = max(there_until[seen], operation.called)
 
     def latest_two(values: list[Any], more: list[Any]) -> list[Any]:
         return sorted([*values, *more], key=there_since.__getitem__)[-2:]
@@ -165,7 +180,9 @@ def _false_mismatches(
     for cas in refused:
         old = cas.argument[1][0]
         if old in writes and there_since[old] < cas.called:
-            rivals = [one for one in latest[bisect_left(calls, cas.returned) - 1] if one != old]
-            may_be_overwritten = any(there_since[one] > there_until[old] for one in rivals)
+            rivals = [
+                value for value in latest[bisect_left(calls, cas.returned) - 1] if value != old
+            ]
+            may_be_overwritten = any(there_since[rival] > there_until[old] for rival in rivals)
             if there_until[old] > cas.returned or not may_be_overwritten:
                 yield writes[old], cas

@@ -34,14 +34,18 @@ class LastBalances(Bank):
         if not verdict or run.is_cut_off:
             return verdict
         operations = paired(run.history)
-        transfers = [one for one in operations if one.f == "transfer" and one.possible]
-        ends = [one.returned if one.ok else one.called for one in transfers]
-        ends += [at for at, one in enumerate(run.history) if one.f == CATCH_UP]
+        transfers = [
+            operation
+            for operation in operations
+            if operation.f == "transfer" and operation.possible
+        ]
+        ends = [transfer.returned if transfer.ok else transfer.called for transfer in transfers]
+        ends += [at for at, operation in enumerate(run.history) if operation.f == CATCH_UP]
         quiet = max(ends, default=-1)
         last = {
-            run.history[one.returned].node: one
-            for one in operations
-            if one.f == "read" and one.ok and one.called > quiet
+            run.history[operation.returned].node: operation
+            for operation in operations
+            if operation.f == "read" and operation.ok and operation.called > quiet
         }
         ledger = _Ledger(transfers)
         explained = {node: ledger.explains(read) for node, read in last.items()}
@@ -67,7 +71,7 @@ class LastBalances(Bank):
         """Return the finding about the last `read` at `node`; other nodes may have been `right`."""
         balances, changes = balances_of(read.result), ledger.changes(read)
         impossible = impossible_accounts(ledger.unknown, changes)
-        account = (impossible or [one for one in changes if changes[one]])[0]
+        account = (impossible or [name for name in changes if changes[name]])[0]
         what = (
             f"in the end {node} has a balance of {balances.get(account, 0):,} for {account}, but "
             f"the acknowledged transfers add up to {ledger.certain[account]:,}"
@@ -87,9 +91,9 @@ class _Ledger:
     def __init__(self, transfers: Sequence[Paired]) -> None:
         self.certain: Counter[str] = Counter()
         self.unknown: list[Transfer] = []
-        for one in transfers:
-            source, target, amount = (one.argument[name] for name in ("from", "to", "amount"))
-            if one.ok:
+        for transfer in transfers:
+            source, target, amount = (transfer.argument[name] for name in ("from", "to", "amount"))
+            if transfer.ok:
                 self.certain[source] -= amount
                 self.certain[target] += amount
             else:

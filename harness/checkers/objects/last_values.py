@@ -30,8 +30,8 @@ class Change(NamedTuple):
 
 def possible_values(changes: Sequence[Change]) -> list[Any]:
     """Return what a key can hold after `changes`: no acknowledged one began after such a value."""
-    newest = max((one.called for one in changes if one.returned != NEVER), default=-1)
-    values = [one.value for one in changes if one.returned > newest]
+    newest = max((change.called for change in changes if change.returned != NEVER), default=-1)
+    values = [change.value for change in changes if change.returned > newest]
     return values if newest >= 0 else [*values, None]
 
 
@@ -51,11 +51,15 @@ class LastValues:
         changes: defaultdict[Any, list[Paired]] = defaultdict(list)
         last: dict[tuple[str, Any], Paired] = {}
         may_lag = broken_at(run.trace)
-        for one in paired(run.history):
-            if plain_name(one.f) in _CHANGES and one.possible:
-                changes[one.argument[0]].append(one)
-            elif one.f == READ_BACK and one.ok and run.history[one.returned].node not in may_lag:
-                last[run.history[one.returned].node, one.argument[0]] = one
+        for operation in paired(run.history):
+            if plain_name(operation.f) in _CHANGES and operation.possible:
+                changes[operation.argument[0]].append(operation)
+            elif (
+                operation.f == READ_BACK
+                and operation.ok
+                and run.history[operation.returned].node not in may_lag
+            ):
+                last[run.history[operation.returned].node, operation.argument[0]] = operation
         evidence = [
             self._finding(node, read, changes[key])
             for (node, key), read in last.items()
@@ -66,8 +70,8 @@ class LastValues:
 
     def _finding(self, node: str, read: Paired, changes: Sequence[Paired]) -> dict[str, Any]:
         key, value = read.result
-        newest = [one for one in changes if one.ok][-1:]
-        if value not in (None, *(_change(one).value for one in changes)):
+        newest = [change for change in changes if change.ok][-1:]
+        if value not in (None, *(_change(change).value for change in changes)):
             message, reason = "unexpected", "no client wrote that"
         elif (due := _change(newest[0]).value) is None:
             message, reason = "delete lost", "its delete was acknowledged"

@@ -36,21 +36,23 @@ class Revisions:
         writes: dict[int, Operation] = {}
         wrong: list[tuple[Operation, Operation]] = []
         seen = 0
-        for one in run.history:
-            if one.type == "invoke":
-                known[one.process] = newest
-            elif one.revision:
+        for operation in run.history:
+            if operation.type == "invoke":
+                known[operation.process] = newest
+            elif operation.revision:
                 seen += 1
-                before, wrote = known[one.process], one.f != REVISION
-                if wrote and writes.setdefault(one.revision, one) is not one:
-                    wrong.append((writes[one.revision], one))
-                elif one.revision < before.revision + wrote:
-                    wrong.append((before, one))
-                newest = one if one.revision > newest.revision else newest
+                before, wrote = known[operation.process], operation.f != REVISION
+                if wrote and writes.setdefault(operation.revision, operation) is not operation:
+                    wrong.append((writes[operation.revision], operation))
+                elif operation.revision < before.revision + wrote:
+                    wrong.append((before, operation))
+                newest = operation if operation.revision > newest.revision else newest
         facts = {"revisions_seen": seen, "revisions_wrong": len(wrong)}
-        if not seen and any(one.f == REVISION for one in run.history):
+        if not seen and any(operation.f == REVISION for operation in run.history):
             what = "the client has newest_revision, but no operation returned a revision"
-            answered = any(one.f == REVISION and one.type == "ok" for one in run.history)
+            answered = any(
+                operation.f == REVISION and operation.type == "ok" for operation in run.history
+            )
             if answered and not run.is_cut_off:
                 return obstructed(self.name, facts, what)
             return untested(self.name, facts, what)

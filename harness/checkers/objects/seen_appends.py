@@ -23,7 +23,9 @@ class SeenAppends:
     def check(self, run: Run) -> Verdict:
         """See `Checker`."""
         verdict = self._checker.check(run)
-        if verdict and (what := _idle([one for one in paired(run.history) if one.f == "txn"])):
+        if verdict and (
+            what := _idle([operation for operation in paired(run.history) if operation.f == "txn"])
+        ):
             return untested(self.name, verdict.facts, what)
         return verdict
 
@@ -32,16 +34,16 @@ def _idle(transactions: Sequence[Paired]) -> str:
     """Return why `transactions` prove nothing, or ``""``."""
     first_commit: dict[Any, int] = {}
     was_tried = was_due = False
-    for one in transactions:
-        own = [(key, element) for f, key, element in one.argument if f == "append"]
+    for transaction in transactions:
+        own = [(key, element) for f, key, element in transaction.argument if f == "append"]
         was_tried |= bool(own)
-        for f, key, value in one.result if one.ok else ():
+        for f, key, value in transaction.result if transaction.ok else ():
             if f == "append":
-                first_commit.setdefault(key, one.returned)
+                first_commit.setdefault(key, transaction.returned)
             elif any((key, element) not in own for element in value or ()):
                 return ""
             else:
-                was_due |= first_commit.get(key, NEVER) < one.called
+                was_due |= first_commit.get(key, NEVER) < transaction.called
     if was_tried and not first_commit:
         return "no transaction with an append succeeded"
     return "appends were acknowledged, but no other transaction ever read one" if was_due else ""

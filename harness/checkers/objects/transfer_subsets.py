@@ -106,7 +106,7 @@ class _Search:
             gaps = [pair for pair, flow in self._flow.items() if not amounts[pair].has(flow)]
             if not gaps:
                 return True
-            pair = max(gaps, key=lambda pair: sum(self._dead_ends[one] for one in pair))
+            pair = max(gaps, key=lambda pair: sum(self._dead_ends[account] for account in pair))
             below, above = amounts[pair].split(flow := self._flow[pair])
             is_below_nearer = flow - below.greatest <= above.least - flow
             parts = (above, below) if is_below_nearer else (below, above)

@@ -73,7 +73,7 @@ class Watch:
     def check(self, run: Run) -> Verdict:
         """See `Checker`; facts ``watch_events``, ``watches_wrong``."""
         operations = paired(run.history)
-        watches = [one for one in operations if one.f == "watch" and one.ok]
+        watches = [operation for operation in operations if operation.f == "watch" and operation.ok]
         changes = _Changes(operations, by_key=self._by_key)
         # All events are learned first: a later watch may show what an earlier one lacks.
         false = [[*changes.learn(watch)] for watch in watches]
@@ -103,15 +103,19 @@ class _Changes:
     def __init__(self, operations: list[Paired], *, by_key: bool) -> None:
         self._by_key = by_key
         self.known: dict[tuple[int, Any], _Change] = {}
-        self._writes = {tuple(one.argument[:2]): one for one in operations if one.f == "write"}
+        self._writes = {
+            tuple(operation.argument[:2]): operation
+            for operation in operations
+            if operation.f == "write"
+        }
         self._placed: dict[Any, _Change] = {}
         self._open_deletes: dict[Any, list[Paired]] = {}
         """Key -> deletes of unknown outcome that explain no event yet, the earliest first."""
-        for one in acknowledged_changes(operations):
-            self._add(_change_of(one))
-        for one in operations:
-            if one.type == "info" and one.f == "delete":
-                self._open_deletes.setdefault(one.argument[0], []).append(one)
+        for change in acknowledged_changes(operations):
+            self._add(_change_of(change))
+        for operation in operations:
+            if operation.type == "info" and operation.f == "delete":
+                self._open_deletes.setdefault(operation.argument[0], []).append(operation)
 
     def place(self, revision: int, key: Any) -> tuple[int, Any]:
         """Return what no two changes have in common."""
@@ -197,7 +201,9 @@ def _missing(watch: Paired, known: list[_Change], changes: _Changes) -> Iterator
     end = max([watch.result.get("until", after), *got])
     due = known[bisect_right(known, after, key=_REVISION) : bisect_right(known, end, key=_REVISION)]
     places = {changes.place(revision, key) for revision, key, _ in watch.result["events"]}
-    if lacking := [one for one in due if changes.place(one.revision, one.key) not in places]:
+    if lacking := [
+        change for change in due if changes.place(change.revision, change.key) not in places
+    ]:
         first = lacking[0]
         is_compacted = watch.result.get("compacted") == after
         since = "a compaction up to revision" if is_compacted else "revision"

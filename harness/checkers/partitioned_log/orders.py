@@ -59,9 +59,9 @@ class Log(msgspec.Struct, frozen=True):
         places = order.between(before.value, after.value) if order else None
         return places is not None and places < 1
 
-    def effective(self, one: LogOperation) -> bool:
+    def effective(self, operation: LogOperation) -> bool:
         """Whether the messages that an operation sent are known to be in the log."""
-        return _effective(one, self.shown)
+        return _effective(operation, self.shown)
 
 
 def reconstruct_log(operations: Sequence[LogOperation]) -> Log:

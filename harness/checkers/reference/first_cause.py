@@ -115,8 +115,8 @@ def _place(sign: _Sign) -> tuple[float, bool, tuple[int, bool]]:
 
 
 def _last_exit_ns(node: str, before_ns: float, trace: Sequence[Event]) -> float:
-    exits = (one for one in rare_events(trace) if type(one) is Stopped and one.node == node)
-    return max((one.at_ns for one in exits if one.at_ns <= before_ns), default=before_ns)
+    exits = (event for event in rare_events(trace) if type(event) is Stopped and event.node == node)
+    return max((stop.at_ns for stop in exits if stop.at_ns <= before_ns), default=before_ns)
 
 
 def _same_event(sign: _Sign, accepted: Sequence[_Sign]) -> Cause | None:

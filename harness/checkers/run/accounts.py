@@ -49,13 +49,13 @@ class _Account:
 
     @property
     def successes(self) -> list[Operation]:
-        return [one for one in self.answers if one.type == "ok"]
+        return [answer for answer in self.answers if answer.type == "ok"]
 
     @property
     def lasting_refusal(self) -> str:
         """The words of its final answer, if that is a refusal which nobody has declared."""
         answers = [*filter(is_answer, self.final)] if self.kind.is_users else []
-        if not answers or any(one.type == "ok" for one in answers):
+        if not answers or any(answer.type == "ok" for answer in answers):
             return ""
         words = answers[-1].error.partition(": ")[2]
         return "" if any(declared in words for declared in self.kind.refusals) else words
@@ -69,7 +69,11 @@ class _Account:
 
     def tried_for_ns(self, ending: Sequence[Operation]) -> int:
         # The writes of a promise take turns, within one time limit.
-        tried = [one for one in ending if is_call(one.value) and not is_read(one.value)]
+        tried = [
+            operation
+            for operation in ending
+            if is_call(operation.value) and not is_read(operation.value)
+        ]
         tried = tried or self.final
         return tried[-1].time_ns - tried[0].time_ns
 
@@ -79,10 +83,16 @@ class _Account:
 
         A node that answers this write for no value, such as a follower, says nothing about one.
         """
-        serving = {one.node for one in self.final if is_answer(one)}
-        ended = [one for one in self.final if one.type != "invoke" and one.node in serving]
+        serving = {operation.node for operation in self.final if is_answer(operation)}
+        ended = [
+            operation
+            for operation in self.final
+            if operation.type != "invoke" and operation.node in serving
+        ]
         for place in self.kind.listed:
-            worked = _by_argument((one for one in self.under_load if one.type == "ok"), place)
+            worked = _by_argument(
+                (operation for operation in self.under_load if operation.type == "ok"), place
+            )
             answered = _by_argument(filter(is_answer, self.final), place)
             failed = _by_argument(ended, place)
             for value, last in failed.items():
@@ -91,7 +101,7 @@ class _Account:
 
 
 def _by_argument(calls: Iterable[Operation], place: int) -> dict[Any, Operation]:
-    return {frozen(one.value[ARGS][place]): one for one in calls if is_call(one.value)}
+    return {frozen(call.value[ARGS][place]): call for call in calls if is_call(call.value)}
 
 
 def _accounts(kinds: Sequence[Kind], history: Sequence[Operation]) -> dict[str, _Account]:
@@ -100,28 +110,28 @@ def _accounts(kinds: Sequence[Kind], history: Sequence[Operation]) -> dict[str, 
     # A promise has no ``write-again``, but in a joint run it sees that of the other workloads.
     is_users = any(kind.is_users for kind in kinds)
     ending = history[end:] if is_users else _with_further_kinds(history[end:])
-    for one in history[:end]:
-        if one.f in accounts and one.process != NEMESIS:
-            accounts[one.f].under_load.append(one)
-    for one in ending:
-        if one.f in accounts and one.process != NEMESIS:
-            accounts[one.f].final.append(one)
+    for operation in history[:end]:
+        if operation.f in accounts and operation.process != NEMESIS:
+            accounts[operation.f].under_load.append(operation)
+    for operation in ending:
+        if operation.f in accounts and operation.process != NEMESIS:
+            accounts[operation.f].final.append(operation)
     return accounts
 
 
 def _with_further_kinds(ending: Sequence[Operation]) -> Iterator[Operation]:
     """Yield the events of an ending, and those of the calls inside ``write-again``."""
     began_ns = 0
-    for one in ending:
-        if one.f != WRITE_AGAIN:
-            yield one
-        elif one.type == "invoke":
-            began_ns = one.time_ns
-        elif one.type == "ok":
-            for f, error in one.value.get(FURTHER_KINDS, {}).items():
+    for operation in ending:
+        if operation.f != WRITE_AGAIN:
+            yield operation
+        elif operation.type == "invoke":
+            began_ns = operation.time_ns
+        elif operation.type == "ok":
+            for f, error in operation.value.get(FURTHER_KINDS, {}).items():
                 yield Operation(f=f, time_ns=began_ns)
                 yield Operation(
-                    f=f, time_ns=one.time_ns, type="fail" if error else "ok", error=error
+                    f=f, time_ns=operation.time_ns, type="fail" if error else "ok", error=error
                 )
 
 
@@ -137,11 +147,11 @@ class Accounts:
     def check(self, run: Run) -> Verdict:
         """See `Checker`; for the facts see `ANSWERED`."""
         accounts = _accounts(self._kinds, run.history)
-        counts = {f: len(one.answers) for f, one in accounts.items()}
+        counts = {f: len(account.answers) for f, account in accounts.items()}
         facts: dict[str, Any] = {self._prefix + ANSWERED: counts}
         if reasons := {f: {_why_unanswered(f, accounts): 1} for f in counts if not counts[f]}:
             facts[self._prefix + UNANSWERED] = reasons
-        refusals = {f: one.lasting_refusal for f, one in accounts.items()}
+        refusals = {f: account.lasting_refusal for f, account in accounts.items()}
         if used_up := {f: {words: 1} for f, words in refusals.items() if words}:
             facts[self._prefix + USED_UP] = used_up
         if what := missing_for_a_while(self._kinds, run):
@@ -151,13 +161,15 @@ class Accounts:
 
 def _why_unanswered(f: str, accounts: Mapping[str, _Account]) -> str:
     own = accounts[f]
-    if errors := [one.error for one in (*own.under_load, *own.final) if one.error]:
+    if errors := [
+        operation.error for operation in (*own.under_load, *own.final) if operation.error
+    ]:
         return f"`{f}` never got an answer; its last error: {errors[-1]}"
     for other in (*own.kind.needs_result_of, *own.kind.needs_argument_of):
         if not accounts[other].successes:
             return f"`{f}` needs a call of `{other}`, which never succeeded"
     for other in own.kind.needs_result_of:
-        if all(one.value[RESULT] is None for one in accounts[other].successes):
+        if all(success.value[RESULT] is None for success in accounts[other].successes):
             return f"`{f}` needs the result of `{other}`, which returns nothing"
     return f"`{f}` was never called; {SEARCH_LONGER}"
 
@@ -180,7 +192,7 @@ def unanswered_kinds(facts_of_runs: Iterable[Mapping[str, Any]]) -> list[Unanswe
                 answered.add((name.removesuffix(ANSWERED), kind))
             elif name.endswith(UNANSWERED) and isinstance(entry, Mapping) and entry:
                 reasons[name.removesuffix(UNANSWERED), kind] = max(entry, key=entry.__getitem__)
-    return [Unanswered(*one, reason) for one, reason in reasons.items() if one not in answered]
+    return [Unanswered(*call, reason) for call, reason in reasons.items() if call not in answered]
 
 
 def used_up_kinds(facts_of_runs: Iterable[Mapping[str, Any]]) -> list[Unanswered]:
@@ -194,7 +206,7 @@ def used_up_kinds(facts_of_runs: Iterable[Mapping[str, Any]]) -> list[Unanswered
         if name.endswith(USED_UP)
         for kind, counts in table.items()
     }
-    return [Unanswered(*one, words) for one, words in refusals.items()]
+    return [Unanswered(*call, words) for call, words in refusals.items()]
 
 
 class WorksAgain:
@@ -207,16 +219,16 @@ class WorksAgain:
     traits = Traits(promise="progress")
 
     def __init__(self, kinds: Sequence[Kind], limit_ns: int) -> None:
-        self._kinds, self._limit_ns = [one for one in kinds if one.is_tried_again], limit_ns
+        self._kinds, self._limit_ns = [kind for kind in kinds if kind.is_tried_again], limit_ns
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`."""
         accounts = _accounts(self._kinds, run.history)
-        if not any(one.final for one in accounts.values()) or not all_can_serve(run):
+        if not any(account.final for account in accounts.values()) or not all_can_serve(run):
             return Verdict(valid=True)
         ending = run.history[end_of_faults(run.history) :]
         stopped = [*self._stopped(accounts, ending)]
-        if stopped and not any(one.type == "ok" for one in ending):
+        if stopped and not any(operation.type == "ok" for operation in ending):
             return untested(self.name, {}, stopped[0][1]["what"])  # `Recovery` reports it
         evidence, doubts = [], []
         for last, found in stopped:
@@ -250,8 +262,16 @@ class WorksAgain:
         self, accounts: Mapping[str, _Account], ending: Sequence[Operation]
     ) -> Iterator[tuple[Operation, dict[str, Any]]]:
         """Yield the last failure and a finding. If no write of a promise works, that is one."""
-        ended = [one for one in ending if is_call(one.value) and one.type != "invoke"]
-        writes = [one for one in ended if one.f in accounts and not is_read(one.value)]
+        ended = [
+            operation
+            for operation in ending
+            if is_call(operation.value) and operation.type != "invoke"
+        ]
+        writes = [
+            operation
+            for operation in ended
+            if operation.f in accounts and not is_read(operation.value)
+        ]
         if writes and not any(map(is_answer, writes)):
             last = writes[-1]
             what = (

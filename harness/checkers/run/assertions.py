@@ -51,30 +51,35 @@ class Assertions:
             return Verdict(valid=True)
         reached: dict[str, int] = {}
         true: dict[str, int] = {}
-        for one in events:
-            if one.rule in ("always", "sometimes", "reachable"):
-                reached[one.message] = reached.get(one.message, 0) | (one.outcome != "declared")
-            if one.rule == "sometimes":
-                true[one.message] = true.get(one.message, 0) | (one.outcome == "true")
+        for event in events:
+            if event.rule in ("always", "sometimes", "reachable"):
+                reached[event.message] = reached.get(event.message, 0) | (
+                    event.outcome != "declared"
+                )
+            if event.rule == "sometimes":
+                true[event.message] = true.get(event.message, 0) | (event.outcome == "true")
         checked = {
-            one.message
-            for one in events
-            if one.rule == "unreachable"
-            or (one.rule.startswith("always") and one.outcome != "declared")
+            event.message
+            for event in events
+            if event.rule == "unreachable"
+            or (event.rule.startswith("always") and event.outcome != "declared")
         }
-        violated = [one for one in events if one.is_violated]
-        unexcused = [one for one in violated if not _is_excused(one, run.trace)]
+        violated = [event for event in events if event.is_violated]
+        unexcused = [event for event in violated if not _is_excused(event, run.trace)]
         first: dict[tuple[str, str, str], Asserted] = {}
-        for one in unexcused:
-            first.setdefault((one.node, one.message, one.rule), one)
-        evidence = [_finding(one.message or one.place, words(one), one) for one in first.values()]
+        for violation in unexcused:
+            first.setdefault((violation.node, violation.message, violation.rule), violation)
+        evidence = [
+            _finding(violation.message or violation.place, words(violation), violation)
+            for violation in first.values()
+        ]
         for found in evidence:
             found["signed_as"] = without_particulars(found["invariant"], run.nodes)
-        unreadable = [one for one in unread if not one.torn]
+        unreadable = [report for report in unread if not report.torn]
         counts = {
             "assertions_excused": len(violated) - len(unexcused),
-            "assertion_lines_torn": sum(one.count for one in unread if one.torn),
-            "assertion_lines_unreadable": sum(one.count for one in unreadable),
+            "assertion_lines_torn": sum(report.count for report in unread if report.torn),
+            "assertion_lines_unreadable": sum(report.count for report in unreadable),
         }
         facts = {
             "assertions_checked": len(checked),
@@ -83,7 +88,7 @@ class Assertions:
             **{name: count for name, count in counts.items() if count},
         }
         if unreadable and not evidence:
-            evidence = [_finding("stimulus", unread_words(one), one) for one in unreadable]
+            evidence = [_finding("stimulus", unread_words(report), report) for report in unreadable]
             return Verdict(valid="unknown", facts=facts, evidence=evidence[:EVIDENCE_MAX])
         return concluded(self.name, facts, evidence, idle="")
 
@@ -100,10 +105,10 @@ def _is_excused(event: Asserted, trace: Sequence[Event]) -> bool:
     A process may assert before its start is recorded, so starts count by their numbers.
     """
     before = [
-        one
-        for one in trace
-        if (isinstance(one, Fault) and one.at_ns < event.at_ns)
-        or (isinstance(one, Started) and one.incarnation <= event.incarnation)
+        other
+        for other in trace
+        if (isinstance(other, Fault) and other.at_ns < event.at_ns)
+        or (isinstance(other, Started) and other.incarnation <= event.incarnation)
     ]
     return event.node in broken_at(before)
 
@@ -138,7 +143,9 @@ def never_met(facts: Mapping[str, Any]) -> list[str]:
         if not runs and reached.get(message)
     ]
     lines += [
-        f'the assertion "{one}" was never reached' for one in sorted(reached) if not reached[one]
+        f'the assertion "{message}" was never reached'
+        for message in sorted(reached)
+        if not reached[message]
     ]
     if len(lines) > _NEVER_SHOWN + 1:
         more = len(lines) - _NEVER_SHOWN

@@ -68,7 +68,9 @@ class WithCircumstances:
         if verdict.valid is not False:
             return verdict
         operations = _by_place(run.history)
-        evidence = [{**one, **_circumstances(one, operations, run)} for one in verdict.evidence]
+        evidence = [
+            {**finding, **_circumstances(finding, operations, run)} for finding in verdict.evidence
+        ]
         return msgspec.structs.replace(verdict, evidence=evidence)
 
 
@@ -78,7 +80,7 @@ class FaultsBefore:
     def __init__(self, run: Run) -> None:
         self._history = run.history
         self._events = [
-            one for one in run.trace if isinstance(one, Fault | Repaired | Stopped | WorkLost)
+            event for event in run.trace if isinstance(event, Fault | Repaired | Stopped | WorkLost)
         ]
 
     @cached_property
@@ -92,8 +94,8 @@ class FaultsBefore:
         """
         since_ns, until_ns = self._span_ns(found)
         kinds = frozenset(words for words, _ in _struck(self._events, since_ns, until_ns))
-        losses = [one for one in self._events if isinstance(one, WorkLost)]
-        if any(since_ns < one.at_ns <= until_ns for one in losses):
+        losses = [event for event in self._events if isinstance(event, WorkLost)]
+        if any(since_ns < loss.at_ns <= until_ns for loss in losses):
             kinds |= {_CRASHES["power"]}  # also if the node was down already
             return kinds, kinds & {_CRASHES["power"], _DAMAGE, REPAIR}
         return kinds, kinds
@@ -103,8 +105,8 @@ class FaultsBefore:
         named = _named(found, self._operations, self._history)
         if not named:
             return 0, found.time_ns if found.time_ns and found.time_ns > 0 else NEVER
-        since_ns = min(one.called_ns for one in named)
-        until_ns = max(max(one.called_ns, one.returned_ns) for one in named)
+        since_ns = min(operation.called_ns for operation in named)
+        until_ns = max(max(operation.called_ns, operation.returned_ns) for operation in named)
         if len(named) > 1:
             return since_ns, until_ns
         # A single operation is a write that was lost later, or a read that shows earlier harm.
@@ -121,9 +123,9 @@ def with_earlier_losses(verdict: Verdict, trace: Sequence[Event]) -> Verdict:
 
     def with_files(found: dict[str, Any]) -> dict[str, Any]:
         at_ns = found.get("time_ns", -1)
-        earlier = [one for one in losses if at_ns in (None, -1) or one.at_ns <= at_ns]
-        earlier = [one for one in earlier if found.get("node") in (None, "", one.node)]
-        names = [name for one in earlier for name in one.names]
+        earlier = [loss for loss in losses if at_ns in (None, -1) or loss.at_ns <= at_ns]
+        earlier = [loss for loss in earlier if found.get("node") in (None, "", loss.node)]
+        names = [name for loss in earlier for name in loss.names]
         files = found.get(UNSYNCED) or [*dict.fromkeys([*_files(earlier), *names])]
         return {**found, UNSYNCED: files} if files else found
 
@@ -146,7 +148,7 @@ def steps_of_loss(found: Mapping[str, Any], history: Sequence[Operation]) -> lis
     """
     if "element" not in found:
         return []
-    named = [one for one in found.get("operations", ()) if one in range(len(history))]
+    named = [index for index in found.get("operations", ()) if index in range(len(history))]
     reads = {at: read for at in named if (read := elements_of(history[at]))}
     lacking = [at for at, (_, elements) in reads.items() if found["element"] not in elements]
     known = sorted(at for at in named if at not in lacking)
@@ -195,7 +197,11 @@ def _completions(history: Sequence[Operation], since: int, f: str) -> Iterator[i
 
 
 def _by_place(history: Sequence[Operation]) -> dict[int, Paired]:
-    return {end: one for one in paired(history) for end in (one.called, one.index)}
+    return {
+        end: operation
+        for operation in paired(history)
+        for end in (operation.called, operation.index)
+    }
 
 
 def _named(
@@ -203,7 +209,10 @@ def _named(
 ) -> list[Paired]:
     """Return the operations that show a finding."""
     shown = steps_of_loss(found, history) or found.get("operations", ())
-    ends = [one.get("called", -1) if isinstance(one, dict) else one for one in shown]
+    ends = [
+        operation.get("called", -1) if isinstance(operation, dict) else operation
+        for operation in shown
+    ]
     return [operations[end] for end in ends if end in operations]
 
 
@@ -219,10 +228,15 @@ def _circumstances(
         lost = found.get("invariant") == "lost"
         files = _lost_by_majority(named[0].called_ns, NEVER, run) if lost else []
         return {UNSYNCED: files, **_zeros(run.trace, NEVER if lost else named[0].returned_ns)}
-    spans_ns = [(one.called_ns, max(one.called_ns, one.returned_ns)) for one in named]
+    spans_ns = [
+        (operation.called_ns, max(operation.called_ns, operation.returned_ns))
+        for operation in named
+    ]
     first, last = (named[place] for place in compared(found, spans_ns))
     since_ns, until_ns = first.called_ns, max(last.called_ns, last.returned_ns)
-    words = ", then ".join(f"{one.f} at {run.history[one.index].node}" for one in (first, last))
+    words = ", then ".join(
+        f"{operation.f} at {run.history[operation.index].node}" for operation in (first, last)
+    )
     faults = _faults(run.trace, since_ns, until_ns)
     if 0 < len(faults) <= _KINDS_MAX:
         words += f", with {' and '.join(faults)} in between"
@@ -239,49 +253,55 @@ def _zeros(trace: Sequence[Event], until_ns: int, node: str | None = None) -> di
     """
     files = [
         path
-        for one in trace
-        if isinstance(one, ZerosLeft) and one.at_ns <= until_ns and (not node or one.node == node)
-        for path in one.files
+        for event in trace
+        if isinstance(event, ZerosLeft)
+        and event.at_ns <= until_ns
+        and (not node or event.node == node)
+        for path in event.files
     ]
     return {ZEROS: [*dict.fromkeys(files)]} if files else {}
 
 
 def _comes_back(element: Any, run: Run) -> bool:
     """Return whether the last read has `element`."""
-    reads = (elements_of(one) for one in reversed(run.history) if one.f == "read")
+    reads = (elements_of(operation) for operation in reversed(run.history) if operation.f == "read")
     return element in next(filter(None, reads), (None, ()))[1]
 
 
 def _lost_by_majority(since_ns: int, until_ns: int, run: Run) -> list[str]:
     """Return the files that lost changes in this time, if a majority of the nodes had such."""
     lost = [
-        one
-        for one in run.trace
-        if isinstance(one, WorkLost) and one.files and since_ns < one.at_ns <= until_ns
+        event
+        for event in run.trace
+        if isinstance(event, WorkLost) and event.files and since_ns < event.at_ns <= until_ns
     ]
-    return _files(lost) if is_majority({one.node for one in lost}, run.nodes) else []
+    return _files(lost) if is_majority({loss.node for loss in lost}, run.nodes) else []
 
 
 def _lost_by_node(found: Mapping[str, Any], trace: Sequence[Event]) -> list[str]:
     """Return the files that lost changes at the last crash of the node of a finding. Those that
     its message names come first, since only the first few are shown.
     """
-    own = [one for one in trace if one.node == found.get("node")]
+    own = [event for event in trace if event.node == found.get("node")]
     crashes = [
-        one.incarnation
-        for one in own
-        if isinstance(one, Stopped)
-        and one.cause in _CRASHES
-        and one.at_ns < found.get("time_ns", NEVER)
+        event.incarnation
+        for event in own
+        if isinstance(event, Stopped)
+        and event.cause in _CRASHES
+        and event.at_ns < found.get("time_ns", NEVER)
     ]
     files = _files(
-        [one for one in own if isinstance(one, WorkLost) and one.incarnation in crashes[-1:]]
+        [
+            event
+            for event in own
+            if isinstance(event, WorkLost) and event.incarnation in crashes[-1:]
+        ]
     )
     return sorted(files, key=lambda path: path.rpartition("/")[2] not in found.get("what", ""))
 
 
 def _files(lost: Sequence[WorkLost]) -> list[str]:
-    return [*dict.fromkeys(path for one in lost for path, _, _ in one.files)]
+    return [*dict.fromkeys(path for loss in lost for path, _, _ in loss.files)]
 
 
 def _faults(trace: Sequence[Event], since_ns: int, until_ns: int) -> list[str]:

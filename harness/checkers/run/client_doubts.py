@@ -41,8 +41,12 @@ class ClientDoubts:
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; the fact ``client_asserts_failed`` is left out if it is 0."""
-        ended = [one for one in run.history if one.process != NEMESIS and one.type != "invoke"]
-        asserts = sum(one.error_code == FAILED_ASSERT for one in ended)
+        ended = [
+            operation
+            for operation in run.history
+            if operation.process != NEMESIS and operation.type != "invoke"
+        ]
+        asserts = sum(operation.error_code == FAILED_ASSERT for operation in ended)
         facts = {"client_asserts_failed": asserts} if asserts else {}
         for failure in _doubts_without_fault(run) if any(map(_is_doubt, ended)) else ():
             what = f"{failure.f} at {failure.node}, with no fault in force: {failure.error}"
@@ -59,17 +63,17 @@ class ClientDoubts:
 
     def _never_granted(self, ended: Sequence[Operation]) -> dict[str, list[Operation]]:
         """Return the failures of each such kind that came right after a success at their node."""
-        granted = {one.f for one in ended if one.type == "ok"}
+        granted = {operation.f for operation in ended if operation.type == "ok"}
         refusals: defaultdict[str, list[Operation]] = defaultdict(list)
         works: dict[str, bool] = {}
-        for one in ended:
-            f = plain_name(one.f)
-            if f in self._may_fail and one.f not in granted:
+        for operation in ended:
+            f = plain_name(operation.f)
+            if f in self._may_fail and operation.f not in granted:
                 # Few systems can compare with a key that does not exist.
-                if works.get(one.node) and not (f == "cas" and one.value[1][0] is None):
-                    refusals[one.f].append(one)
+                if works.get(operation.node) and not (f == "cas" and operation.value[1][0] is None):
+                    refusals[operation.f].append(operation)
             elif f != "read":  # a follower may answer reads and refuse all else
-                works[one.node] = one.type == "ok"
+                works[operation.node] = operation.type == "ok"
         return refusals
 
 

@@ -57,42 +57,48 @@ def longest_wait(history: Sequence[Operation], now_ns: int, known: Wait | None) 
 def pending_operations(history: Sequence[Operation]) -> list[Operation]:
     """Return the invocations that have no completion, the oldest first."""
     pending: dict[int, Operation] = {}
-    for one in history:
+    for operation in history:
         # The nemesis has the same type for the beginning and the end of a fault.
-        if pending.pop(one.process, None) is None:
-            pending[one.process] = one
+        if pending.pop(operation.process, None) is None:
+            pending[operation.process] = operation
     return [*pending.values()]
 
 
 def _waiting_operations(history: Sequence[Operation], now_ns: int) -> Iterator[Wait]:
-    for one in pending_operations(history):
-        if one.f in AWAITED:
-            yield Wait(AWAITED[one.f], now_ns - one.time_ns)
+    for operation in pending_operations(history):
+        if operation.f in AWAITED:
+            yield Wait(AWAITED[operation.f], now_ns - operation.time_ns)
 
 
 def _failing_last_reads(history: Sequence[Operation], now_ns: int) -> Iterator[Wait]:
     """Yield a wait for each client that, after the last fault, still tries in vain what once
     succeeded at its node.
     """
-    healed = max((at for at, one in enumerate(history) if one.f == CATCH_UP), default=len(history))
-    served = {(one.node, one.f) for one in history[:healed] if one.type == "ok"}
+    healed = max(
+        (at for at, operation in enumerate(history) if operation.f == CATCH_UP),
+        default=len(history),
+    )
+    served = {
+        (operation.node, operation.f) for operation in history[:healed] if operation.type == "ok"
+    }
     since_ns: dict[int, int] = {}
     failed: dict[int, Operation] = {}
     newest: dict[int, Operation] = {}
-    for one in history[healed:]:
-        newest[one.process] = one
-        if one.type == "invoke":
-            since_ns.setdefault(one.process, one.time_ns)
-        elif one.type == "ok":
-            since_ns.pop(one.process, None)
-            failed.pop(one.process, None)
-        elif one.process != NEMESIS:
-            failed[one.process] = one
-    for process, one in failed.items():
-        goes_on = newest[process].type == "invoke" or now_ns - one.time_ns < _SECOND_NS
-        if goes_on and (one.node, one.f) in served:
+    for operation in history[healed:]:
+        newest[operation.process] = operation
+        if operation.type == "invoke":
+            since_ns.setdefault(operation.process, operation.time_ns)
+        elif operation.type == "ok":
+            since_ns.pop(operation.process, None)
+            failed.pop(operation.process, None)
+        elif operation.process != NEMESIS:
+            failed[operation.process] = operation
+    for process, failure in failed.items():
+        goes_on = newest[process].type == "invoke" or now_ns - failure.time_ns < _SECOND_NS
+        if goes_on and (failure.node, failure.f) in served:
             yield Wait(
-                f"{one.f} to succeed at {one.node} ({one.error})", now_ns - since_ns[process]
+                f"{failure.f} to succeed at {failure.node} ({failure.error})",
+                now_ns - since_ns[process],
             )
 
 

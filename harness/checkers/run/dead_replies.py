@@ -24,15 +24,15 @@ class DeadReplies:
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`."""
-        downs = [sorted(one.down_ns) for one in effects_of(run).values()]
+        downs = [sorted(effect.down_ns) for effect in effects_of(run).values()]
         if not downs or not all(downs):
             return Verdict(valid=True)
         found = [
-            one
-            for one in paired(run.history)
+            operation
+            for operation in paired(run.history)
             # A set that is kept as keys is read without a request until one was written.
-            if one.ok and one.f in self._fs and one.result != []
-            if all(_lies_within(one, spans_ns) for spans_ns in downs)
+            if operation.ok and operation.f in self._fs and operation.result != []
+            if all(_lies_within(operation, spans_ns) for spans_ns in downs)
         ]
         if not found:
             return Verdict(valid=True)

@@ -68,7 +68,7 @@ def counted(name: str) -> Sign:
 
 def installed(least_bytes: int = 0) -> Sign:
     """Return the sign that a node has installed a snapshot of this size."""
-    return lambda done: any(one["bytes"] >= least_bytes for one in done.get(INSTALLS, ()))
+    return lambda done: any(install["bytes"] >= least_bytes for install in done.get(INSTALLS, ()))
 
 
 def crashed_at_its_place(done: Mapping[str, Any]) -> bool:
@@ -120,7 +120,10 @@ class EpisodeFacts:
 
 def _of_entries(run: Run, effect_of: Callable[[str], Effect | None]) -> dict[str, Any]:
     facts: defaultdict[str, dict[str, Any]] = defaultdict(dict)
-    if not any(one.process == NEMESIS and ENTRY in (one.value or ()) for one in run.history):
+    if not any(
+        operation.process == NEMESIS and ENTRY in (operation.value or ())
+        for operation in run.history
+    ):
         return facts
     for begun in begun_faults(run.history, struck_faults(run)):
         value = (begun.completion and begun.completion.value) or {}

@@ -63,7 +63,9 @@ def _is_invocation_of(fault: FaultEntry, invocation: Operation) -> bool:
     return (
         {**value, "targets": fault.targets} == wanted
         and len(targets) == len(fault.targets)
-        and all(word in (THERE, one) for word, one in zip(fault.targets, targets, strict=True))
+        and all(
+            word in (THERE, target) for word, target in zip(fault.targets, targets, strict=True)
+        )
     )
 
 

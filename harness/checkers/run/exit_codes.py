@@ -60,54 +60,70 @@ class ExitCodes:
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`. The fact ``commands_ended`` has a count for every command."""
-        done = [one for one in run.history if one.process != NEMESIS and one.type != "invoke"]
-        ended = [one for one in done if one.value is not None]
-        failed = [one for one in ended if one.value[EXIT_CODE] != 0]
-        wrong = [one for one in failed if one.node not in broken_at(run.trace, one.time_ns)]
-        struck_ns = next((one.at_ns for one in run.trace if _is_fault(one)), float("inf"))
+        done = [
+            operation
+            for operation in run.history
+            if operation.process != NEMESIS and operation.type != "invoke"
+        ]
+        ended = [operation for operation in done if operation.value is not None]
+        failed = [operation for operation in ended if operation.value[EXIT_CODE] != 0]
+        wrong = [
+            operation
+            for operation in failed
+            if operation.node not in broken_at(run.trace, operation.time_ns)
+        ]
+        struck_ns = next((event.at_ns for event in run.trace if _is_fault(event)), float("inf"))
         healing = healing_position(run.history)
         tested = sum(
-            one.type == "ok" and struck_ns < one.time_ns and one.index < healing for one in ended
+            operation.type == "ok" and struck_ns < operation.time_ns and operation.index < healing
+            for operation in ended
         )
-        counts = Counter(f"{self._template}/{one.f}" for one in ended)
+        counts = Counter(f"{self._template}/{operation.f}" for operation in ended)
         facts = {
             "commands_ended": {path: counts[path] for path in self._every},
             "commands_under_faults": tested,
             "commands_without_end": len(done) - len(ended),
             "commands_excused": len(failed) - len(wrong),
         }
-        slow = next((one for one in done if one.error == TOO_SLOW), None)
+        slow = next((operation for operation in done if operation.error == TOO_SLOW), None)
         if slow and not wrong:
             return obstructed(self.name, facts, f"{slow.f} on {slow.node}: {TOO_SLOW}")
         idle = "" if run.is_cut_off else self._why_no_pass(done, tested)
-        return concluded(self.name, facts, [self._finding(one, run) for one in wrong], idle=idle)
+        return concluded(
+            self.name, facts, [self._finding(operation, run) for operation in wrong], idle=idle
+        )
 
     def _why_no_pass(self, done: Collection[Operation], tested: int) -> str:
         if self._is_calm:
-            if not any(one.type == "ok" and one.f.startswith(_OF_THE_LOAD) for one in done):
+            if not any(
+                operation.type == "ok" and operation.f.startswith(_OF_THE_LOAD)
+                for operation in done
+            ):
                 return "no driver ended: the run needs a --time-limit that is longer than one takes"
         elif not tested:
             return (
                 "no test command ended under faults: the run needs faults, "
                 "and a --time-limit that is longer than a driver takes"
             )
-        if self._last and not any(one.f in self._last and one.type == "ok" for one in done):
+        if self._last and not any(
+            operation.f in self._last and operation.type == "ok" for operation in done
+        ):
             return (
                 f"the run lacks its last command ({', '.join(self._last)}): no driver ran, or a "
                 "fault hit a container with commands; give that `x-reprise: {spare: true}`"
             )
         return ""
 
-    def _finding(self, one: Operation, run: Run) -> dict[str, Any]:
-        what = f"{one.f} on {one.node} ended with {one.error}"
+    def _finding(self, operation: Operation, run: Run) -> dict[str, Any]:
+        what = f"{operation.f} on {operation.node} ended with {operation.error}"
         return finding(
             self.name,
-            one.f,
+            operation.f,
             what,
-            node=one.node,
-            time_ns=one.time_ns,
-            operations=[one.index],
-            **signed_fields(one.error, None, run.nodes),
+            node=operation.node,
+            time_ns=operation.time_ns,
+            operations=[operation.index],
+            **signed_fields(operation.error, None, run.nodes),
         )
 
 

@@ -28,14 +28,16 @@ def may_use_disk(effects: Effects) -> bool:
 
 def idle_cuts(run: Run) -> list[Fault]:
     """Return the cuts that separated no nodes, or only nodes which never talk."""
-    peers = {node: one.peers for node, one in effects_of(run).items() if one.peers is not None}
+    peers = {
+        node: effect.peers for node, effect in effects_of(run).items() if effect.peers is not None
+    }
 
     def talk(link: str) -> bool:
         first, _, second = link.partition(">")
         return second in peers.get(first, [second]) or first in peers.get(second, [first])
 
-    cuts = [one for one in run.trace if isinstance(one, Fault) and one.action == "cut"]
-    return [one for one in cuts if not any(map(talk, one.target.split()))]
+    cuts = [event for event in run.trace if isinstance(event, Fault) and event.action == "cut"]
+    return [cut for cut in cuts if not any(map(talk, cut.target.split()))]
 
 
 def idle_faults(run: Run) -> list[Fault]:

@@ -38,18 +38,18 @@ class FirstAnswers:
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`."""
-        wait = [one for one in run.history if one.f == AWAIT_SERVICE][:2]
+        wait = [operation for operation in run.history if operation.f == AWAIT_SERVICE][:2]
         if len(wait) < 2 or UNANSWERED not in (wait[1].value or ()):
             return Verdict(valid=True)
         began, ended = wait
         f, *others = ended.value[UNANSWERED]
-        too = f" (nor did {', '.join(f'`{one}`' for one in others)})" if others else ""
+        too = f" (nor did {', '.join(f'`{name}`' for name in others)})" if others else ""
         what = (
             f"before any fault, `{f}` got no answer for "
             f"{(ended.time_ns - began.time_ns) / _SECOND_NS:.0f} s{too}, so no fault was made: "
             f"{self._why([*_calls(run.history, f)], ended.time_ns)}"
         )
-        answered = {one.f for one in run.history if is_answer(one)}
+        answered = {operation.f for operation in run.history if is_answer(operation)}
         if ended.value.get(IS_EARLY) and answered >= {f, *others}:
             return untested(self.name, {}, f"{what}; or give a longer --time-limit")
         return obstructed(self.name, {}, what)
@@ -61,10 +61,10 @@ class FirstAnswers:
             took_s = max((took_s for took_s, _ in calls), default=0)
             return f"its answers took up to {took_s:.1f} s; raise recovery_timeout_s"
         # The reader of a node in a cluster gives up sooner than other clients.
-        slow = [s for s, one in failed if s >= self._timeout_s or one.error.startswith(TIMEOUT)]
+        slow = [s for s, call in failed if s >= self._timeout_s or call.error.startswith(TIMEOUT)]
         if 2 * len(slow) >= len(failed):
             # Final operations may take longer, and so tell how slow the system is.
-            took_s = max((took_s for took_s, one in calls if one.type == "ok"), default=0)
+            took_s = max((took_s for took_s, call in calls if call.type == "ok"), default=0)
             measured = f", and a later one took {took_s:.1f} s" if took_s > self._timeout_s else ""
             return (
                 f"{len(slow):,} calls took longer than {min(slow):.1f} s{measured}; "
@@ -80,8 +80,8 @@ class FirstAnswers:
 def _calls(history: Sequence[Operation], f: str) -> Iterator[tuple[float, Operation]]:
     """Yield the seconds and the completion of each call of `f`."""
     began_ns: dict[int, int] = {}
-    for one in history:
-        if one.f == f and one.type == "invoke":
-            began_ns[one.process] = one.time_ns
-        elif one.f == f:
-            yield (one.time_ns - began_ns[one.process]) / _SECOND_NS, one
+    for operation in history:
+        if operation.f == f and operation.type == "invoke":
+            began_ns[operation.process] = operation.time_ns
+        elif operation.f == f:
+            yield (operation.time_ns - began_ns[operation.process]) / _SECOND_NS, operation

@@ -165,7 +165,7 @@ class _InForce:
             return ()
         running = [node for node in members if node not in out]
         for node in running:
-            side = tuple(one for one in running if f"{node}>{one}" not in self._cut)
+            side = tuple(peer for peer in running if f"{node}>{peer}" not in self._cut)
             if is_majority(side, members) and len(side) < len(members):
                 return side if self._is_clean(side, running, members) else ()
         return ()
@@ -177,6 +177,8 @@ class _InForce:
         heard but does not hear can disturb elections for ever.
         """
         minority = {*members} - {*side}
-        across = [(one, other) for one in side for other in running if other in minority]
-        is_apart = all({f"{one}>{other}", f"{other}>{one}"} <= self._cut for one, other in across)
+        across = [(member, other) for member in side for other in running if other in minority]
+        is_apart = all(
+            {f"{member}>{other}", f"{other}>{member}"} <= self._cut for member, other in across
+        )
         return is_apart and all(minority & {*link.split(">")} for link in sorted(self._cut))

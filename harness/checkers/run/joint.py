@@ -16,7 +16,9 @@ WORKLOAD = "workload"
 def _judged(checker: Checker, run: Run, workload: str, *, places: bool) -> Verdict:
     own = replace(run, history=part_of(run.history, workload, places=places))
     verdict = check_safely(checker, own)
-    return replace(verdict, evidence=[{**one, WORKLOAD: workload} for one in verdict.evidence])
+    return replace(
+        verdict, evidence=[{**finding, WORKLOAD: workload} for finding in verdict.evidence]
+    )
 
 
 class OfWorkloads:
@@ -46,7 +48,10 @@ class OfWorkloads:
         }
         valid = merge_valid([verdict.valid for verdict in verdicts.values()])
         evidence = [
-            found for one in verdicts.values() if one.valid == valid for found in one.evidence
+            found
+            for verdict in verdicts.values()
+            if verdict.valid == valid
+            for found in verdict.evidence
         ]
         return Verdict(valid=valid, facts=facts, evidence=evidence)
 
@@ -63,7 +68,11 @@ class ForEachWorkload:
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`."""
-        verdicts = [_judged(self._checker, run, one, places=False) for one in self._workloads]
+        verdicts = [
+            _judged(self._checker, run, workload, places=False) for workload in self._workloads
+        ]
         valid = merge_valid([verdict.valid for verdict in verdicts])
         worst = [verdict for verdict in verdicts if verdict.valid == valid]
-        return replace(worst[0], evidence=[found for one in worst for found in one.evidence])
+        return replace(
+            worst[0], evidence=[found for verdict in worst for found in verdict.evidence]
+        )

@@ -33,9 +33,9 @@ class LoggedErrors:
         """See `Checker`; facts ``logged_errors``, ``logged_errors_expected``."""
         lines = [*_with_crashes(run.trace)]
         unforced = [
-            (one, signed_fields(one.error or one.line, crash, run.nodes))
-            for one, crash in lines
-            if one.node not in broken_at(run.trace, one.at_ns)
+            (event, signed_fields(event.error or event.line, crash, run.nodes))
+            for event, crash in lines
+            if event.node not in broken_at(run.trace, event.at_ns)
         ]
         found = [*self._findings(unforced, run)] if unforced else []
         facts = {"logged_errors": len(found), "logged_errors_expected": len(lines) - len(found)}
@@ -44,16 +44,16 @@ class LoggedErrors:
     def _findings(self, lines: Sequence[tuple[Logged, _Fields]], run: Run) -> Iterator[_Fields]:
         signer = ExitSigner(run.trace, run.nodes)
         endings = {
-            (one.node, one.incarnation): one
-            for one in run.trace
-            if isinstance(one, Stopped) and one.cause == "error"
+            (event.node, event.incarnation): event
+            for event in run.trace
+            if isinstance(event, Stopped) and event.cause == "error"
         }
-        fatal_errors = {process: signer.fields(one) for process, one in endings.items()}
+        fatal_errors = {process: signer.fields(ending) for process, ending in endings.items()}
         excused = excused_exits(run.trace)
         dying: dict[_Process, _Fields] = {}
         previous: dict[_Process, _Fields] = {}
-        for one, own in _completed(lines, endings):
-            process, words = (one.node, one.incarnation), logged_words(one)
+        for event, own in _completed(lines, endings):
+            process, words = (event.node, event.incarnation), logged_words(event)
             earlier = previous.get(process)
             follows = earlier and follows_from(own["message"], earlier["message"])
             signed = previous[process] = earlier if earlier and follows else own
@@ -64,9 +64,9 @@ class LoggedErrors:
             if process in dying and process in excused:
                 continue
             signed = dying.get(process, signed)
-            what = f"{one.node} logged: {words}"
-            whole = {} if words == one.line else {"logged": one.line}
-            yield finding(self.name, "no-unexpected-failure", what, one, **signed, **whole)
+            what = f"{event.node} logged: {words}"
+            whole = {} if words == event.line else {"logged": event.line}
+            yield finding(self.name, "no-unexpected-failure", what, event, **signed, **whole)
 
 
 def logged_words(event: Logged) -> str:
@@ -77,11 +77,11 @@ def logged_words(event: Logged) -> str:
 
 def _with_crashes(trace: Sequence[Event]) -> Iterator[tuple[Logged, Crash | None]]:
     waiting: dict[_Process, Crash] = {}
-    for one in trace:
-        if isinstance(one, Backtrace) and not (one.is_fatal or one.repeats):
-            waiting[one.node, one.incarnation] = Crash(one.error, one.place)
-        elif isinstance(one, Logged):
-            yield one, waiting.pop((one.node, one.incarnation), None)
+    for event in trace:
+        if isinstance(event, Backtrace) and not (event.is_fatal or event.repeats):
+            waiting[event.node, event.incarnation] = Crash(event.error, event.place)
+        elif isinstance(event, Logged):
+            yield event, waiting.pop((event.node, event.incarnation), None)
 
 
 def _completed(
@@ -91,11 +91,11 @@ def _completed(
     `exited` by itself then gets the place that the same line has elsewhere in the run.
     """
     whole = {own["message"]: own for _, own in lines if "signed_place" in own}
-    last = {(one.node, one.incarnation): one for one, _ in lines}
-    for one, own in lines:
-        process = (one.node, one.incarnation)
-        is_cut = one is last[process] and process not in exited and "signed_place" not in own
-        yield one, whole.get(own["message"], own) if is_cut else own
+    last = {(event.node, event.incarnation): event for event, _ in lines}
+    for event, own in lines:
+        process = (event.node, event.incarnation)
+        is_cut = event is last[process] and process not in exited and "signed_place" not in own
+        yield event, whole.get(own["message"], own) if is_cut else own
 
 
 def _tells_of(line: _Fields, fatal: _Fields, ending: Stopped, nodes: Collection[str]) -> bool:

@@ -21,7 +21,11 @@ def with_message_crashes(verdict: Verdict, history: Sequence[Operation]) -> Verd
     """Return the verdict of any checker, with the earlier crashes at messages in its violations."""
     if verdict.valid is not False:
         return verdict
-    faults = [one.value for one in history if one.process == NEMESIS and type(one.value) is dict]
+    faults = [
+        operation.value
+        for operation in history
+        if operation.process == NEMESIS and type(operation.value) is dict
+    ]
     crashes = [crash for fault in faults for crash in fault.get(AT_MESSAGES, ())]
 
     def with_crashes(found: dict[str, Any]) -> dict[str, Any]:

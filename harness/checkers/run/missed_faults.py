@@ -165,8 +165,8 @@ def _is_explained(begun: Begun, run: Run) -> bool:
             invoked_ns[operation.process] = operation.time_ns
         elif operation.type == "ok" and not only_reads(operation):
             served_ns = max(served_ns, invoked_ns[operation.process])
-    events = [one for one in rare_events(run.trace) if one.at_ns <= begun.completion.time_ns]
-    members = {one.node for one in events if isinstance(one, Started)}
+    events = [event for event in rare_events(run.trace) if event.at_ns <= begun.completion.time_ns]
+    members = {event.node for event in events if isinstance(event, Started)}
     return {*undisturbed(events, members, (), served_ns)}.isdisjoint(
         _outcome(begun)["nodes"] or members
     )

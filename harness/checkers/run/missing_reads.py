@@ -27,7 +27,7 @@ _ADVICE: Final = (
 def missing_for_a_while(kinds: Sequence[Kind], run: Run) -> str:
     """Return words about the first such read, or ``""``."""
     history = run.history
-    if not any(one.error and one.error_code == MISSING for one in history):
+    if not any(operation.error and operation.error_code == MISSING for operation in history):
         return ""
     declared = {kind.name: kind for kind in kinds}
     writes: defaultdict[Any, list[Paired]] = defaultdict(list)
@@ -38,26 +38,31 @@ def missing_for_a_while(kinds: Sequence[Kind], run: Run) -> str:
         whole = frozen(read.argument) if is_call(read.argument) else subject
         return history[read.returned].node, read.f, whole
 
-    for one in paired(history):
-        if one.f not in declared:
+    for operation in paired(history):
+        if operation.f not in declared:
             continue
-        if not _only_reads(declared[one.f], one):
-            for subject in (_ALL_DATA, *_written(one)) if one.possible else ():
-                writes[subject].append(one)
-        elif one.ok:
-            for subject in _read(one):
-                answers[asked(one, subject)].append(one)
-        elif one.type == "fail" and history[one.returned].error_code == MISSING:
-            refused.append(one)
-    for one in refused:
+        if not _only_reads(declared[operation.f], operation):
+            for subject in (_ALL_DATA, *_written(operation)) if operation.possible else ():
+                writes[subject].append(operation)
+        elif operation.ok:
+            for subject in _read(operation):
+                answers[asked(operation, subject)].append(operation)
+        elif operation.type == "fail" and history[operation.returned].error_code == MISSING:
+            refused.append(operation)
+    for refusal in refused:
         was_there = all(
-            _was_there(declared[one.f], one, writes[subject], answers[asked(one, subject)])
-            for subject in _read(one)
+            _was_there(
+                declared[refusal.f], refusal, writes[subject], answers[asked(refusal, subject)]
+            )
+            for subject in _read(refusal)
         )
-        if was_there and not broken_at(run.trace, one.returned_ns):
-            words = call_words(one.f, one.argument) if is_call(one.argument) else one.f
+        if was_there and not broken_at(run.trace, refusal.returned_ns):
+            call = (
+                call_words(refusal.f, refusal.argument) if is_call(refusal.argument) else refusal.f
+            )
+            error = history[refusal.returned].error
             return (
-                f"at {one.returned_ns / 1e9:.2f} s, {words} was {history[one.returned].error}; but "
+                f"at {refusal.returned_ns / 1e9:.2f} s, {call} was {error}; but "
                 f"its data had been acknowledged, and was found later; {_ADVICE}"
             )
     return ""
@@ -67,43 +72,48 @@ def _was_there(
     kind: Kind, refused: Paired, writes: Sequence[Paired], answers: Sequence[Paired]
 ) -> bool:
     """Return whether the `writes` and `answers` of a subject show that it should have been read."""
-    found = next((one for one in answers if one.called > refused.returned), None)
-    if found is None or not any(one.returned < refused.called for one in writes):
+    found = next((answer for answer in answers if answer.called > refused.returned), None)
+    if found is None or not any(write.returned < refused.called for write in writes):
         return False
     since = refused.called
     if kind.may_lag:  # it is due only once it has shown
-        seen = [one.called for one in answers if one.returned < refused.called]
+        seen = [answer.called for answer in answers if answer.returned < refused.called]
         if not seen:
             return False
         since = seen[-1]
-    is_written = any(one.called < found.returned and one.returned > since for one in writes)
+    is_written = any(write.called < found.returned and write.returned > since for write in writes)
     return not (kind.is_users and is_written)
 
 
-def _is_transaction(one: Paired) -> bool:
-    return one.f == "txn" and not is_call(one.argument)
+def _is_transaction(operation: Paired) -> bool:
+    return operation.f == "txn" and not is_call(operation.argument)
 
 
-def _only_reads(kind: Kind, one: Paired) -> bool:
-    return not _written(one) if _is_transaction(one) else kind.reads
+def _only_reads(kind: Kind, operation: Paired) -> bool:
+    return not _written(operation) if _is_transaction(operation) else kind.reads
 
 
-def _read(one: Paired) -> list[Any]:
+def _read(operation: Paired) -> list[Any]:
     """Return the subjects of a read: its keys, or its first argument."""
-    if is_call(one.argument):
-        return [*map(frozen, one.argument[ARGS][:1])] or [_ALL_DATA]
-    if _is_transaction(one):
-        return [key for _, key, _ in one.argument]
-    match one.argument:
+    if is_call(operation.argument):
+        return [*map(frozen, operation.argument[ARGS][:1])] or [_ALL_DATA]
+    if _is_transaction(operation):
+        return [key for _, key, _ in operation.argument]
+    match operation.argument:
         case [key, None]:
             return [key]
     return [_ALL_DATA]
 
 
-def _written(one: Paired) -> list[Any]:
+def _written(operation: Paired) -> list[Any]:
     """Return the subjects that a write may be about."""
-    if is_call(one.argument):
-        return [*map(frozen, [*one.argument[ARGS], *([one.result[RESULT]] if one.ok else [])])]
-    if _is_transaction(one):
-        return [key for f, key, _ in one.argument if f != "r"]
-    return [one.argument[0]] if one.f in ("write", "cas") else []
+    if is_call(operation.argument):
+        return [
+            *map(
+                frozen,
+                [*operation.argument[ARGS], *([operation.result[RESULT]] if operation.ok else [])],
+            )
+        ]
+    if _is_transaction(operation):
+        return [key for f, key, _ in operation.argument if f != "r"]
+    return [operation.argument[0]] if operation.f in ("write", "cas") else []

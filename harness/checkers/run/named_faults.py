@@ -39,7 +39,9 @@ class NamedFaults:
             name: sum(f in operations for f in injected)
             for name, operations in self._faults.items()
         }
-        served = any(one.type == "ok" and one.process != NEMESIS for one in run.history)
+        served = any(
+            operation.type == "ok" and operation.process != NEMESIS for operation in run.history
+        )
         why = (
             "a longer run gives it time"
             if served
@@ -70,7 +72,7 @@ class NamedFaults:
 def _why_in_vain(name: str, run: Run) -> str:
     """Return why no fault of a nemesis could have had an effect; ``""`` if another one might."""
     effects = effects_of(run).values()
-    if name == "partition" and all(one.peers == [] for one in effects):
+    if name == "partition" and all(effect.peers == [] for effect in effects):
         return "the nodes never talk over the network; let them use node.address, or leave it out"
     if name == "disk" and effects and not any(map(may_use_disk, effects)):
         return "no node writes its data to its disk; let them use node.data, or leave it out"

@@ -65,7 +65,7 @@ def differences(states: Mapping[str, Any]) -> dict[str, Any]:
     tables = {node: _table(state) for node, state in states.items()}
     keys = dict.fromkeys(key for table in tables.values() for key in table)
     first, *others = [*tables.values()] or [{}]
-    differing = [key for key in keys if any(_differ(one, first, key) for one in others)]
+    differing = [key for key in keys if any(_differ(other, first, key) for other in others)]
     held = {
         node: {key: repr(table[key]) for key in differing[:_KEYS_MAX] if key in table}
         for node, table in tables.items()
@@ -166,21 +166,25 @@ class NodeAgreement:
     def check(self, run: Run) -> Verdict:
         """See `Checker`; the facts of its ticks, and ``nodes_compared``."""
         made = [*self._comparisons(run)]
-        accumulating_ns = [one.time_ns for one in run.history if self._accumulates(one)]
+        accumulating_ns = [
+            operation.time_ns for operation in run.history if self._accumulates(operation)
+        ]
         facts = _facts(made) | _replays(made, run, accumulating_ns)
-        for place, one in enumerate(made):
-            if differ_at_rest(one.found):
+        for place, comparison in enumerate(made):
+            if differ_at_rest(comparison.found):
                 found = self._finding(made, place, run)
                 return Verdict(valid=False, facts=facts, evidence=[found])
-        if any(one.found.get(NEVER_AT_REST) for one in made):
+        if any(comparison.found.get(NEVER_AT_REST) for comparison in made):
             return obstructed(self.name, facts, _NEVER_EQUAL)
         if facts["comparisons_in_other_order"]:
             return obstructed(self.name, facts, _OTHER_ORDER)
-        last = next((one for one in reversed(run.history) if one.f == COMPARE), None)
+        last = next(
+            (operation for operation in reversed(run.history) if operation.f == COMPARE), None
+        )
         if last and last.type != "ok" and not run.is_cut_off:
             return untested(self.name, facts, f"the nodes were not compared: {last.error}")
-        for one in made:
-            for node, error in one.found["silent"].items():
+        for comparison in made:
+            for node, error in comparison.found["silent"].items():
                 return untested(self.name, facts, f"{node} does not tell what it holds: {error}")
         return Verdict(valid=True, facts=facts)
 
@@ -189,12 +193,12 @@ class NodeAgreement:
         return plain_name(event.f) == f and is_acknowledged_write(event)
 
     def _comparisons(self, run: Run) -> Iterator[_Comparison]:
-        for one in run.history:
-            if one.f == COMPARE and one.type == "ok":
-                yield _Comparison(one.time_ns, one.value)
-            elif one.process == NEMESIS and isinstance(one.value, dict):
-                installers = [install["node"] for install in one.value.get(INSTALLS, ())]
-                for found in one.value.get(COMPARED, ()):
+        for operation in run.history:
+            if operation.f == COMPARE and operation.type == "ok":
+                yield _Comparison(operation.time_ns, operation.value)
+            elif operation.process == NEMESIS and isinstance(operation.value, dict):
+                installers = [install["node"] for install in operation.value.get(INSTALLS, ())]
+                for found in operation.value.get(COMPARED, ()):
                     if not self._nodes or self._nodes & {*found["held"], *found["silent"]}:
                         yield _Comparison(found["at_ns"], found, installers)
 
@@ -214,7 +218,14 @@ class NodeAgreement:
             f"{_first_keys(held, odd, usual)}"
         )
         suspects = [odd] if is_outvoted else [odd, usual]
-        agreed_ns = next((one.time_ns for one in later if one.has_agreed and odd in one.nodes), 0)
+        agreed_ns = next(
+            (
+                comparison.time_ns
+                for comparison in later
+                if comparison.has_agreed and odd in comparison.nodes
+            ),
+            0,
+        )
         circumstances = [
             *outlook(suspects, compared.found.get(AFTERWARDS, {}), agreed_ns),
             *(_past(node, compared, earlier, run) for node in suspects),
@@ -232,7 +243,11 @@ class NodeAgreement:
 
 def _past(node: str, compared: _Comparison, earlier: Sequence[_Comparison], run: Run) -> str:
     """Return what `node` has gone through since it last agreed."""
-    agreed = [one.time_ns for one in earlier if one.has_agreed and node in one.nodes]
+    agreed = [
+        comparison.time_ns
+        for comparison in earlier
+        if comparison.has_agreed and node in comparison.nodes
+    ]
     past = gone_through(node, max(agreed, default=0), compared.time_ns, run)
     since = f"it last agreed at {agreed[-1] / _SECOND_NS:.1f} s" if agreed else "the start"
     words = f"since {since}, {node} has had {', '.join(past) or 'no fault'}"
@@ -263,14 +278,17 @@ def _first_keys(held: Mapping[str, Mapping[str, str]], odd: str, usual: str) -> 
 
 
 def _facts(made: Sequence[_Comparison]) -> dict[str, int]:
-    agreed = [one for one in made if one.could_have_differed]
+    agreed = [comparison for comparison in made if comparison.could_have_differed]
     return {
         "nodes_compared": len(made[-1].nodes) if made else 0,
         "keys_compared": made[-1].found["keys"] if made and len(made[-1].nodes) > 1 else 0,
         "comparisons": len(agreed),
-        "comparisons_without_change": sum(one.has_agreed for one in made) - len(agreed),
-        "comparisons_after_a_write": sum(bool(one.found.get(NUDGED)) for one in agreed),
-        "comparisons_in_other_order": sum(REORDERED in one.found for one in agreed),
+        "comparisons_without_change": sum(comparison.has_agreed for comparison in made)
+        - len(agreed),
+        "comparisons_after_a_write": sum(
+            bool(comparison.found.get(NUDGED)) for comparison in agreed
+        ),
+        "comparisons_in_other_order": sum(REORDERED in comparison.found for comparison in agreed),
     }
 
 
@@ -279,7 +297,7 @@ def _replays(made: Sequence[_Comparison], run: Run, accumulating_ns: list[int]) 
     At `accumulating_ns`, writes were acknowledged that are no overwrites.
     """
     facts = Counter(replays_compared=0, replays_after_installs=0)
-    agreed = [one for one in made if one.could_have_differed]
+    agreed = [comparison for comparison in made if comparison.could_have_differed]
     for before, now in pairwise([_Comparison(0, {}), *agreed]):
         crashed = crashes_between(before.time_ns, now.time_ns, run)
         # Nodes that have crashed too, or have copied the state of such, may share a mistake.
@@ -291,8 +309,10 @@ def _replays(made: Sequence[_Comparison], run: Run, accumulating_ns: list[int]) 
             # It has got such a write if it was there at that time, or has caught up since.
             earlier_ns = [time_ns for time_ns in accumulating_ns if time_ns <= crashed[node]]
             has_caught_up = any(
-                earlier_ns and earlier_ns[0] <= one.time_ns <= crashed[node] and node in one.nodes
-                for one in agreed
+                earlier_ns
+                and earlier_ns[0] <= comparison.time_ns <= crashed[node]
+                and node in comparison.nodes
+                for comparison in agreed
             )
             if not (
                 has_caught_up or takes_part(node, earlier_ns, rare_events(run.trace), now.nodes)

@@ -53,5 +53,7 @@ class OfStore:
         return replace(
             verdict,
             facts={fact_of(store, fact): value for fact, value in verdict.facts.items()},
-            evidence=[{**one, "checker": self.name, "store": store} for one in verdict.evidence],
+            evidence=[
+                {**finding, "checker": self.name, "store": store} for finding in verdict.evidence
+            ],
         )

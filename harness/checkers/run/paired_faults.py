@@ -108,7 +108,7 @@ def paired_faults(events: Iterable[Event]) -> list[PairedFault]:
 
 def faults_in_force(events: Iterable[Event]) -> list[Fault]:
     """Return the faults that no later event undid, other than kills and power losses."""
-    active = [one.begin for one in paired_faults(events) if one.lasts and one.end is None]
+    active = [fault.begin for fault in paired_faults(events) if fault.lasts and fault.end is None]
     return [begin for begin in active if isinstance(begin, Fault)]
 
 

@@ -30,7 +30,10 @@ answered a read then, or all had.
 
 def end_of_faults(history: Sequence[Operation]) -> int:
     """Return the position after which the ending of a run begins."""
-    return max((at for at, one in enumerate(history) if one.f == CATCH_UP), default=len(history))
+    return max(
+        (at for at, operation in enumerate(history) if operation.f == CATCH_UP),
+        default=len(history),
+    )
 
 
 class _FinalReads:
@@ -42,18 +45,24 @@ class _FinalReads:
         self.failures: dict[tuple[str, str], list[Operation]] = {}
         """By read and node: the failures since its last answer there."""
         asked: dict[int, str] = {}
-        for one in history[end_of_faults(history) :]:
-            if not (is_read(one.value) if is_call(one.value) else plain_name(one.f) in _READS):
+        for operation in history[end_of_faults(history) :]:
+            if not (
+                is_read(operation.value)
+                if is_call(operation.value)
+                else plain_name(operation.f) in _READS
+            ):
                 continue
-            if one.type == "invoke":
-                asked[one.process] = f"{one.f} {one.value}"
-            elif one.type != "ok":
-                self.failures.setdefault((asked[one.process], one.node), []).append(one)
+            if operation.type == "invoke":
+                asked[operation.process] = f"{operation.f} {operation.value}"
+            elif operation.type != "ok":
+                self.failures.setdefault((asked[operation.process], operation.node), []).append(
+                    operation
+                )
             else:
-                self.answers.append(one)
-                self.failures.pop((asked[one.process], one.node), None)
-                if plain_name(one.f) != "dequeue" or one.value is None:
-                    self.complete.add(asked[one.process])
+                self.answers.append(operation)
+                self.failures.pop((asked[operation.process], operation.node), None)
+                if plain_name(operation.f) != "dequeue" or operation.value is None:
+                    self.complete.add(asked[operation.process])
 
 
 class ReadBack:
@@ -78,7 +87,7 @@ class ReadBack:
     def check(self, run: Run) -> Verdict:
         """See `Checker`; fact ``final_reads``."""
         reads, broken = _FinalReads(run.history), broken_at(run.trace)
-        serving = {(one.node, one.f) for one in reads.answers}
+        serving = {(answer.node, answer.f) for answer in reads.answers}
         answered = {f for _, f in serving}
         everywhere = served_everywhere(run) if reads.failures else set()
         evidence, idle = [], ""
@@ -102,7 +111,7 @@ class ReadBack:
                 idle = f"{_words(last)} kept failing, but a node with a broken disk may own that"
             elif is_due:
                 evidence.append(self._finding(last))
-        dequeued = [one.value for one in reads.answers if plain_name(one.f) == "dequeue"]
+        dequeued = [answer.value for answer in reads.answers if plain_name(answer.f) == "dequeue"]
         if dequeued and None not in dequeued:
             idle = "the queue was never found empty; a slow one needs a longer final_timeout_s"
         return concluded(self.name, {"final_reads": len(reads.answers)}, evidence, idle=idle)
@@ -130,14 +139,14 @@ class FinalAnswers:
         answered: set[str] = set()
         serving: set[str] = set()
         failures: dict[str, Operation] = {}
-        for one in run.history[end_of_faults(run.history) :]:
-            if one.type == "invoke":
-                asked[one.process] = f"{one.f} {one.value}"
-            elif one.type == "ok" and one.process in asked:
-                answered.add(asked[one.process])
-                serving.add(one.node)
-            elif one.node in serving and one.process in asked:
-                failures[asked[one.process]] = one
+        for final in run.history[end_of_faults(run.history) :]:
+            if final.type == "invoke":
+                asked[final.process] = f"{final.f} {final.value}"
+            elif final.type == "ok" and final.process in asked:
+                answered.add(asked[final.process])
+                serving.add(final.node)
+            elif final.node in serving and final.process in asked:
+                failures[asked[final.process]] = final
         for operation, last in failures.items():
             if operation not in answered:
                 what = f"the final operation {_words(last)} got no answer; its error: {last.error}"
@@ -154,10 +163,12 @@ def _is_due_in_promise(
     several kinds. `everywhere` are those that all nodes serve; None if no node has answered it.
     """
     workload = workload_of(failed.f)
-    serving = {one.node for one in reads.answers if workload_of(one.f) == workload}
+    serving = {answer.node for answer in reads.answers if workload_of(answer.f) == workload}
     if everywhere is not None:
         return failed.f in everywhere and failed.node in serving
-    return bool(serving) and any(one.f == failed.f and one.type == "ok" for one in run.history)
+    return bool(serving) and any(
+        operation.f == failed.f and operation.type == "ok" for operation in run.history
+    )
 
 
 def all_became_ready(history: Sequence[Operation]) -> bool:

@@ -48,7 +48,11 @@ class Recovery:
 
     def check(self, run: Run) -> Verdict:
         # Nodes tell what they hold also if the system does not serve.
-        history = [one for one in run.history if one.f not in (COMPARE, WRITE_AGAIN, READ_BACK)]
+        history = [
+            operation
+            for operation in run.history
+            if operation.f not in (COMPARE, WRITE_AGAIN, READ_BACK)
+        ]
         run = msgspec.structs.replace(run, history=history)
         verdict = Availability(self._limit_ns).check(run)
         if verdict.facts["recovered_after_ns"] >= 0:
@@ -56,7 +60,11 @@ class Recovery:
             return Verdict(valid=not evidence, facts=verdict.facts, evidence=evidence)
         if verdict.valid is not False:
             return verdict
-        errors = [one.error for one in run.history if one.process != NEMESIS and one.error]
+        errors = [
+            operation.error
+            for operation in run.history
+            if operation.process != NEMESIS and operation.error
+        ]
         what = ""
         if errors and errors[-1].startswith(DEFECT):
             what = f"the system's client does not work: {errors[-1]}"
@@ -89,10 +97,18 @@ class Recovery:
         whole limit.
         """
         nodes, everywhere = _nodes_with_clients(run), served_everywhere(run)
-        last = [one for one in run.history if one.time_ns >= healed_ns and one.type != "invoke"]
+        last = [
+            operation
+            for operation in run.history
+            if operation.time_ns >= healed_ns and operation.type != "invoke"
+        ]
         for node in sorted({*nodes} - broken_at(run.trace)):
-            tried = [one for one in last if one.node == node and one.f in everywhere]
-            failed = bool(tried) and all(one.type != "ok" for one in tried)
+            tried = [
+                operation
+                for operation in last
+                if operation.node == node and operation.f in everywhere
+            ]
+            failed = bool(tried) and all(operation.type != "ok" for operation in tried)
             if failed and tried[-1].time_ns - tried[0].time_ns >= self._limit_ns:
                 what = (
                     f"{node} does not serve again within {self._limit_ns / 1e9:.0f} s after "
@@ -114,7 +130,7 @@ class LockAwareRecovery:
     def check(self, run: Run) -> Verdict:
         """See `Checker`."""
         # That the last holder could give the lock back does not show that anybody can get it.
-        history = [one for one in run.history if one.f != "release"]
+        history = [operation for operation in run.history if operation.f != "release"]
         verdict = self._recovery.check(msgspec.structs.replace(run, history=history))
         if verdict.valid is not False or not _may_be_held(run.history):
             return verdict
@@ -138,29 +154,35 @@ def longer_wait(option: str = "recovery_timeout_s") -> str:
 def _may_be_held(history: Sequence[Operation]) -> bool:
     """Return whether the load may have left the lock with a holder."""
     held: set[int | None] = set()
-    for one in history:
-        if (one.f, one.type) == ("acquire", "ok"):
+    for operation in history:
+        if (operation.f, operation.type) == ("acquire", "ok"):
             # One of unknown outcome may have waited behind this one.
-            held = {one.value} | (held & {None})
-        elif (one.f, one.type) == ("acquire", "info"):
+            held = {operation.value} | (held & {None})
+        elif (operation.f, operation.type) == ("acquire", "info"):
             held.add(None)
-        elif (one.f, one.type) == ("release", "ok"):
-            held.discard(one.value)
+        elif (operation.f, operation.type) == ("release", "ok"):
+            held.discard(operation.value)
     healed_ns = healed_at_ns(history)
-    granted = [one for one in history if (one.f, one.type) == ("acquire", "ok")]
+    granted = [
+        operation for operation in history if (operation.f, operation.type) == ("acquire", "ok")
+    ]
     return bool(held) and not (granted and granted[-1].time_ns > healed_ns)
 
 
 def served_everywhere(run: Run) -> set[str]:
     """Return the operations that succeeded at every node before the first fault."""
-    calm = takewhile(lambda one: one.process != NEMESIS or one.f == AWAIT_SERVICE, run.history)
-    served = {(one.node, one.f) for one in calm if one.type == "ok"}
+    calm = takewhile(
+        lambda operation: operation.process != NEMESIS or operation.f == AWAIT_SERVICE, run.history
+    )
+    served = {(operation.node, operation.f) for operation in calm if operation.type == "ok"}
     nodes = _nodes_with_clients(run)
     return {f for _, f in served if all((node, f) in served for node in nodes)}
 
 
 def _nodes_with_clients(run: Run) -> list[str]:
-    asked = {service_of(one.node) for one in run.history if one.process != NEMESIS}
+    asked = {
+        service_of(operation.node) for operation in run.history if operation.process != NEMESIS
+    }
     return [node for node in run.nodes if service_of(node) in asked]
 
 
@@ -168,11 +190,19 @@ def _never_worked(history: Sequence[Operation], healed_ns: int) -> bool:
     """Return whether all nodes became ready after the last fault, and no kind of operation that was
     tried then has ever succeeded.
     """
-    waits = [one.value["behind"] for one in history if one.f == CATCH_UP and one.value]
-    clients = [one for one in history if one.process != NEMESIS]
-    tried = {one.f for one in clients if one.type == "invoke" and one.time_ns >= healed_ns}
+    waits = [
+        operation.value["behind"]
+        for operation in history
+        if operation.f == CATCH_UP and operation.value
+    ]
+    clients = [operation for operation in history if operation.process != NEMESIS]
+    tried = {
+        operation.f
+        for operation in clients
+        if operation.type == "invoke" and operation.time_ns >= healed_ns
+    }
     return (
         bool(waits)
         and not waits[-1]
-        and tried.isdisjoint(one.f for one in clients if one.type == "ok")
+        and tried.isdisjoint(operation.f for operation in clients if operation.type == "ok")
     )

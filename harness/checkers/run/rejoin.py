@@ -47,7 +47,7 @@ def broken_at(trace: Sequence[Event], time_ns: float = inf) -> set[str]:
     """
     broken: set[str] = set()
     failing: set[str] = set()
-    before = [*takewhile(lambda one: one.at_ns <= time_ns, trace)]
+    before = [*takewhile(lambda event: event.at_ns <= time_ns, trace)]
     for event in before:
         if isinstance(event, Started) and event.node not in failing:
             broken.discard(event.node)
@@ -61,7 +61,7 @@ def broken_at(trace: Sequence[Event], time_ns: float = inf) -> set[str]:
 
 def damaged_nodes(trace: Sequence[Event]) -> set[str]:
     """Return the nodes whose files were damaged, which nothing heals."""
-    return {one.node for one in trace if isinstance(one, Fault) and is_file_damage(one)}
+    return {event.node for event in trace if isinstance(event, Fault) and is_file_damage(event)}
 
 
 class Rejoin:
@@ -76,8 +76,8 @@ class Rejoin:
     def check(self, run: Run) -> Verdict:
         """See `Checker`; the fact ``disk_crashes`` counts the crashes at operations on a disk."""
         # The nemesis does one thing at a time, so every second operation is a completion.
-        done = [one for one in run.history if one.process == NEMESIS][1::2]
-        is_downgraded = any(one.f == "downgrade" for one in done)
+        done = [operation for operation in run.history if operation.process == NEMESIS][1::2]
+        is_downgraded = any(operation.f == "downgrade" for operation in done)
         evidence = [
             finding(
                 self.name, "cluster-recovers", what, node=node, time_ns=operation.time_ns, **more
@@ -85,10 +85,12 @@ class Rejoin:
             for operation, node, what, more in self._problems(done, run)
             if not is_downgraded and node not in broken_at(run.trace, operation.time_ns)
         ]
-        crashes = sum(len(_table(one, "struck")) for one in done)
+        crashes = sum(len(_table(operation, "struck")) for operation in done)
         facts = {"disk_crashes": crashes}
         if repairs := [*self._repairs(run)]:
-            facts[REPAIRS] = sum(isinstance(one, Repaired) and not one.error for one in run.trace)
+            facts[REPAIRS] = sum(
+                isinstance(event, Repaired) and not event.error for event in run.trace
+            )
             evidence += capped(repairs)
             if not is_downgraded:
                 evidence += self._uncured(done, run)
@@ -96,15 +98,15 @@ class Rejoin:
 
     def _repairs(self, run: Run) -> Iterator[dict[str, Any]]:
         """Yield a finding for each repair. Where programs may exit, no other tells of its cause."""
-        repairs = [one for one in run.trace if isinstance(one, Repaired)]
-        errors = {(one.node, one.incarnation): one.error for one in repairs}
+        repairs = [event for event in run.trace if isinstance(event, Repaired)]
+        errors = {(repair.node, repair.incarnation): repair.error for repair in repairs}
         signer = ExitSigner(run.trace, run.nodes)
-        for one in run.trace:
-            if isinstance(one, Stopped) and (one.node, one.incarnation) in errors:
-                what = f"{one.node} needed a repair: {gist(one.message)}"
-                if error := errors[one.node, one.incarnation]:
-                    what = f"the repair of {one.node} failed: {error}"
-                yield finding(self.name, "cluster-recovers", what, one, **signer.fields(one))
+        for event in run.trace:
+            if isinstance(event, Stopped) and (event.node, event.incarnation) in errors:
+                what = f"{event.node} needed a repair: {gist(event.message)}"
+                if error := errors[event.node, event.incarnation]:
+                    what = f"the repair of {event.node} failed: {error}"
+                yield finding(self.name, "cluster-recovers", what, event, **signer.fields(event))
 
     def _uncured(self, done: Sequence[Operation], run: Run) -> Iterator[dict[str, Any]]:
         """Yield a finding for each node that stays down for the refusal that was last repaired.
@@ -112,9 +114,13 @@ class Rejoin:
         The accepted refusal is the one that the repair cures, so this one has another reason.
         """
         signer = ExitSigner(run.trace, run.nodes)
-        exits = {(one.node, one.incarnation): one for one in run.trace if isinstance(one, Stopped)}
-        last_repairs = {one.node: one for one in run.trace if isinstance(one, Repaired)}
-        for wait in [one for one in done if one.f == CATCH_UP][-1:]:
+        exits = {
+            (event.node, event.incarnation): event
+            for event in run.trace
+            if isinstance(event, Stopped)
+        }
+        last_repairs = {event.node: event for event in run.trace if isinstance(event, Repaired)}
+        for wait in [operation for operation in done if operation.f == CATCH_UP][-1:]:
             for node in _table(wait, "behind"):
                 repair = last_repairs.get(node)
                 ending = exit_that_keeps_down(run.trace, node, wait.time_ns)
@@ -133,7 +139,7 @@ class Rejoin:
 
         A node that stays down is reported once.
         """
-        waits = [_table(one, "behind") for one in done if one.f == CATCH_UP]
+        waits = [_table(operation, "behind") for operation in done if operation.f == CATCH_UP]
         down_in_the_end = waits[-1] if waits else {}
         down: set[str] = set()
         signer = ExitSigner(run.trace, run.nodes)

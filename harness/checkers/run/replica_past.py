@@ -33,30 +33,32 @@ _NAMED_MAX: Final = 8
 
 
 def _between(since_ns: int, until_ns: int, run: Run) -> list[Event]:
-    return [one for one in rare_events(run.trace) if since_ns < one.at_ns <= until_ns]
+    return [event for event in rare_events(run.trace) if since_ns < event.at_ns <= until_ns]
 
 
 def removed(since_ns: int, until_ns: int, run: Run) -> set[str]:
     """Return the nodes that have lost their disks in this time, as by leaving the cluster."""
     return {
-        one.node
-        for one in _between(since_ns, until_ns, run)
-        if isinstance(one, Restored)
-        or (isinstance(one, Fault) and one.action in ("remove", WIPED_DISK))
+        event.node
+        for event in _between(since_ns, until_ns, run)
+        if isinstance(event, Restored)
+        or (isinstance(event, Fault) and event.action in ("remove", WIPED_DISK))
     }
 
 
 def crashes_between(since_ns: int, until_ns: int, run: Run) -> dict[str, int]:
     """Return when each node has last crashed in this time, if it has kept its disk."""
-    stops = (one for one in _between(since_ns, until_ns, run) if isinstance(one, Stopped))
+    stops = (event for event in _between(since_ns, until_ns, run) if isinstance(event, Stopped))
     wiped = removed(since_ns, until_ns, run)
-    return {one.node: one.at_ns for one in stops if one.cause in CRASHES and one.node not in wiped}
+    return {
+        stop.node: stop.at_ns for stop in stops if stop.cause in CRASHES and stop.node not in wiped
+    }
 
 
 def gone_through(node: str, since_ns: int, until_ns: int, run: Run) -> list[str]:
     """Return in words and in order what has struck `node` in this time; of many, the last."""
     events = _between(since_ns, until_ns, run)
-    past = [words for words, _ in groupby(filter(None, (_words(one, node) for one in events)))]
+    past = [words for words, _ in groupby(filter(None, (_words(event, node) for event in events)))]
     if len(past) > _NAMED_MAX:
         return [f"{len(past) - _NAMED_MAX + 1} earlier faults", *past[1 - _NAMED_MAX :]]
     return past

@@ -131,20 +131,20 @@ class Restores:
 
     def _has_lived_on(self, restore: Restored, run: Run) -> bool:
         """Return whether each node has stopped between two later writes."""
-        later = (one for one in run.history if one.time_ns > restore.at_ns)
-        writes_ns = [one.time_ns for one in later if is_acknowledged_write(one)]
-        stops = (one for one in run.trace if isinstance(one, Stopped) and writes_ns)
+        later = (operation for operation in run.history if operation.time_ns > restore.at_ns)
+        writes_ns = [operation.time_ns for operation in later if is_acknowledged_write(operation)]
+        stops = (event for event in run.trace if isinstance(event, Stopped) and writes_ns)
         return {*self._nodes} <= {
-            one.node for one in stops if writes_ns[0] < one.at_ns < writes_ns[-1]
+            stop.node for stop in stops if writes_ns[0] < stop.at_ns < writes_ns[-1]
         }
 
     def _read_back(self, restore: Restored, run: Run) -> int:
         by_workload = defaultdict(list)
         window = Window(restore.applied_ns, restore.at_ns)
-        for one in taken_back(run.history, [window], asks_later_reads=False):
-            counts = self._counts_transfers or plain_name(one.f) != "transfer"
-            if counts and one.process != NEMESIS and one.type in ("invoke", "ok"):
-                by_workload[workload_of(one.f)].append(one)
+        for operation in taken_back(run.history, [window], asks_later_reads=False):
+            counts = self._counts_transfers or plain_name(operation.f) != "transfer"
+            if counts and operation.process != NEMESIS and operation.type in ("invoke", "ok"):
+                by_workload[workload_of(operation.f)].append(operation)
         loss = Loss(restore.at_ns, {*self._nodes})
         return sum(read_back(events, [loss]) for events in by_workload.values())
 
@@ -153,6 +153,6 @@ def _each_with_its_run(restores: Sequence[Restored], run: Run) -> Iterator[tuple
     """Yield each restore with the run until the next one."""
     for restore, following in zip(restores, [*restores[1:], None], strict=False):
         end_ns = following.began_ns if following else float("inf")
-        history = [one for one in run.history if one.time_ns <= end_ns]
-        trace = [one for one in rare_events(run.trace) if one.at_ns <= end_ns]
+        history = [operation for operation in run.history if operation.time_ns <= end_ns]
+        trace = [event for event in rare_events(run.trace) if event.at_ns <= end_ns]
         yield restore, replace(run, history=history, trace=trace)

@@ -123,25 +123,25 @@ class Rollbacks:
         disk = self._disk
         starts = [*_starts(run, disk.action if self._demand else "disk-stale")]
         facts: dict[str, Any] = {disk.fact("starts"): len(starts)}
-        if messages := [one.ending.message for one in starts if one.ending]:
+        if messages := [start.ending.message for start in starts if start.ending]:
             facts[f"{self.name}_refused"] = len(messages)
             facts[f"refusals_of_{self.name}"] = [*dict.fromkeys(messages)]
         if messages and not self._message:
-            endings = (_words(one.ending) for one in starts if one.ending)
+            endings = (_words(start.ending) for start in starts if start.ending)
             facts[disk.fact("endings")] = dict(Counter(endings))
         if self._demand != MUST_REFUSE:
             return Verdict(valid=True, facts=facts)
         writes = {start.started: _writes_after(start, run) for start in starts}
         facts[disk.fact("writes")] = sum(writes.values())
-        evidence = [found for one in starts if (found := self._finding(one))]
+        evidence = [found for start in starts if (found := self._finding(start))]
         if any(writes.values()) and not evidence:
             started = max(writes, key=writes.__getitem__)
             return obstructed(self.name, facts, self._served(started.node, writes[started]))
         idle = [
-            f"{one.started.node} ran on its {disk.adjective} disk for less than the recovery "
+            f"{start.started.node} ran on its {disk.adjective} disk for less than the recovery "
             f"timeout, so it might still have refused; use the step {disk.step}, which waits"
-            for one in starts
-            if not one.ending
+            for start in starts
+            if not start.ending
         ]
         return concluded(self.name, facts, evidence, idle="".join(idle[:1]))
 
@@ -185,9 +185,9 @@ def _fault_signal(ending: Stopped) -> str:
 def _writes_after(start: _Start, run: Run) -> int:
     node, began_ns = start.started.node, start.started.at_ns
     return sum(
-        may_have_written(one)
-        for one in run.history
-        if one.node == node and 0 < one.time_ns - began_ns <= start.duration_ns
+        may_have_written(operation)
+        for operation in run.history
+        if operation.node == node and 0 < operation.time_ns - began_ns <= start.duration_ns
     )
 
 
@@ -207,7 +207,7 @@ def _starts(run: Run, action: str) -> Iterator[_Start]:
             yield _Start(started, event.at_ns - started.at_ns, ending)
     # While the run goes on, a node may still be within its grace.
     end_ns = run.history[-1].time_ns if run.history and not run.is_cut_off else 0
-    yield from (_Start(one, end_ns - one.at_ns, None) for one in running.values())
+    yield from (_Start(started, end_ns - started.at_ns, None) for started in running.values())
 
 
 def _is_healing(event: object) -> bool:

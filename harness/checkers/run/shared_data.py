@@ -50,20 +50,20 @@ def _foreign_reads(history: Sequence[Operation]) -> Iterator[tuple[str, str]]:
     """Yield the reader and the writer of each value that its reader had not written by then."""
     writers: defaultdict[str, set[str]] = defaultdict(set)
     count = 0
-    for one in history:
-        workload, f = workload_of(one.f), plain_name(one.f)
-        if one.type == "invoke" and workload:
-            written = [*_texts(_written(workload, f, one.value))]
+    for operation in history:
+        workload, f = workload_of(operation.f), plain_name(operation.f)
+        if operation.type == "invoke" and workload:
+            written = [*_texts(_written(workload, f, operation.value))]
             if (workload, f) == ("counter", "add"):
-                count += one.value
+                count += operation.value
                 written.append(str(count))
             elif (workload, f) == ("set", "add"):
-                written.append(f"e{one.value}")  # its key, where the client has only keys
+                written.append(f"e{operation.value}")  # its key, where the client has only keys
             for value in written:
                 writers[value].add(workload)
         elif workload:
-            seen = _texts(_read(workload, one.value)) if one.type == "ok" else ()
-            for value in (*seen, *_QUOTED.findall(one.error)):
+            seen = _texts(_read(workload, operation.value)) if operation.type == "ok" else ()
+            for value in (*seen, *_QUOTED.findall(operation.error)):
                 # Zero is what lost data reads as, whoever else has written it.
                 if value != "0" and workload not in writers[value]:
                     yield from ((workload, writer) for writer in sorted(writers[value]))
@@ -93,7 +93,7 @@ def _texts(value: Any) -> Iterator[str]:
     if isinstance(value, Mapping):
         value = [*value.values()]
     if isinstance(value, list | tuple):
-        for one in value:
-            yield from _texts(one)
+        for item in value:
+            yield from _texts(item)
     elif value is not None:
         yield str(value)

@@ -108,12 +108,12 @@ class Stats:
 def _failing_ns(run: Run, never: Sequence[str]) -> int:
     """Return for how long the operations `never` were tried before the faults, or after them."""
 
-    def is_calm(one: Operation) -> bool:
-        return one.process != NEMESIS or one.f in (AWAIT_SERVICE, CATCH_UP)
+    def is_calm(event: Operation) -> bool:
+        return event.process != NEMESIS or event.f in (AWAIT_SERVICE, CATCH_UP)
 
     after = [] if broken_at(run.trace) else takewhile(is_calm, reversed(run.history))
     tried = [
-        [one.time_ns for one in calm if one.f in never]
+        [operation.time_ns for operation in calm if operation.f in never]
         for calm in (takewhile(is_calm, run.history), after)
     ]
     return max((max(times) - min(times) for times in tried if times), default=0)

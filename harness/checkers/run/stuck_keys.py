@@ -19,26 +19,30 @@ class StuckKeys:
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; fact ``keys_written_again``."""
-        done = [one for one in run.history if one.f == WRITE_AGAIN and one.type == "ok"]
+        done = [
+            operation
+            for operation in run.history
+            if operation.f == WRITE_AGAIN and operation.type == "ok"
+        ]
         evidence = [
             finding(
                 self.name,
                 "keys-take-writes",
-                f"the key {key} took no write at any node for {one.value['waited_s']:.0f} s after "
+                f"the key {key} took no write at any node for {last.value['waited_s']:.0f} s after "
                 f"the last fault, although another key did; the last error: {error}",
                 key=key,
-                time_ns=one.time_ns,
+                time_ns=last.time_ns,
             )
-            for one in done
-            if not one.value["refused"]
-            for key, error in one.value["stuck"]
+            for last in done
+            if not last.value["refused"]
+            for key, error in last.value["stuck"]
         ]
-        facts = {"keys_written_again": sum(one.value["written"] for one in done)}
-        for one in done:
-            if one.value["stuck"] and one.value["refused"]:
+        facts = {"keys_written_again": sum(last.value["written"] for last in done)}
+        for last in done:
+            if last.value["stuck"] and last.value["refused"]:
                 what = (
-                    f"no node took a write for {one.value['waited_s']:.0f} s after the last fault; "
-                    f"the last error: {one.value['refused']}"
+                    f"no node took a write for {last.value['waited_s']:.0f} s after the last "
+                    f"fault; the last error: {last.value['refused']}"
                 )
-                evidence.append(finding(self.name, "takes-writes", what, time_ns=one.time_ns))
+                evidence.append(finding(self.name, "takes-writes", what, time_ns=last.time_ns))
         return Verdict(valid=not evidence, facts=facts, evidence=evidence)

@@ -133,7 +133,9 @@ def _shown(event: Operation, exposed: Collection[str]) -> list[str]:
         case "read", int() | dict():  # a sum depends on every write
             return [*exposed]
         case "txn", [*steps]:
-            return [f"{key}={one}" for f, key, seen in steps if f == "r" for one in seen or ()]
+            return [
+                f"{key}={element}" for f, key, seen in steps if f == "r" for element in seen or ()
+            ]
         case "watch", {"events": changes}:
             return [f"{key}={value}" for _, key, value in changes]
     return [str(event.value)] if plain_name(event.f) == "dequeue" else []

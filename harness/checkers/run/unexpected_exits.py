@@ -106,8 +106,8 @@ class UnexpectedExits:
 def _by_message(exits: set[tuple[str, int]], run: Run) -> dict[str, int]:
     return dict(
         Counter(
-            f"{service_of(one.node)}: {message_of(one, run.nodes)}"
-            for one in rare_events(run.trace)
-            if isinstance(one, Stopped) and (one.node, one.incarnation) in exits
+            f"{service_of(event.node)}: {message_of(event, run.nodes)}"
+            for event in rare_events(run.trace)
+            if isinstance(event, Stopped) and (event.node, event.incarnation) in exits
         )
     )

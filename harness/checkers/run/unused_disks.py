@@ -48,7 +48,9 @@ class UnusedDisks:
         losses = Counter(
             path for event in run.trace if isinstance(event, WorkLost) for path, _, _ in event.files
         )
-        lost_power = any(isinstance(one, Stopped) and one.cause == "power" for one in run.trace)
+        lost_power = any(
+            isinstance(event, Stopped) and event.cause == "power" for event in run.trace
+        )
         tables = {NOT_FSYNCED: dict(losses), TRUSTED_FILES: _trusted_files(run)}
         facts: dict[str, Any] = {name: table for name, table in tables.items() if table}
         if what := _out_of_reach(run):

@@ -28,19 +28,23 @@ def _waits(history: Sequence[Operation], limit_ns: int, final_ns: int) -> Iterat
     began_ns: dict[int, int] = {}
     failing_since_ns: dict[tuple[str, str], int] = {}
     is_ending = False
-    for one in history:
-        is_ending = one.f == CATCH_UP or (is_ending and one.process != NEMESIS)
+    for event in history:
+        is_ending = event.f == CATCH_UP or (is_ending and event.process != NEMESIS)
         # The nemesis has the same type for the beginning and the end of a fault.
-        if (since_ns := began_ns.pop(one.process, None)) is None:
-            began_ns[one.process] = one.time_ns
-        elif one.f in AWAITED:
-            if one.time_ns - since_ns >= limit_ns:
-                yield f"{recovery} for {AWAITED[one.f]}"
-        elif not is_ending or one.type == "ok":
-            failing_since_ns.pop((one.node, one.f), None)
+        if (since_ns := began_ns.pop(event.process, None)) is None:
+            began_ns[event.process] = event.time_ns
+        elif event.f in AWAITED:
+            if event.time_ns - since_ns >= limit_ns:
+                yield f"{recovery} for {AWAITED[event.f]}"
+        elif not is_ending or event.type == "ok":
+            failing_since_ns.pop((event.node, event.f), None)
         else:
-            what = f"{plain_name(one.f)} at a node that only answered {one.error_code or 'errors'}"
-            if one.time_ns - since_ns >= final_ns:
-                yield f"final_timeout_s ({final_ns / _SECOND_NS:.0f} s) for {plain_name(one.f)}"
-            elif one.time_ns - failing_since_ns.setdefault((one.node, one.f), since_ns) >= limit_ns:
+            name = plain_name(event.f)
+            what = f"{name} at a node that only answered {event.error_code or 'errors'}"
+            if event.time_ns - since_ns >= final_ns:
+                yield f"final_timeout_s ({final_ns / _SECOND_NS:.0f} s) for {name}"
+            elif (
+                event.time_ns - failing_since_ns.setdefault((event.node, event.f), since_ns)
+                >= limit_ns
+            ):
                 yield f"{recovery} for {what}"

@@ -174,7 +174,7 @@ class ImageChecker:
             )
         ]
         keys, now = KeyVersion(**store["keys"]), model.keys.at(applied)
-        ahead = [one for one in model.keys.versions if applied < one.index <= until]
+        ahead = [version for version in model.keys.versions if applied < version.index <= until]
         if keys not in (now, *ahead) or keys.index < promised.keys:
             what = f"the keystore is {keys}; at the applied index the log made it {now}"
             problems.append(("store-matches-applied-index", what))

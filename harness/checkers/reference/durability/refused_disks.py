@@ -50,7 +50,7 @@ def _first_gap(dump: Mapping[str, Any], synced: int, committed: int) -> range:
     log, snapshots = dump.get("log", {}), dump.get("snapshots", [])
     if isinstance(snapshots, Mapping):  # they could not be listed, so nothing is known
         return range(0)
-    covered = max((one["index"] for one in snapshots if one["usable"]), default=0)
+    covered = max((snapshot["index"] for snapshot in snapshots if snapshot["usable"]), default=0)
     present = {*log.get("intact_entries", ()), *(entry[0] for entry in log.get("entries", ()))}
     needed = range(covered + 1, max(committed, min(synced, max(present, default=0))) + 1)
     first = next((index for index in needed if index not in present), needed.stop)

@@ -51,13 +51,17 @@ class KeyModel:
 
     def at(self, index: int) -> KeyVersion:
         """Return the state after all entries up to `index`."""
-        return self.versions[bisect_right(self.versions, index, key=lambda one: one.index) - 1]
+        return self.versions[
+            bisect_right(self.versions, index, key=lambda version: version.index) - 1
+        ]
 
     def age_of(self, key_id: int, index: int) -> str:
         """Return which of `KEY_AGES` a key has after entry `index`; ``""`` if it does not exist."""
         first, newer, retired = KEY_AGES
         was_active = [
-            key_id in (one.storage, one.raft) for one in self.versions[1:] if one.index <= index
+            key_id in (version.storage, version.raft)
+            for version in self.versions[1:]
+            if version.index <= index
         ]
         if not any(was_active):
             return ""
