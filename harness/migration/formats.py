@@ -58,6 +58,6 @@ def decode_stored(
     content: bytes, kind: type[Decoded], source: object, migrate: Callable[[Json], Json]
 ) -> Decoded:
     """Decode a JSON file of any format as `kind`. Raise NewerFormat and msgspec.MsgspecError."""
-    stored = in_todays_form(msgspec.json.decode(content, type=Json), source, migrate)
+    stored = in_todays_form(msgspec.json.decode(content, type=prepared(Json)), source, migrate)
     decoded: Decoded = msgspec.convert(stored, prepared(kind), str_keys=True)
     return decoded

@@ -38,7 +38,7 @@ NODE = NodeConfig(name="n1", peers=("n1",), election_timeout_ns=50_000_000, insp
 class Agent:
     """An agent, and the messages it has sent."""
 
-    def __init__(self, home: Path, program: str = "-mcluster.worlds.ssh.agent") -> None:
+    def __init__(self, home: Path, program: str = "-mreprise.cluster.worlds.ssh_agent") -> None:
         words = ["-c", program] if " " in program else [program]
         self.process = subprocess.Popen(
             [sys.executable, *words],
@@ -146,7 +146,7 @@ def test_the_files_of_a_node_are_sent_before_its_exit_code(tmp_path):
     assert list((tmp_path / ".reprise/runs").iterdir()) == []
 
 
-@pytest.mark.parametrize("program", ["-mcluster.worlds.ssh.agent", SHORT_LEASE])
+@pytest.mark.parametrize("program", ["-mreprise.cluster.worlds.ssh_agent", SHORT_LEASE])
 def test_an_agent_ends_its_node_when_its_harness_is_gone_or_silent(tmp_path, program):
     """An agent exits at the end of its input, and without messages when its lease is over."""
     agent = Agent(tmp_path, program)
