@@ -107,7 +107,10 @@ def shown(rows: list[Any], model: str) -> bool:
     kept = calls.select(np.array(window.rows, dtype=np.int64))
     anywhere = window.whatever_before
     alternatives = window_from_any_state(calls, window.rows, model) if anywhere else [kept]
-    if any(search(one, MODELS[model], BUDGET).valid is not False for one in alternatives):
+    if any(
+        search(alternative, MODELS[model], BUDGET).valid is not False
+        for alternative in alternatives
+    ):
         raise SystemExit(f"{model}: the window {window} proves nothing: {rows}")
     return bool(window.rows)
 

@@ -48,7 +48,7 @@ class BlackBox(System):
         config = {
             "node": {
                 "name": node.name,
-                "peers": [one.name for one in node.nodes],
+                "peers": [peer.name for peer in node.nodes],
                 "incarnation": self._starts[node.name],
                 "election_timeout_ns": 400 * MS,
                 "heartbeat_interval_ns": 80 * MS,
@@ -60,7 +60,7 @@ class BlackBox(System):
             },
             "cluster": CLUSTER,
             "listen": [node.address, node.port],
-            "peers": {one.name: [one.address, one.port] for one in node.peers},
+            "peers": {peer.name: [peer.address, peer.port] for peer in node.peers},
             "data": str(node.data),
             "parts": [
                 "reprise.cluster.reference.bugs.catalogue",
@@ -79,7 +79,9 @@ class BlackBox(System):
     async def leader(self, nodes: Sequence[Node]) -> str:
         """Return the node that leads in the highest term."""
         states = await asyncio.gather(*map(_status, nodes))
-        leaders = [(one["term"], one["node"]) for one in states if one.get("role") == "leader"]
+        leaders = [
+            (state["term"], state["node"]) for state in states if state.get("role") == "leader"
+        ]
         return str(max(leaders, default=(0, ""))[1])
 
     def client(self, node: Node) -> Client:

@@ -100,7 +100,7 @@ def measure(bug: str, world: str, tries: int, budget_s: float, store: Store) -> 
         "nodes": failure.scenario.nodes,
         "tries": tries,
         "again": outcomes.count("again"),
-        "otherwise": sorted({one for one in outcomes if one != "again"}),
+        "otherwise": sorted({outcome for outcome in outcomes if outcome != "again"}),
         "wall_s": round(time.monotonic() - began_s, 1),
     }
 

@@ -57,7 +57,7 @@ def measure(model: str, operations: int) -> dict[str, Any]:
     gc.enable()
     return {
         "model": model,
-        "operations": sum(one.type == "invoke" for one in valid),
+        "operations": sum(operation.type == "invoke" for operation in valid),
         "valid": verdict.valid,
         "s": round(min(seconds), 3),
         "lie_valid": invalid.valid,

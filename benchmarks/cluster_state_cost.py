@@ -100,7 +100,7 @@ async def agreement(system: System, nodes: list[Node]) -> None:
         await asyncio.sleep(0.2)
         with suppress(Exception):
             first, *others = [await asyncio.wait_for(state_of(node), 2) for node in nodes]
-            if await call(thread, system.leader, nodes) and all(first == one for one in others):
+            if await call(thread, system.leader, nodes) and all(first == other for other in others):
                 return
 
 

@@ -142,7 +142,7 @@ def drawn(rng: random.Random, model: str, wrong: str, size: tuple[int, int, floa
         value=value,
         value_to=value_to,
         begin=np.cumsum([0, *map(len, items)]) if listed else np.zeros(0, dtype=np.int64),
-        items=np.array([one for seen in items for one in seen], dtype=np.int64),
+        items=np.array([item for seen in items for item in seen], dtype=np.int64),
     )
 
 

@@ -91,7 +91,9 @@ COST_RATIO_MAX = 1.2
 
 def chosen(libraries: Any, given: argparse.Namespace) -> list[Library]:
     """Return the libraries that --only names, or all."""
-    return [one for one in libraries if not given.only or one.name in given.only.split(",")]
+    return [
+        library for library in libraries if not given.only or library.name in given.only.split(",")
+    ]
 
 
 def show(title: str, result: Measured) -> None:
@@ -113,7 +115,7 @@ def known(given: argparse.Namespace) -> bool:
         options, pattern = KNOWN[library]
         result = explored(library, given.folder, LONG, budget=given.budget or "2m", **options)
         causes = result.answer.data["causes"]
-        times = [one["found_after_s"] for one in causes if re.search(pattern, in_words(one))]
+        times = [cause["found_after_s"] for cause in causes if re.search(pattern, in_words(cause))]
         show(f"{library}, {f'found after {min(times):.0f} s' if times else 'MISSED'}", result)
         named &= bool(times)
     return named
@@ -160,7 +162,9 @@ def cost(given: argparse.Namespace) -> bool:
         sys.exit("cost needs --beside CHECKOUT")
     ratios = []
     for library in chosen([*SOUND, *FURTHER], given):
-        old, new = (state_cost(one, library, given) for one in (given.beside.resolve(), ROOT))
+        old, new = (
+            state_cost(checkout, library, given) for checkout in (given.beside.resolve(), ROOT)
+        )
         ratios.append(new[1] / old[1])
         both = " against ".join(f"{ms:.1f} ms ({states:,} states)" for states, ms in (new, old))
         print(f"{library}: {both}, {ratios[-1]:.2f} times", flush=True)
@@ -236,7 +240,7 @@ def main() -> None:
     parser.add_argument("--sketch", type=Path, help="the prototype, sketch.py")
     parser.add_argument("--beside", type=Path, help="an older checkout, with its .venv")
     given = parser.parse_args()
-    names = {"", *(one.name for one in (*KNOWN, *SOUND, *FURTHER))}
+    names = {"", *(library.name for library in (*KNOWN, *SOUND, *FURTHER))}
     if others := set(given.only.split(",")) - names:
         parser.error(f"--only: {min(others)} is none of {', '.join(sorted(names - {''}))}")
     adopt_orphans()  # or the time of orphans would be lost

@@ -79,7 +79,7 @@ def main() -> None:
     if arguments.json:
         print(json.dumps(found))
         return
-    for point, count in sorted(found["crash_points_hit"].items(), key=lambda one: one[1]):
+    for point, count in sorted(found["crash_points_hit"].items(), key=lambda item: item[1]):
         print(f"{count:8d}  {point}")
     reported = (
         "replayed_percent",

@@ -45,7 +45,9 @@ def scenario(bug: dict[str, Any]) -> str:
         ]
     workload = bug.get("workload", "set")
     lines = [f'workload = "{workload}"', "seed = 1", "rate = 100.0", "time_limit_s = 2.0"]
-    lines += [f"options.{key} = {json.dumps(one)}" for key, one in bug.get("options", {}).items()]
+    lines += [
+        f"options.{key} = {json.dumps(value)}" for key, value in bug.get("options", {}).items()
+    ]
     for time_s, f, key, value in faults:
         lines += ["[[faults]]", f'f = "{f}"', f"value.{key} = {json.dumps(value)}"]
         lines += [f'when = {{ kind = "at", time_s = {time_s} }}']

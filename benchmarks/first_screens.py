@@ -57,8 +57,8 @@ def red_night(folder: Path, mistake: str) -> tuple[str, Path]:
 
 def prepare(case: str, folder: Path, work: Path, etcd: Path) -> None:
     """Make the failure in `work`, and write what its reader gets into `folder`."""
-    for one in (folder, work):
-        one.mkdir(parents=True, exist_ok=True)
+    for directory in (folder, work):
+        directory.mkdir(parents=True, exist_ok=True)
     if case in OF_RAFT_STORE:
         text, page = searched(work, search_words(subject(DEFECTS[case]), case), os.environ["PATH"])
     elif case == "etcd":

@@ -37,7 +37,7 @@ def install(program: Path, wheel: Path, out: Path) -> list[Path]:
     pip = [own / "bin" / "pip", "install", "--quiet"]
     if not own.exists():
         subprocess.run([sys.executable, "-m", "venv", own], check=True)
-    requirements = [f"--requirement={one}" for one in program.glob("requirements.txt")]
+    requirements = [f"--requirement={file}" for file in program.glob("requirements.txt")]
     subprocess.run([*pip, "--force-reinstall", "--no-deps", wheel], check=True)
     subprocess.run([*pip, f"{wheel}[systems]", *requirements], check=True)
     if (listed := program / "conda.txt").exists() and not conda.exists():
@@ -48,7 +48,7 @@ def install(program: Path, wheel: Path, out: Path) -> list[Path]:
 
 def main() -> None:
     """Search each chosen program once."""
-    names = sorted(one.parent.name for one in PROGRAMS.glob("*/system.py"))
+    names = sorted(file.parent.name for file in PROGRAMS.glob("*/system.py"))
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("names", nargs="*", metavar="NAME", help=", ".join(names))
     parser.add_argument("--seed", type=int, default=861000)

@@ -109,7 +109,7 @@ def rename_a_local(file: Path, spared: range, random: Random) -> bool:
         own -= {
             n.id for s in nodes if isinstance(s, ast.JoinedStr) for n in ast.walk(s) if n in names
         }
-        fresh = sorted(name for name in own if f"the_{name}" not in {one.id for one in names})
+        fresh = sorted(name for name in own if f"the_{name}" not in {node.id for node in names})
         choices += [[node for node in names if node.id == name] for name in fresh]
     for node in sorted(random.choice(choices or [[]]), key=lambda node: -node.col_offset):
         line = lines[node.lineno - 1]
@@ -122,7 +122,7 @@ def harmless_changes(clone: Path, mistake: Mistake, random: Random) -> None:
     """Change the file of the mistake, and others of its program."""
     own = clone / mistake["file"]
     top = own.parent if mistake["program"] == "store" else clone / "cluster/reference"
-    others = sorted(one for one in top.rglob("*.py") if one != own and "bugs" not in one.parts)
+    others = sorted(path for path in top.rglob("*.py") if path != own and "bugs" not in path.parts)
     text = own.read_text()
     part = mistake["new"] if mistake["new"] and mistake["new"] in text else mistake["old"]
     first = text.partition(part)[0].count("\n") + 1
@@ -153,9 +153,11 @@ def outcome(red: dict[str, Any], guilty: str, hunks: list[str]) -> str:
     """Judge the night that has the mistake."""
     causes = [cause for cause in red["causes"] if cause["fails_night"]]
     results = [cause["bisection"] for cause in causes if cause["bisection"]]
-    cures = [one["cure"] for one in results if one["cure"] and one["cure"]["end"] == "found"]
+    cures = [
+        result["cure"] for result in results if result["cure"] and result["cure"]["end"] == "found"
+    ]
     named = {f"{hunk['file']}:{hunk['first']}" for cure in cures for hunk in cure["hunks"]}
-    if {one["commit"] for one in results} - {None, guilty} or named - {*hunks}:
+    if {result["commit"] for result in results} - {None, guilty} or named - {*hunks}:
         return "WRONG"
     if not causes:
         return "missed: the night has no cause"
@@ -200,7 +202,7 @@ def measure(folder: Path, name: str, mistake: Mistake) -> dict[str, Any]:
         replace_lines(clone, mistake, "new", "old")
         git(clone, "commit", "-qam", "Revert the mistake")
         after = night(clone, program, store)
-        row["fixed"] = {one["state"] for one in after["causes"]} == {"fixed"}
+        row["fixed"] = {cause["state"] for cause in after["causes"]} == {"fixed"}
     git(clone, "tag", "-f", name)
     return {**row, "bisected_s": round(red["after_entry_s"])}
 

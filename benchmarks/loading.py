@@ -122,7 +122,7 @@ def measure(folder: Path, count: int, rounds: int) -> dict[str, Any]:
         jepsen_edn.write(history(count, bare), file)
     with append.open("wb") as file:
         transactions = history(max(1, count // 4), transaction)
-        jepsen_edn.write((as_transaction(one) for one in transactions), file)
+        jepsen_edn.write((as_transaction(transaction) for transaction in transactions), file)
     convention = independent(CONVENTIONS["register"])
     columns_s, (columns, _) = best(rounds, lambda: load_columns(ours, "jsonl", convention))
     size = (columns.nbytes + table_bytes(columns)) / len(columns)

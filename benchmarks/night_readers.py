@@ -22,7 +22,7 @@ from random import Random
 
 ROOT = Path(__file__).resolve().parents[1]
 EDITS = tomllib.loads((ROOT / "benchmarks/night_mistakes.toml").read_text())
-CASES = {f"case-{number}": one for number, one in enumerate(EDITS["mistakes"], 1)}
+CASES = {f"case-{number}": mistake for number, mistake in enumerate(EDITS["mistakes"], 1)}
 PLAN = """name = "cluster"
 shrink = "10s"
 [[entries]]
@@ -92,7 +92,9 @@ def score(answers: dict[str, dict[str, str]]) -> None:
         any(word in answer["guarantee"] for word in CASES[case]["guarantees"])
         for case, answer in answers.items()
     )
-    functions = sum(one["function"] == CASES[case]["function"] for case, one in answers.items())
+    functions = sum(
+        answer["function"] == CASES[case]["function"] for case, answer in answers.items()
+    )
     print(f"of {len(answers)} caught: {guarantees} guarantees and {functions} functions are right")
 
 

@@ -45,7 +45,9 @@ def main() -> None:
     parser.add_argument("--rounds", type=int, default=15)
     rounds = range(parser.parse_args().rounds)
     for name, command in COMMANDS.items():
-        pairs = [[duration_ms(command, is_watched=one) for one in (False, True)] for _ in rounds]
+        pairs = [
+            [duration_ms(command, is_watched=watched) for watched in (False, True)] for _ in rounds
+        ]
         plain, watched = map(median, zip(*pairs, strict=True))
         print(f"{name}: {plain:.0f} ms, observed {watched:.0f} ms")
 

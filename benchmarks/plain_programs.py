@@ -53,7 +53,9 @@ class Resolved(ast.NodeTransformer):
             case ast.If(ast.Constant(test), yes, no) | ast.IfExp(ast.Constant(test), yes, no):
                 return yes if test else no
             case ast.FunctionDef(body=body):
-                raises = [at for at, one in enumerate(body) if isinstance(one, ast.Raise)]
+                raises = [
+                    at for at, statement in enumerate(body) if isinstance(statement, ast.Raise)
+                ]
                 del body[min(raises, default=len(body)) + 1 :]
         return node
 
@@ -61,11 +63,11 @@ class Resolved(ast.NodeTransformer):
 def resolved(text: str, **values: Any) -> str:
     """Return a Python program with these values, without comments and unused definitions."""
     tree = Resolved(**values).visit(ast.parse(text))
-    for one in reversed([*tree.body]):
-        match one:
+    for statement in reversed([*tree.body]):
+        match statement:
             case ast.FunctionDef(name=name) | ast.Assign(targets=[ast.Name(name)]) if values:
                 if len(re.findall(rf"\b{name}\b", ast.unparse(tree))) == 1:
-                    tree.body.remove(one)
+                    tree.body.remove(statement)
     return ast.unparse(tree) + "\n"
 
 

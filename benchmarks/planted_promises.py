@@ -65,7 +65,9 @@ def is_right(name: str, options: argparse.Namespace, folder: Path) -> bool:
     ]
     done = subprocess.run([*command, *words], cwd=ROOT, stdout=subprocess.PIPE, check=False)
     summary = json.loads(done.stdout.splitlines()[-1])
-    failed = {one for one, verdict in summary["checkers"].items() if verdict["valid"] is False}
+    failed = {
+        checker for checker, verdict in summary["checkers"].items() if verdict["valid"] is False
+    }
     right = checkers <= failed if checkers else summary["valid"] is True
     said = [found["what"].partition("\n")[0] for found in summary["evidence"][:1]]
     said += [line for line in summary.get("never", ()) if '"' in line]

@@ -109,11 +109,11 @@ def mistakes(text: str, plan: Keys, file: Path) -> Iterator[str]:
     found = {
         "stores": sorted(map(list, system.node_stores.values())),
         "replicas": [sorted(nodes) for nodes in system.node_groups.values() if len(nodes) > 1],
-        "jobs": [node for node, one in containers.items() if one.is_job],
+        "jobs": [node for node, container in containers.items() if container.is_job],
         "left_out": sorted(services.keys() - containers.keys()),
     }
     right = {**plan, "stores": [[service] for service in sorted(stores)]}
-    yield from (f"{key}: {one}" for key, one in found.items() if one != right.get(key, []))
+    yield from (f"{key}: {value}" for key, value in found.items() if value != right.get(key, []))
     for service, protocol in stores.items():
         if not has_right_login(containers[service], protocol):
             yield f"the login of {service} is wrong"

@@ -145,7 +145,7 @@ def failure_in(run: Path) -> Failure | None:
         lines = (run / "history.jsonl").read_text().splitlines()
     except FileNotFoundError:
         return None
-    checkers = {name for name, one in results["checkers"].items() if one["valid"] is False}
+    checkers = {name for name, verdict in results["checkers"].items() if verdict["valid"] is False}
     words = "\n".join(found["what"] for found in results["evidence"])
     faults = "\n".join(line for line in lines if '"f":"episode"' in line)
     faults += "\nsnapshots" if any(run.glob("nodes/*/data/dump")) else ""

@@ -75,7 +75,9 @@ def scenario(aimed: dict[str, Any]) -> str:
     for fault in exact:
         lines += ["[[faults]]", f'f = "{fault["f"]}"', f'targets = ["{fault["target"]}"]']
         lines += [f'when = {{ kind = "at", time_s = {fault["time_s"]} }}']
-        lines += [f"value.{key} = {json.dumps(one)}" for key, one in fault.get("value", {}).items()]
+        lines += [
+            f"value.{key} = {json.dumps(value)}" for key, value in fault.get("value", {}).items()
+        ]
     return "\n".join(lines) + "\n"
 
 

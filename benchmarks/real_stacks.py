@@ -36,8 +36,8 @@ PROCRASTINATE = ROOT / "benchmarks" / "real_stacks" / "procrastinate"
 RQ = ROOT / "examples" / "applications" / "rq_on_redis"
 
 _OWN = ("clean stop", "crashes at messages", "kill of one process", "kill", "long pause")
-_OF_DATABASE = [f"db: {one}" for one in ("restart", "power loss", "lost replies", "partition")]
-_OF_MAIN = [f"system: {one}" for one in (*_OWN, "burst", "power loss")]
+_OF_DATABASE = [f"db: {fault}" for fault in ("restart", "power loss", "lost replies", "partition")]
+_OF_MAIN = [f"system: {fault}" for fault in (*_OWN, "burst", "power loss")]
 
 
 class Stack(NamedTuple):
@@ -48,7 +48,9 @@ class Stack(NamedTuple):
 
 
 STACKS = {
-    "rq": Stack(RQ / "system.py", [*_OF_DATABASE, *_OF_MAIN, *(f"worker: {one}" for one in _OWN)]),
+    "rq": Stack(
+        RQ / "system.py", [*_OF_DATABASE, *_OF_MAIN, *(f"worker: {fault}" for fault in _OWN)]
+    ),
     "procrastinate": Stack(PROCRASTINATE / "with_workarounds.py", [*_OF_DATABASE, *_OF_MAIN]),
 }
 
@@ -89,10 +91,13 @@ def part_of(words: list[str]) -> str:
 def sample(search: psutil.Process, seen: dict[tuple[int, float], tuple[str, float]]) -> None:
     """Note the part and the processor seconds of each process of the search."""
     with suppress(psutil.Error):
-        for one in [search, *search.children(recursive=True)]:
-            with suppress(psutil.Error), one.oneshot():
-                if words := one.cmdline():
-                    seen[one.pid, one.create_time()] = part_of(words), sum(one.cpu_times()[:2])
+        for process in [search, *search.children(recursive=True)]:
+            with suppress(psutil.Error), process.oneshot():
+                if words := process.cmdline():
+                    seen[process.pid, process.create_time()] = (
+                        part_of(words),
+                        sum(process.cpu_times()[:2]),
+                    )
 
 
 def measure(
@@ -140,7 +145,7 @@ def python_with(requirements: Path, environment: Path) -> Path:
         subprocess.run([sys.executable, "-m", "venv", environment], check=True)
     needed = (ROOT / "requirements-dev.lock", requirements)
     install = [python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
-    subprocess.run([*install, *(f"--requirement={one}" for one in needed)], check=True)
+    subprocess.run([*install, *(f"--requirement={file}" for file in needed)], check=True)
     return python
 
 
@@ -150,7 +155,7 @@ def print_medians(row: str, results: dict[str, list[dict[str, Any]]]) -> None:
     for figure in dict.fromkeys(name for runs in results.values() for name in runs[0]):
         medians = [median(run.get(figure, 0) for run in runs) for runs in results.values()]
         ratio = f"{medians[-1] / medians[0]:6.2f}" if len(medians) > 1 and medians[0] else ""
-        print(f"  {figure:22}", *(f"{one:8.1f}" for one in medians), ratio, flush=True)
+        print(f"  {figure:22}", *(f"{seconds:8.1f}" for seconds in medians), ratio, flush=True)
 
 
 def main() -> None:
@@ -168,8 +173,8 @@ def main() -> None:
     python = python_with(PROCRASTINATE / "requirements.txt", out / "environment")
     checkouts = {"now": ROOT} if options.alone else {BASE: base, "now": ROOT}
     print(" " * 24, *(f"{name:>8}" for name in checkouts))
-    for name in [one for one in STACKS if one in only] or STACKS:
-        for world in [one for one in ("local", "sim") if one in only] or ("local", "sim"):
+    for name in [name for name in STACKS if name in only] or STACKS:
+        for world in [world for world in ("local", "sim") if world in only] or ("local", "sim"):
             results: dict[str, list[dict[str, Any]]] = {commit: [] for commit in checkouts}
             for turn in range(options.times):
                 words = [f"--world={world}", f"--seed={FIRST_SEED + turn * SEEDS_APART}"]

@@ -64,8 +64,8 @@ def history_of(dice: Random) -> list[Operation]:
         )
         end_ns = invoked.time_ns + dice.randrange(MS, 5 * MS)
         ends += (invoked, msgspec.structs.replace(invoked, type="ok", time_ns=end_ns))
-    ends.sort(key=lambda one: one.time_ns)
-    return [msgspec.structs.replace(one, index=index) for index, one in enumerate(ends)]
+    ends.sort(key=lambda operation: operation.time_ns)
+    return [msgspec.structs.replace(operation, index=index) for index, operation in enumerate(ends)]
 
 
 def trace_of(node: str, dice: Random) -> list[Event]:
@@ -101,13 +101,13 @@ def write_run(run: RunFolder, name: str) -> None:
     run.write_scenario("")
     run.history.write_bytes(msgspec.json.Encoder().encode_lines(history_of(dice)))
     if name == "reference":
-        trace = [one for node in NODES for one in trace_of(node, dice)]
+        trace = [event for node in NODES for event in trace_of(node, dice)]
     else:
         trace = [started(0, node=node) for node in NODES]
         lines = [(ms, b"INFO served request %d\n" % ms) for ms in range(0, OPERATIONS, 20)]
         write_logs(run, dict.fromkeys(NODES, lines))
         results["system"] = "store"
-    run.write_trace(sorted(trace, key=lambda one: one.at_ns))
+    run.write_trace(sorted(trace, key=lambda event: event.at_ns))
     run.write_results(RunResult.from_json(results))
 
 
@@ -122,7 +122,7 @@ def write_page(checkout: Path, run: Path, page: Path) -> float:
 def cpu_ms(tab: Page) -> float:
     """Return the CPU time of the page's main thread, which other load changes little."""
     metrics = tab.command("Performance.getMetrics", {})["metrics"]
-    return next(1000 * one["value"] for one in metrics if one["name"] == "TaskDuration")
+    return next(1000 * metric["value"] for metric in metrics if metric["name"] == "TaskDuration")
 
 
 def open_in_turn(pages: list[Path], repeats: int) -> dict[str, list[list[float]]]:

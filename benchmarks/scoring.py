@@ -44,7 +44,9 @@ def score(bugs: Mapping[str, Sequence[object]], given: argparse.Namespace) -> No
     """Search for each bug with its words, and print its row and the total."""
     finds = {}
     for bug, words in bugs.items():
-        results = [searched(bug, words, given, one, given.budget) for one in range(given.searches)]
+        results = [
+            searched(bug, words, given, number, given.budget) for number in range(given.searches)
+        ]
         finds[bug] = sum(result["valid"] is False for result in results)
         print(f"{bug:35}{_row(results)}", flush=True)
     found, searches = sum(finds.values()), len(bugs) * given.searches
@@ -71,7 +73,9 @@ def _row(results: Sequence[Mapping[str, Any]]) -> str:
         parts.append(f"median {median(result['took_s'] for result in finds):.0f} s")
         parts += dict.fromkeys(_finding(result) for result in finds)
     parts += ["unknown" for result in results if result["valid"] == "unknown"]
-    parts += [f"no verdict: {one['error'][-200:]}" for one in results if one["valid"] is None]
+    parts += [
+        f"no verdict: {result['error'][-200:]}" for result in results if result["valid"] is None
+    ]
     return "; ".join(parts)
 
 

@@ -47,10 +47,10 @@ def search(folder: Path, system: str, budget: str) -> dict:
 
 def described(found: dict) -> str:
     """Return the verdict, and how many goals were tried."""
-    faults = Counter(one for row in found.get("everyday", {}).values() for one in row.values())
+    faults = Counter(state for row in found.get("everyday", {}).values() for state in row.values())
     states = Counter(found.get("crash_states", {}))
     listed = faults.total() - faults["nothing to strike"] - faults["no effect"]
-    findings = "".join(f"; {one['what']}" for one in found.get("evidence", [])[:1])
+    findings = "".join(f"; {finding['what']}" for finding in found.get("evidence", [])[:1])
     return (
         f"valid {found['valid']}{' but thin' * bool(found.get('thin'))}; "
         f"{faults['tried'] + faults['tried earlier']} of {listed} faults; "
@@ -69,7 +69,7 @@ def nights(folder: Path, given: argparse.Namespace) -> None:
         night = max((folder / "store/nights/goals").glob("2*"))
         stored = (json.loads(file.read_text()) for file in night.rglob("results.json"))
         print(
-            f"night {number}: {described(next(one['search'] for one in stored if 'search' in one))}"
+            f"night {number}: {described(next(results['search'] for results in stored if 'search' in results))}"
         )
         if given.rebuild:
             with (folder / "server.py").open("a") as server:
@@ -89,7 +89,7 @@ def busy(folder: Path, given: argparse.Namespace) -> None:
             process = stack.enter_context(subprocess.Popen([sys.executable, "-c", "while True: 0"]))
             stack.callback(process.kill)
         found = [search(folder, given.system, given.budget) for _ in range(given.times)]
-    print(dict(Counter(str(one["valid"]) for one in found)))
+    print(dict(Counter(str(search["valid"]) for search in found)))
 
 
 def main() -> None:

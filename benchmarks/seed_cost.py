@@ -36,7 +36,9 @@ def main() -> None:
         cpu_s(both[0], "new system mydb", folder)
         for world, seeds in SEEDS.items():
             words = f"{SEARCH} --world {world} --seeds {seeds}"
-            pairs = [[cpu_s(one, words, folder) for one in both] for _ in range(options.pairs)]
+            pairs = [
+                [cpu_s(checkout, words, folder) for checkout in both] for _ in range(options.pairs)
+            ]
             other_s, own_s = map(median, zip(*pairs, strict=True))
             ratio = median(own / other for other, own in pairs)
             print(f"{world}: {own_s:.2f} s against {other_s:.2f} s; median ratio {ratio:.3f}")

@@ -77,7 +77,7 @@ def faults_of(summary: dict[str, str]) -> int:
 
 def causes(given: argparse.Namespace) -> None:
     """Print the verdict and the causes of one search of each system."""
-    for system in given.only.split(",") if given.only else [one.name for one in SHIPPED]:
+    for system in given.only.split(",") if given.only else [shipped.name for shipped in SHIPPED]:
         words = ["--system", system, *OPTIONS.get(system, ()), "--seed", given.seed]
         words += ["--budget", given.budget, "--keep-going", *given.search]
         found = recorded_search(given.store / system, words)

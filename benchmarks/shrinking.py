@@ -109,7 +109,7 @@ def measure_server(failure: str, first_seed: int, budget_s: float, jobs: int) ->
         for seed in range(first_seed, first_seed + SERVER_SEEDS_MAX):
             found = _reprise("run", *words.split(), "--seed", seed, "--store", store)
             history = open_run(Path(found["run"])).read_history().operations
-            operations = sum(one.type == "invoke" for one in history)
+            operations = sum(operation.type == "invoke" for operation in history)
             if found["valid"] is False and operations >= SERVER_OPERATIONS_MIN:
                 break
         else:

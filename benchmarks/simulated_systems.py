@@ -194,7 +194,7 @@ def violations(seeds: int, only: str, store: str) -> bool:
         if (
             command[0] != "run"
             or not any(named)
-            or not any(one in fails for one in only.split(","))
+            or not any(part in fails for part in only.split(","))
         ):
             continue
         tables.install(command)
@@ -252,9 +252,11 @@ def forgot_its_term(run: Path) -> bool:
     """
     evidence = json.loads((run / "results.json").read_text())["evidence"]
     lost = {found.get("element") for found in evidence if found["checker"] == "set"}
-    for one in open_run(run).read_history().operations:
-        if (one.f, one.type) == ("add", "ok") and one.value in lost:
-            folder = Path(reprise("replay", run, "--until", f"{one.time_ns / 1e9}s")[1]["folder"])
+    for operation in open_run(run).read_history().operations:
+        if (operation.f, operation.type) == ("add", "ok") and operation.value in lost:
+            folder = Path(
+                reprise("replay", run, "--until", f"{operation.time_ns / 1e9}s")[1]["folder"]
+            )
             logs = [[*FileJournal(str(file))] for file in folder.glob("nodes/*/data/journal")]
             entries = {(bytes(command), *place) for log in logs for command, *place in log}
             falls = any(new[2] < old[2] for log in logs for old, new in pairwise(log))

@@ -194,7 +194,7 @@ def measure(run: Callable[[int], Finished], seeds: int) -> dict[str, Any]:
     return {
         "seeds_per_cpu_s": round(rate, 1),
         "cpu_ms_per_seed": round(1000 / rate, 2),
-        "batches": [round(one, 1) for one in rates],
+        "batches": [round(rate, 1) for rate in rates],
         "seeds": per_batch * BATCHES,
         "per_seed": {name: round(total / per_batch / BATCHES, 1) for name, total in totals.items()},
     }

@@ -106,7 +106,7 @@ class Proof:
     def _count(self, reported: dict[str, Any]) -> None:
         self.facts.update({name: reported[name] for name in _SUMS & set(reported)})
         for name in ("crash_points_hit", "faults"):
-            self.facts.update({f"{name}/{one}": n for one, n in reported.get(name, {}).items()})
+            self.facts.update({f"{name}/{key}": n for key, n in reported.get(name, {}).items()})
 
 
 def _finished(scenario: Scenario, folder: RunFolder) -> Finished:

@@ -30,7 +30,7 @@ def machine() -> set[str]:
         for line in Path("/proc/self/mountinfo").read_text().splitlines()
         if "reprise" in line
     }
-    found |= {f"process {one}" for one in _processes()}
+    found |= {f"process {process}" for process in _processes()}
     for what, command in _LISTS.items():
         if shutil.which(command[0]):
             lines = subprocess.run(command, capture_output=True, text=True, check=True).stdout

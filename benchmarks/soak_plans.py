@@ -91,12 +91,14 @@ class Case(msgspec.Struct, frozen=True):
 
 def runs(options: argparse.Namespace) -> Iterator[Case]:
     """`--runs` scenarios of `--seconds` each: workload and faults are drawn from the seed."""
-    possible = [one for one in NEMESES if options.world == "docker" or one not in LOCAL_LACKS]
+    possible = [
+        nemesis for nemesis in NEMESES if options.world == "docker" or nemesis not in LOCAL_LACKS
+    ]
     for number in range(options.runs):
         seed = options.first_seed + number
         draw = Stream("soak", seed)
         first = possible[number % len(possible)]
-        others = [one for one in possible if one != first]
+        others = [nemesis for nemesis in possible if nemesis != first]
         chosen = [first, *(others.pop(draw.below(len(others))) for _ in range(TOGETHER - 1))]
         workload = WORKLOADS[number % len(WORKLOADS)]
         yield Case(

@@ -187,7 +187,7 @@ def bugs(given: argparse.Namespace) -> None:
             missed = f"{row.count(CAP_S)} of {len(row)} at the cap"
             print(f"{column}: {geometric_mean(row):.1f} CPU s, {missed}", flush=True)
         if costs:
-            share = sum(one.supervisors_s for one in costs) / sum(one.cpu_s for one in costs)
+            share = sum(cost.supervisors_s for cost in costs) / sum(cost.cpu_s for cost in costs)
             print(f"the supervisors' share in this checkout: {share:.0%}", flush=True)
 
 

@@ -113,12 +113,13 @@ def injected(history: list[Operation], kind: str, name: str) -> list[Operation]:
     ended, _ = (LISTS if kind == "list-append" else REGISTERS)[name]
     example = [
         Operation(
-            process=one.process + 10_000,
-            type=one.type,
-            f=one.f,
-            value=one.value and [[f, f"injected {key}", value] for f, key, value in one.value],
+            process=operation.process + 10_000,
+            type=operation.type,
+            f=operation.f,
+            value=operation.value
+            and [[f, f"injected {key}", value] for f, key, value in operation.value],
         )
-        for one in at_once(*ended)
+        for operation in at_once(*ended)
     ]
     middle = len(history) // 2
     return [*history[:middle], *example, *history[middle:]]

@@ -28,7 +28,7 @@ class BackupStore(System):
 
     def command(self, node: Node) -> list[Any]:
         settings = [self.options[name] for name in ("checkpoint_every", "bug")]
-        addresses = [one.address for one in node.nodes]
+        addresses = [peer.address for peer in node.nodes]
         return [self.options["program"], node.port, *settings, node.number - 1, *addresses]
 
     async def client(self, node: Node) -> "Client":

@@ -52,7 +52,7 @@ class OperatedStore(DefectiveStore):
             # An index above 0 makes the leader send this snapshot to a node that has nothing.
             "index": 1,
             "term": term,
-            "members": [one.name for one in node.nodes],
+            "members": [peer.name for peer in node.nodes],
             # New writes must be later than all restored ones.
             "ceiling": backup["ceiling"] + 1,
             "state": {**backup["state"], "epochs": {}},

@@ -65,12 +65,13 @@ class Garage(System):
 
     def setup(self, nodes: Sequence[Node]) -> None:
         ids = {node: next(iter(admin(node, "GetNodeInfo?node=self")["success"])) for node in nodes}
-        self.peers = [f"{one}@{node.address}:{RPC_PORT}" for node, one in ids.items()]
+        self.peers = [f"{node_id}@{node.address}:{RPC_PORT}" for node, node_id in ids.items()]
         for node in nodes:
             admin(node, "ConnectClusterNodes", self.peers)
         first = nodes[0]
         roles = [
-            {"id": one, "zone": one[:8], "capacity": 10**9, "tags": []} for one in ids.values()
+            {"id": node_id, "zone": node_id[:8], "capacity": 10**9, "tags": []}
+            for node_id in ids.values()
         ]
         admin(first, "UpdateClusterLayout", {"roles": roles})
         admin(first, "ApplyClusterLayout", {"version": 1})

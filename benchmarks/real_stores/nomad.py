@@ -103,7 +103,9 @@ class Client(HttpClient):
         self.request("DELETE", _path(key))
 
     def local_state(self) -> dict[str, int]:
-        return {one["Path"]: one["ModifyIndex"] for one in self.get("/v1/vars?stale")}
+        return {
+            variable["Path"]: variable["ModifyIndex"] for variable in self.get("/v1/vars?stale")
+        }
 
     def rotate(self) -> None:
         self.request("PUT", "/v1/operator/keyring/rotate")

@@ -91,7 +91,9 @@ class Client:
         self._send({"method": "transact", "params": [db, *operations], "id": 1})
         while (message := self._receive()).get("method") == "echo":
             self._send({"result": [], "error": None, "id": message["id"]})
-        errors = message["error"] or [one for one in message["result"] if one and "error" in one]
+        errors = message["error"] or [
+            result for result in message["result"] if result and "error" in result
+        ]
         if errors:
             raise OSError(str(errors))
         return message["result"]

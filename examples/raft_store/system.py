@@ -40,9 +40,9 @@ class RaftStore(System):
         return "catch up" if self.options["first_members"] == "all" else ""
 
     def command(self, node: Node) -> list[Any]:
-        peers = ",".join(f"{one.name}={one.address}" for one in node.nodes)
+        peers = ",".join(f"{peer.name}={peer.address}" for peer in node.nodes)
         founders = node.nodes[:1] if self.options["first_members"] == "one" else node.nodes
-        members = "-" if node.rejoined else ",".join(one.name for one in founders)
+        members = "-" if node.rejoined else ",".join(founder.name for founder in founders)
         words = [node.name, node.data, peers, members, self.options["snapshot_every"]]
         # Without cached bytecode (-B), a replay makes the same system calls as its run.
         return [sys.executable, "-S", "-B", self.server, *words]

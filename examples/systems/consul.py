@@ -94,7 +94,7 @@ class Client(Connection):
 
     def _transact(self, *operations: dict[str, Any]) -> Any:
         status, text = self.request(
-            "PUT", "/v1/txn", json.dumps([{"KV": one} for one in operations])
+            "PUT", "/v1/txn", json.dumps([{"KV": operation} for operation in operations])
         )
         if status != 200:
             raise (Fail if status == 409 else OSError)(text)  # 409: it was rolled back
@@ -104,7 +104,7 @@ class Client(Connection):
     def servers(self) -> dict[str, Any]:
         """Return the servers of the leader's Raft configuration, by their addresses."""
         found = self.ask("GET", "operator/raft/configuration")["Servers"]
-        return {one["Address"].partition(":")[0]: one for one in found}
+        return {server["Address"].partition(":")[0]: server for server in found}
 
 
 def _held_with(token: int) -> dict[str, Any]:

@@ -77,7 +77,7 @@ class CouchDB(System):
     def environment(self, node: Node) -> dict[str, str]:
         """Name the files with the settings of CouchDB and of Erlang."""
         defaults = Path(shutil.which("couchdb") or "").resolve().parents[1] / "etc/default.ini"
-        seeds = ",".join(f"couchdb@{one.address}" for one in node.nodes)
+        seeds = ",".join(f"couchdb@{peer.address}" for peer in node.nodes)
         settings = node.write("local.ini", _SETTINGS.format(node=node, seeds=seeds))
         machine = _MACHINE.format(node=node, interface=node.address.replace(".", ","))
         return {

@@ -92,7 +92,7 @@ class Minio(System):
 
     def command(self, node: Node) -> list[str]:
         """Start a server."""
-        drives = [f"http://{one.address}:{one.port}{one.data}/drive" for one in node.nodes]
+        drives = [f"http://{peer.address}:{peer.port}{peer.data}/drive" for peer in node.nodes]
         return ["minio", "server", "--address", f"{node.address}:{node.port}", *drives]
 
     def ready(self, node: Node) -> None:

@@ -27,7 +27,7 @@ class OwnCluster(System):
     versions = {"older": "", "newer": ""}
 
     def command(self, node: Node) -> Sequence[str]:
-        nodes = ",".join(f"{one.name}={one.address}:{one.port}" for one in node.nodes)
+        nodes = ",".join(f"{peer.name}={peer.address}:{peer.port}" for peer in node.nodes)
         start = [sys.executable, "-m", "reprise.reference_node"]
         return [*start, "--name", node.name, "--nodes", nodes, "--directory", str(node.data)]
 
@@ -61,8 +61,8 @@ class Client:
         self.sequence = 0
         self.node = node.name
         self.connections = {
-            one.name: NodeConnection(one.name, (one.address, one.port), CLUSTER, self.name)
-            for one in node.nodes
+            peer.name: NodeConnection(peer.name, (peer.address, peer.port), CLUSTER, self.name)
+            for peer in node.nodes
         }
 
     def close(self) -> None:

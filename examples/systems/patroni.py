@@ -68,7 +68,9 @@ class Patroni(System):
         settings = {
             "scope": "test",
             "name": node.name,
-            "etcd3": {"hosts": [f"{one.address}:{one.port}" for one in node.services["etcd"]]},
+            "etcd3": {
+                "hosts": [f"{member.address}:{member.port}" for member in node.services["etcd"]]
+            },
             "watchdog": {"mode": "off"},
             "restapi": {"listen": api, "connect_address": api},
             "bootstrap": {"initdb": ["data-checksums", {"wal-segsize": "1"}], "dcs": shared},

@@ -45,7 +45,7 @@ class Client(Connection):
     def servers(self) -> dict[str, bool]:
         """Return the members, and whether each votes."""
         raft = self.ask("GET", "sys/storage/raft/configuration")["data"]["config"]
-        return {one["node_id"]: one["voter"] for one in raft["servers"]}
+        return {server["node_id"]: server["voter"] for server in raft["servers"]}
 
     def read(self, key: str) -> Any:
         """Return a value."""
@@ -139,10 +139,10 @@ class Vault(System):
         if self._keys is not self._keys_of_backup:
             self.client(node).snapshot("POST", "snapshot-force", path.read_bytes())
             self._keys = self._keys_of_backup
-        for one in node.nodes:
-            self.after_start(one)
-        for one in node.nodes:
-            self.ready(one)
+        for peer in node.nodes:
+            self.after_start(peer)
+        for peer in node.nodes:
+            self.ready(peer)
 
     def _active(self, nodes: Sequence[Node]) -> Node:
         name = self.leader(nodes)

@@ -42,7 +42,7 @@ def call(command: str, given: dict[str, Any]) -> Answer:
     its end, interrupts the child once, which then undoes its faults.
     """
     known = (f"{sys.prefix}/lib", f"{sys.base_prefix}/lib")
-    project = [one for one in map(os.path.abspath, sys.path) if not one.startswith(known)]
+    project = [folder for folder in map(os.path.abspath, sys.path) if not folder.startswith(known)]
     with tempfile.TemporaryDirectory(prefix="reprise-call-") as scratch:
         request, output, errors = (Path(scratch, name) for name in ("request", "out", "errors"))
         request.write_text(json.dumps([given, project], default=str))

@@ -29,7 +29,7 @@ async def primary(node: Node) -> Node:
             async with aclosing(RedisClient(sentinel)) as client:
                 await client.connect()
                 address, _ = await client.ask("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "main")
-            return next(one for one in node.nodes if one.address == address.decode())
+            return next(peer for peer in node.nodes if peer.address == address.decode())
     raise Fail("no sentinel answers")
 
 
@@ -45,7 +45,7 @@ class Client:
 
     async def elements(self) -> list[int]:
         """Return the set."""
-        return [int(one) for one in await self._confirmed("SMEMBERS", "elements")]
+        return [int(element) for element in await self._confirmed("SMEMBERS", "elements")]
 
     async def aclose(self) -> None:
         """Close the connection."""
