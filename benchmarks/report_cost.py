@@ -86,8 +86,8 @@ def trace_of(node: str, dice: Random) -> list[Event]:
             step.append(appended(ms + 1, snapshot + 1, last))
         # Regular times would compress better than real ones.
         delays_ns = sorted(dice.randrange(MS) for _ in step)
-        for one, delay_ns in zip(step, delays_ns, strict=True):
-            events.append(msgspec.structs.replace(one, node=node, at_ns=one.at_ns + delay_ns))
+        for due, delay_ns in zip(step, delays_ns, strict=True):
+            events.append(msgspec.structs.replace(due, node=node, at_ns=due.at_ns + delay_ns))
     return events
 
 

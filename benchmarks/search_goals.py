@@ -68,9 +68,8 @@ def nights(folder: Path, given: argparse.Namespace) -> None:
         reprise(folder, "nightly", "plan.toml")
         night = max((folder / "store/nights/goals").glob("2*"))
         stored = (json.loads(file.read_text()) for file in night.rglob("results.json"))
-        print(
-            f"night {number}: {described(next(results['search'] for results in stored if 'search' in results))}"
-        )
+        search = next(results["search"] for results in stored if "search" in results)
+        print(f"night {number}: {described(search)}")
         if given.rebuild:
             with (folder / "server.py").open("a") as server:
                 server.write(f"BUILD = {number}\n")
