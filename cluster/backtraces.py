@@ -164,14 +164,14 @@ def crash_behind(line: str, output: str) -> Crash | None:
     backtrace is of an error that the program has survived.
     """
     rows = _rows(output)
-    by_row, told = _reports_by_row(rows), _rows_of(line, rows)
-    own = next((by_row[at] for at in reversed(told) if at in by_row), None)
-    words = own.error if own else line
-    if told and _OF_A_SUPERVISOR.search(words):
-        end = own.rows.start if own else told[-1]
+    by_row, own_rows = _reports_by_row(rows), _rows_of(line, rows)
+    own = next((by_row[at] for at in reversed(own_rows) if at in by_row), None)
+    message = own.error if own else line
+    if own_rows and _OF_A_SUPERVISOR.search(message):
+        end = own.rows.start if own else own_rows[-1]
         near = (by_row[at] for at in range(end, end - _LAST_ROWS, -1) if at in by_row)
         child = next((report for report in near if not _OF_A_SUPERVISOR.search(report.error)), None)
-        if child and (child.is_uncaught or _FAILED_START.search(words)):
+        if child and (child.is_uncaught or _FAILED_START.search(message)):
             return child.crash
     return own.crash if own else None
 

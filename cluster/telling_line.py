@@ -233,12 +233,14 @@ def _before_the_abort(lines: list[_Line]) -> list[_Line]:
 
 def _first_of_last_crashes(lines: Sequence[_Line]) -> str:
     """One panic sets off others, for example at the lock that it has poisoned."""
-    places = [at for at, line in enumerate(lines) if line.weight == _Weight.CRASH]
-    if places and any(line.weight == _Weight.FATAL for line in lines[places[-1] + _NEAR_LINES :]):
+    crash_rows = [at for at, line in enumerate(lines) if line.weight == _Weight.CRASH]
+    if crash_rows and any(
+        line.weight == _Weight.FATAL for line in lines[crash_rows[-1] + _NEAR_LINES :]
+    ):
         return ""  # only a thread has ended then
-    while len(places) > 1 and places[-1] - places[-2] <= _NEAR_LINES:
-        places.pop()
-    return lines[places[-1]].text if places else ""
+    while len(crash_rows) > 1 and crash_rows[-1] - crash_rows[-2] <= _NEAR_LINES:
+        crash_rows.pop()
+    return lines[crash_rows[-1]].text if crash_rows else ""
 
 
 def _weighed(rows: Sequence[str]) -> Iterator[_Line]:

@@ -96,7 +96,7 @@ class Mask:
     def spans(self, data: bytes) -> list[tuple[int, int]]:
         """Return where secrets begin and end, in order; those that overlap are joined."""
         found = [
-            span for spelling in self._search.present_in(data) for span in _places(spelling, data)
+            span for spelling in self._search.present_in(data) for span in _spans_of(spelling, data)
         ]
         present = [secret for secret in self._ordinary if secret in data]
         if present and _may_name_a_password(data):
@@ -148,7 +148,7 @@ def _may_name_a_password(data: bytes) -> bool:
     return any(hint in lower for hint in _HINTS)
 
 
-def _places(spelling: bytes, data: bytes) -> Iterator[tuple[int, int]]:
+def _spans_of(spelling: bytes, data: bytes) -> Iterator[tuple[int, int]]:
     is_unmistakable = len(spelling) >= _UNMISTAKABLE_BYTES and not spelling.isdigit()
     start = -1
     while (start := data.find(spelling, start + 1)) >= 0:

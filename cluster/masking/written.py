@@ -51,7 +51,7 @@ _NO_LITERAL: Final = re.compile(r"\s|[{}]|^[$%<(\[/~=!|\\-]|^\.+/|^\*+$|^[\w.]+[
 _LONG_WORD: Final = re.compile(r"[A-Za-z0-9+/_-]{12,}=*")
 
 
-class _Found(NamedTuple):
+class _Occurrence(NamedTuple):
     start: int
     password: str
 
@@ -62,8 +62,8 @@ def passwords_written_in(texts: Mapping[str, str]) -> list[str]:
     A plain word that they also have as something else, such as a module, is left out: to replace
     it would hide nothing, and would break the program.
     """
-    places = {file: _places(text, file) for file, text in texts.items()}
-    starts = {file: {place.start for place in places[file]} for file in texts}
+    occurrences = {file: _occurrences(text, file) for file, text in texts.items()}
+    starts = {file: {occurrence.start for occurrence in occurrences[file]} for file in texts}
 
     def is_only_a_password(word: str) -> bool:
         other_use = re.compile(rf"""(?<!["':]){re.escape(word)}|{re.escape(word)}(?!["'@])""")
@@ -74,14 +74,14 @@ def passwords_written_in(texts: Mapping[str, str]) -> list[str]:
             for use in other_use.finditer(texts[file])
         )
 
-    words = sorted({place.password for found in places.values() for place in found})
+    words = sorted({occurrence.password for found in occurrences.values() for occurrence in found})
     words = [word for word in words if not _is_plain(word) or is_only_a_password(word)]
     return sorted({*words, *map(unquote, words)})
 
 
 def count_passwords(text: str, file: str) -> int:
     """Return at how many places the `text` of a `file` may have a password."""
-    return len(_places(text, file))
+    return len(_occurrences(text, file))
 
 
 def with_stand_ins(text: str, file: str, known: Iterable[str] | None = None) -> str:
@@ -109,10 +109,10 @@ def _is_plain(word: str) -> bool:
 
 
 @lru_cache(maxsize=256)
-def _places(text: str, file: str) -> list[_Found]:
+def _occurrences(text: str, file: str) -> list[_Occurrence]:
     """Return the passwords of `text`. Each run of a search asks about the same files."""
     found = [*_assigned(text, PurePath(file).suffix), *_in_commands(text)]
-    return [place for place in found if _is_literal(place.password)]
+    return [occurrence for occurrence in found if _is_literal(occurrence.password)]
 
 
 def _assignments(text: str) -> Iterator[re.Match[str]]:
@@ -129,12 +129,12 @@ def _assignments(text: str) -> Iterator[re.Match[str]]:
             yield match
 
 
-def _line_start(text: str, place: int) -> int:
-    earliest = max(0, place - _REACH)
-    return max(earliest, text.rfind("\n", earliest, place) + 1)
+def _line_start(text: str, offset: int) -> int:
+    earliest = max(0, offset - _REACH)
+    return max(earliest, text.rfind("\n", earliest, offset) + 1)
 
 
-def _assigned(text: str, suffix: str) -> Iterator[_Found]:
+def _assigned(text: str, suffix: str) -> Iterator[_Occurrence]:
     for match in _assignments(text):
         group = next(name for name in ("double", "single", "bare") if match[name])
         name, value = match["name"], match[group]
@@ -145,10 +145,10 @@ def _assigned(text: str, suffix: str) -> Iterator[_Found]:
             before = text[_line_start(text, match.start()) : match.start()]
             is_assigned = suffix in CONFIGURATIONS and not before.strip()
         if _is_key(value) or ((is_assigned or name.startswith("--")) and _is_password(name, value)):
-            yield _Found(match.start(group), value)
+            yield _Occurrence(match.start(group), value)
 
 
-def _in_commands(text: str) -> Iterator[_Found]:
+def _in_commands(text: str) -> Iterator[_Occurrence]:
     """Yield the passwords in URLs, and after the options of client programs."""
     position = 0
     while sign := _IN_A_COMMAND.search(text, position):
@@ -158,9 +158,9 @@ def _in_commands(text: str) -> Iterator[_Found]:
         # The pieces of a long line overlap, so that one of them has all of a password.
         position = sign.start() + (len(rest) if line_end else _REACH)
         for password in passwords_of({}, [line]):
-            for place in re.finditer(rf"(?::(?={re.escape(password)}@)| -p| -a )['\"]?", line):
-                if line.startswith(password, place.end()):
-                    yield _Found(start + place.end(), password)
+            for occurrence in re.finditer(rf"(?::(?={re.escape(password)}@)| -p| -a )['\"]?", line):
+                if line.startswith(password, occurrence.end()):
+                    yield _Occurrence(start + occurrence.end(), password)
 
 
 def _is_password(name: str, value: str) -> bool:
@@ -187,7 +187,7 @@ def passwords_in_option(name: str, value: Any) -> list[str]:
         return []
     if _is_password(name, value) and not is_ordinary(value) and value != STAND_IN:
         return [value]
-    return [place.password for place in _places(f"{name} = {value}", "options.conf")]
+    return [occurrence.password for occurrence in _occurrences(f"{name} = {value}", "options.conf")]
 
 
 def without_passwords(options: Mapping[str, Any]) -> dict[str, Any]:

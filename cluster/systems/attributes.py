@@ -45,8 +45,8 @@ def _table_of(allowed: Callable[[Any], bool]) -> Callable[[Any], bool]:
 
 
 def _whole(least: int, most: int) -> Rule:
-    words = f"a whole number from {least} to {most}"
-    return lambda value: type(value) is int and least <= value <= most, words
+    expected = f"a whole number from {least} to {most}"
+    return lambda value: type(value) is int and least <= value <= most, expected
 
 
 def _is_seconds(value: Any) -> bool:
@@ -150,9 +150,9 @@ TAKEN = (
 def check_values(values: Mapping[str, Any]) -> None:
     """Raise ValueError for the first of these attributes or keys whose value is not allowed."""
     for name, value in values.items():
-        allows, words = _KEYS[name]
+        allows, expected = _KEYS[name]
         if not allows(value):
-            raise ValueError(f"{name}: {reprlib.repr(value)} is not allowed; allowed: {words}")
+            raise ValueError(f"{name}: {reprlib.repr(value)} is not allowed; allowed: {expected}")
     patterns = [(name, pattern) for name in _LISTS_OF_PATTERNS for pattern in values.get(name, ())]
     for name, pattern in [*patterns, *((name, values.get(name, "")) for name in _PATTERNS)]:
         try:

@@ -423,7 +423,7 @@ class _Watcher:
     def __init__(self, node: Node) -> None:
         self._node = node
         self._streams: tuple[asyncio.StreamReader, asyncio.StreamWriter] | None = None
-        self._place: tuple[str, int] | None = None
+        self._position: tuple[str, int] | None = None
         self._unread = bytearray()
         self._unfinished: list[list[Any]] = []
         """The events of a revision that may go on in the next fragment."""
@@ -432,10 +432,10 @@ class _Watcher:
     def close(self) -> None:
         if self._streams is not None:
             self._streams[1].close()
-        self._streams = self._place = None
+        self._streams = self._position = None
 
     async def events(self, prefix: str, after: int) -> Any:
-        if self._place != (prefix, after):
+        if self._position != (prefix, after):
             await self._open(prefix, after)
         events: list[list[Any]] = []
         end_s = asyncio.get_running_loop().time() + _EVENTS_WAIT_S
@@ -452,7 +452,7 @@ class _Watcher:
                         return events or {"compacted": oldest - 1}
                     raise ConnectionError(f"the watch ended: {message}")
                 events += self._whole_revisions(changes, goes_on=bool(result.get("fragment")))
-        self._place = (prefix, events[-1][0] if events else after)
+        self._position = (prefix, events[-1][0] if events else after)
         return events
 
     def _whole_revisions(self, changes: list[list[Any]], *, goes_on: bool) -> list[list[Any]]:

@@ -54,7 +54,7 @@ class HttpClient:
         """The system's timeouts end an operation; `timeout_s` frees the thread that still waits."""
         import httpx  # noqa: PLC0415 - slow to import
 
-        self._life_of_node = getattr(node, "_life", None)
+        self._incarnation_of_node = getattr(node, "_life", None)
         self._not_sent = (httpx.ConnectError, httpx.ConnectTimeout)
         self._http = httpx.Client(
             base_url=httpx.URL(scheme="http", host=node.address, port=port or node.port),
@@ -88,7 +88,7 @@ class HttpClient:
         `answers` has results for statuses that are no errors here, such as ``{404: None}``.
         With `lines`, the body is JSON Lines whatever its content type, so one row is a list too.
         """
-        life = self._life_of_node() if self._life_of_node else None
+        incarnation = self._incarnation_of_node() if self._incarnation_of_node else None
         try:
             reply = self._http.request(method, path, json=json, params=params, headers=headers)
         except self._not_sent as error:
@@ -96,19 +96,23 @@ class HttpClient:
         if answers and reply.status_code in answers:
             return answers[reply.status_code]
         if reply.is_success:
-            return self._result_of(reply, life, _rows(reply) if lines else _json_lines(reply))
-        words = f"{method} {path}: {reply.status_code} {reply.text[:_BODY_SHOWN]}"
+            return self._result_of(
+                reply, incarnation, _rows(reply) if lines else _json_lines(reply)
+            )
+        message = f"{method} {path}: {reply.status_code} {reply.text[:_BODY_SHOWN]}"
         if reply.status_code not in self.refusals:
-            raise UnknownOutcome(words)
-        raise Missing(words) if reply.status_code in self.missing else Fail(words)
+            raise UnknownOutcome(message)
+        raise Missing(message) if reply.status_code in self.missing else Fail(message)
 
-    def _result_of(self, reply: httpx.Response, life: object, lines: list[Any] | None) -> Any:
-        """Return the body of a success whose request began in this `life` of the node."""
+    def _result_of(
+        self, reply: httpx.Response, incarnation: object, lines: list[Any] | None
+    ) -> Any:
+        """Return the body of a success whose request began in this `incarnation` of the node."""
         result = _decoded(reply) if lines is None else lines
-        if self._life_of_node and not _has_length(reply) and reply.status_code != 204:
+        if self._incarnation_of_node and not _has_length(reply) and reply.status_code != 204:
             if lines is not None or type(result) in (int, float):  # a part looks like the whole
                 time.sleep(_NOTICED_S)
-            if life is None or self._life_of_node() != life:
+            if incarnation is None or self._incarnation_of_node() != incarnation:
                 raise UnknownOutcome("the reply has no length, and the node ended meanwhile")
         return result
 

@@ -25,9 +25,11 @@ class Kvrocks(Redis):
     repair = Service.repair  # it has no append-only file
 
     def command(self, node: Node) -> Sequence[str]:
-        words = f"kvrocks --bind {node.address} --port {node.port} --log-dir stdout --workers 2"
+        command_line = (
+            f"kvrocks --bind {node.address} --port {node.port} --log-dir stdout --workers 2"
+        )
         return [
-            *words.split(),
+            *command_line.split(),
             *("--dir", str(node.data)),
             *("--rocksdb.write_options.sync", self.options["sync"]),
         ]

@@ -78,7 +78,7 @@ _BUG: Final = re.compile(
     r"|^Fatal Python error: "
 )
 """Such an error may name a connection, but it is about the code that handles one."""
-_PLACE: Final = re.compile(r"[\w./-]+\.[a-z]{1,4}(?::| line )\d+")
+_SOURCE_LOCATION: Final = re.compile(r"[\w./-]+\.[a-z]{1,4}(?::| line )\d+")
 """The name of a source file says nothing about an error."""
 _UNRETRIEVED: Final = re.compile(
     r".*Future exception was never retrieved\nfuture: .*\n\S+(?:: .*)?$", re.MULTILINE
@@ -167,10 +167,12 @@ def is_about_outage(errors: Sequence[str], *, of_child: bool = False) -> bool:
     away; with `of_child`, or of a dead process.
     """
     patterns = [_OUTAGE, _CHILD_IS_DEAD] if of_child else [_OUTAGE]
-    told = [
-        _BETWEEN_WORDS.sub(" ", _PLACE.sub("", error)) for error in errors if not _BUG.search(error)
+    messages = [
+        _BETWEEN_WORDS.sub(" ", _SOURCE_LOCATION.sub("", error))
+        for error in errors
+        if not _BUG.search(error)
     ]
-    return any(pattern.search(words) for pattern in patterns for words in told)
+    return any(pattern.search(message) for pattern in patterns for message in messages)
 
 
 def _error_in(output: str) -> str:

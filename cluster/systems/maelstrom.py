@@ -97,8 +97,8 @@ class Client:
 
     def __init__(self, node: Node) -> None:
         # The number tells every relay at which node the client is.
-        place = node.nodes.index(node)
-        self._name = f"c{next(self._numbers) * len(node.nodes) + place}"
+        position = node.nodes.index(node)
+        self._name = f"c{next(self._numbers) * len(node.nodes) + position}"
         self._node = node
         self._last_id = 0
         self._accepted: set[str] = set()

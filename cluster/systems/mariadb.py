@@ -74,8 +74,8 @@ class MariaDB(Shipped):
             "innodb-log-file-size": "8M",
             "innodb-temp-data-file-path": "ibtmp1:1M:autoextend",
         }
-        words = arguments({**self.settings(node), **own})
-        return ["mariadbd", "--no-defaults", "--skip-grant-tables", "--skip-name-resolve", *words]
+        flags = arguments({**self.settings(node), **own})
+        return ["mariadbd", "--no-defaults", "--skip-grant-tables", "--skip-name-resolve", *flags]
 
     def settings(self, node: Node) -> dict[str, Any]:
         """Return the settings that MariaDB and MySQL share."""
@@ -147,9 +147,9 @@ class Client:
         condition = "if not exists " if may_exist else ""
         if self._database is None:
             self.ask(f"create database {condition}reprise")
-        place = "" if self._database else "reprise."
+        schema = "" if self._database else "reprise."
         for table in _TABLES:
-            self.ask(f"create table {condition}{place}{self.name_prefix}{table}")
+            self.ask(f"create table {condition}{schema}{self.name_prefix}{table}")
 
     def ask(self, statement: str, *arguments: Any) -> tuple[int, Sequence[Sequence[Any]]]:
         """Run a statement; return the number of rows that it changed, and those that it found."""

@@ -48,12 +48,12 @@ class MongoDB(Shipped):
         node.run(["mkdir", str(node.data / "db")])
 
     def command(self, node: Node) -> Sequence[str]:
-        words = (
+        command_line = (
             f"mongod --replSet reprise --bind_ip {node.address} --port {node.port} --nounixsocket "
             "--wiredTigerCacheSizeGB 0.25 --setParameter diagnosticDataCollectionEnabled=false"
         )
         journal = ["--wiredTigerEngineConfigString", _JOURNAL]
-        return [*words.split(), *journal, "--dbpath", str(node.data / "db")]
+        return [*command_line.split(), *journal, "--dbpath", str(node.data / "db")]
 
     async def ready(self, node: Node) -> None:
         """Return if the member knows a primary, or waits for `setup`."""
@@ -99,10 +99,10 @@ async def _until_elected(node: Node) -> None:
         if state["isWritablePrimary"] or state.get("primary") not in (None, state.get("me")):
             return
         await asyncio.sleep(0.1)
-    said = state.get("info") or (
+    detail = state.get("info") or (
         "it is a secondary" if state.get("secondary") else "it is starting"
     )
-    raise TimeoutError(f"no primary was elected; {node.name}: {said}")
+    raise TimeoutError(f"no primary was elected; {node.name}: {detail}")
 
 
 async def _primary(node: Node) -> Node:

@@ -113,9 +113,11 @@ class MySQLGroupReplication(MySQL):
                 for node in nodes:
                     await _until_online(node)
         except TimeoutError:
-            said = "".join(f"; the last error of {name}: {text}" for name, text in errors.items())
+            details = "".join(
+                f"; the last error of {name}: {text}" for name, text in errors.items()
+            )
             late = f"{node.name} was not ONLINE within {self.ready_timeout_s:g} s"
-            raise TimeoutError(late + said) from None
+            raise TimeoutError(late + details) from None
         await asyncio.to_thread(super().setup, [await asyncio.to_thread(_primary, nodes[0])])
 
     async def recover(self, nodes: Sequence[Node]) -> None:

@@ -79,13 +79,13 @@ class Nats(Shipped):
 
     def prepare(self, node: Node) -> None:
         routes = ", ".join(f'"nats://{peer.address}:6222"' for peer in node.peers)
-        places = {"address": node.address, "port": node.port, "data": quoted(node.data)}
+        values = {"address": node.address, "port": node.port, "data": quoted(node.data)}
         sync = self.options.get("sync_interval", "always")
         debug = "false" if self.is_dependency else "true"  # for `snapshot_received`
-        text = _SERVER.format(name=node.name, routes=routes, sync=sync, debug=debug, **places)
+        text = _SERVER.format(name=node.name, routes=routes, sync=sync, debug=debug, **values)
         program = self.versions.get(node.version) or "nats-server"
-        words = [program] if isinstance(program, str) else program
-        node.run(["sh", "-c", _FIT, "sh", str(node.write("nats.conf", text)), *words])
+        command = [program] if isinstance(program, str) else program
+        node.run(["sh", "-c", _FIT, "sh", str(node.write("nats.conf", text)), *command])
 
     def command(self, node: Node) -> Sequence[str]:
         return ["nats-server", "-c", str(node.folder / "nats.conf")]

@@ -120,10 +120,10 @@ class PostgreSQL(Shipped):
 
     def command(self, node: Node) -> Sequence[str]:
         commit = f"synchronous_commit={self.options['synchronous_commit']}"
-        place = ["-D", f"{node.data}/pg", "-h", node.address, "-p", str(node.port), "-k", ""]
+        location = ["-D", f"{node.data}/pg", "-h", node.address, "-p", str(node.port), "-k", ""]
         log = f"max_wal_size={self.options.get('max_wal_size', '1GB')}"
         probes = _PROBES if self.meets_silence else ()
-        return ["postgres", *place, "-c", commit, "-c", log, *probes]
+        return ["postgres", *location, "-c", commit, "-c", log, *probes]
 
     def launcher(self, node: Node) -> Sequence[str]:
         """Remove the empty lock file that a crash in a start can leave, as Debian's

@@ -45,13 +45,13 @@ class PostgreSQLReplica(PostgreSQL):
             )
             return
         primary = node.nodes[0]
-        words = (
+        command_line = (
             f"pg_basebackup -h {primary.address} -p {primary.port} -U postgres -R -X stream -c fast"
         )
         # The replica inherits this setting. Without it, a power loss of the primary during their
         # handshake goes unnoticed until TCP's first keep-alive, after two hours.
         connection = "keepalives_idle=5 keepalives_interval=5"
-        node.run([*words.split(), "-d", connection, "-D", f"{node.data}/pg"])
+        node.run([*command_line.split(), "-d", connection, "-D", f"{node.data}/pg"])
 
     def command(self, node: Node) -> Sequence[str]:
         names = self.options["synchronous_standby_names"]

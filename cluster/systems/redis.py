@@ -56,15 +56,15 @@ class Redis(Shipped):
     _check_aof = "redis-check-aof"
 
     def command(self, node: Node) -> Sequence[str]:
-        words = (
+        command_line = (
             f"redis-server --bind {node.address} --port {node.port} --protected-mode no "
             "--appendonly yes "
             f"--appendfsync {self.options['appendfsync']} "
             f"--auto-aof-rewrite-min-size {self.options.get('rewrite_at', '64mb')}"
         )
         if self.options.get("aof_load_truncated") == "no":
-            words += " --aof-load-truncated no"
-        return [*words.split(), "--dir", str(node.data), "--save", ""]
+            command_line += " --aof-load-truncated no"
+        return [*command_line.split(), "--dir", str(node.data), "--save", ""]
 
     def repair(self, node: Node) -> None:
         """Cut the log at its first bad byte, as the server's message advises."""

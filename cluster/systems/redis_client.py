@@ -70,12 +70,12 @@ class KeyValueClient:
     async def setup(self) -> None:
         """Nothing has to be created."""
 
-    async def ask(self, *words: Any) -> Any:
+    async def ask(self, *arguments: Any) -> Any:
         """Send a command and return its reply. Raises Fail for a refusal, ErrorReply for other
         errors.
         """
         assert self._writer is not None, "connect first"
-        self._writer.write(_encoded(words))
+        self._writer.write(_encoded(arguments))
         return await self._reply()
 
     async def ask_at_once(self, commands: Sequence[Sequence[Any]]) -> Any:
@@ -100,9 +100,9 @@ class KeyValueClient:
 
     async def _log_in(self, user: str, password: str) -> None:
         """Name only a user other than the default: Kvrocks and Redis 5 have no users."""
-        words = [password] if user == "default" else [user, password]
+        arguments = [password] if user == "default" else [user, password]
         try:
-            await self.ask("AUTH", *words)
+            await self.ask("AUTH", *arguments)
         except ErrorReply as error:
             if not _NEEDS_NO_PASSWORD.search(str(error)):
                 raise
@@ -159,7 +159,7 @@ def numbers_in(reply: Any) -> list[int]:
     return [int(element) for element in reply]
 
 
-def _encoded(words: Sequence[Any]) -> bytes:
-    encoded = [str(word).encode() for word in words]
+def _encoded(arguments: Sequence[Any]) -> bytes:
+    encoded = [str(word).encode() for word in arguments]
     parts = [b"$%d\r\n%s\r\n" % (len(word), word) for word in encoded]
     return b"*%d\r\n" % len(encoded) + b"".join(parts)

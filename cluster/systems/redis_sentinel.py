@@ -115,9 +115,9 @@ class ConfirmedClient(Client):
         super().__init__(node)
         self._replicas = replicas
 
-    async def ask(self, *words: Any) -> Any:
+    async def ask(self, *arguments: Any) -> Any:
         """Send a command and return its reply. Raises TimeoutError if too few replicas have it."""
-        return await self._confirmed(await super().ask(*words))
+        return await self._confirmed(await super().ask(*arguments))
 
     async def ask_at_once(self, commands: Sequence[Sequence[Any]]) -> Any:
         """See `KeyValueClient`, and `ask`."""
@@ -143,7 +143,7 @@ async def _primary(node: Node) -> Node:
     return next(peer for peer in node.nodes if peer.address == found[0].decode())
 
 
-async def _ask(node: Node, port: int, *words: str) -> Any:
+async def _ask(node: Node, port: int, *arguments: str) -> Any:
     async with aclosing(KeyValueClient(node, port)) as client:
         await client.connect()
-        return await client.ask(*words)
+        return await client.ask(*arguments)

@@ -101,8 +101,8 @@ def release_of(program: str | Sequence[str], before: str) -> tuple[int, ...]:
     """Return the release that a program of this machine prints after the words `before`; (0, 0) if
     it is not here.
     """
-    words = [program] if isinstance(program, str) else program
-    found = re.search(rf"{before}(\d+(?:\.\d+)+)", _version(*words))
+    command = [program] if isinstance(program, str) else program
+    found = re.search(rf"{before}(\d+(?:\.\d+)+)", _version(*command))
     return tuple(map(int, found[1].split("."))) if found else (0, 0)
 
 

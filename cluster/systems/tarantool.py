@@ -57,8 +57,8 @@ class Tarantool(Shipped):
     version = ("tarantool", "--version")
 
     def prepare(self, node: Node) -> None:
-        places = {"data": quoted(node.data), "address": node.address, "port": node.port}
-        node.write("start.lua", _START.format(**places, **self.options))
+        values = {"data": quoted(node.data), "address": node.address, "port": node.port}
+        node.write("start.lua", _START.format(**values, **self.options))
 
     def command(self, node: Node) -> Sequence[str]:
         return ["tarantool", str(node.folder / "start.lua")]

@@ -91,7 +91,7 @@ class Damager:
         flipped = [_locate(sizes, bit) for bit in sorted(chosen)]
         for path, offset, bit in flipped:
             self._tree.flip(path, offset, bit)
-        return {"bits": [(legible(path), *place) for path, *place in flipped]}
+        return {"bits": [(legible(path), *position) for path, *position in flipped]}
 
     def _truncate(self, damage: FileDamage) -> dict[str, Any]:
         """Truncate the last matching file that is not empty."""

@@ -34,11 +34,13 @@ OF_A_RUN = ("*.log", "nodes")
 class RunSecrets:
     """The secrets of the run in `folder`. They are masked in what is read, until `close`."""
 
-    def __init__(self, folder: Path, *, is_guarded: bool, places: Sequence[str] = OF_A_RUN) -> None:
+    def __init__(
+        self, folder: Path, *, is_guarded: bool, patterns: Sequence[str] = OF_A_RUN
+    ) -> None:
         """If it `is_guarded`, another process masks the folder should this one be killed."""
         self._known = Secrets()
         self._folder, self._is_guarded = folder, is_guarded
-        self._places = places
+        self._patterns = patterns
         self._guard: subprocess.Popen[bytes] | None = None
 
     @property
@@ -60,7 +62,7 @@ class RunSecrets:
     def close(self) -> None:
         """Mask the folder. If that is interrupted, the guard completes it."""
         lift(self)
-        mask_folder(self._folder, self._known, self._places)
+        mask_folder(self._folder, self._known, self._patterns)
         if self._guard is not None:
             self._guard.kill()
             self._guard.communicate()
@@ -68,7 +70,7 @@ class RunSecrets:
 
     def _tell_guard(self) -> None:
         self._guard = self._guard or subprocess.Popen(
-            [sys.executable, "-P", "-m", __name__, self._folder, *self._places],
+            [sys.executable, "-P", "-m", __name__, self._folder, *self._patterns],
             stdin=subprocess.PIPE,
             stdout=subprocess.DEVNULL,
             stderr=subprocess.DEVNULL,
@@ -81,9 +83,9 @@ class RunSecrets:
 
 
 @contextmanager
-def masking(folder: Path, secrets: Secrets, places: Sequence[str]) -> Iterator[RunSecrets]:
-    """Mask what the block reads and raises, and after it these `places` in `folder`."""
-    with closing(RunSecrets(folder, is_guarded=bool(places), places=places)) as known:
+def masking(folder: Path, secrets: Secrets, patterns: Sequence[str]) -> Iterator[RunSecrets]:
+    """Mask what the block reads and raises, and after it these `patterns` in `folder`."""
+    with closing(RunSecrets(folder, is_guarded=bool(patterns), patterns=patterns)) as known:
         known.add(secrets)
         try:
             yield known
@@ -92,14 +94,14 @@ def masking(folder: Path, secrets: Secrets, places: Sequence[str]) -> Iterator[R
             raise
 
 
-def mask_folder(run: Path, secrets: Secrets, places: Sequence[str] = OF_A_RUN) -> None:
-    """Mask what programs have written at these `places` in the folder `run`."""
+def mask_folder(run: Path, secrets: Secrets, patterns: Sequence[str] = OF_A_RUN) -> None:
+    """Mask what programs have written at these `patterns` in the folder `run`."""
     if not any(secrets):
         return
     of_text = secrets.mask()
     # Stars may break a checksum of the evidence, which only a real password is worth.
     of_binary = Mask(password for password in secrets.passwords if not is_ordinary(password))
-    tops = [top for pattern in places for top in run.glob(pattern) if not top.is_symlink()]
+    tops = [top for pattern in patterns for top in run.glob(pattern) if not top.is_symlink()]
     for file in (file for top in tops for file in _readable_paths(top)):
         with suppress(FileNotFoundError, PermissionError):  # another user's cannot be uploaded
             if stat.S_ISREG(file.lstat().st_mode) and file.name != TIMES:
@@ -107,7 +109,7 @@ def mask_folder(run: Path, secrets: Secrets, places: Sequence[str] = OF_A_RUN) -
                 _mask_file(file, of_text, of_text if is_log else of_binary)
 
 
-def mask_abandoned(run: Path, secrets: Secrets, places: Sequence[str] = OF_A_RUN) -> None:
+def mask_abandoned(run: Path, secrets: Secrets, patterns: Sequence[str] = OF_A_RUN) -> None:
     """Mask the folder of a run that was killed, and remove its copies of the host's files."""
     from reprise.cluster.worlds.images.node_files import remove_unchanged  # noqa: PLC0415 - a guard starts fast
 
@@ -115,7 +117,7 @@ def mask_abandoned(run: Path, secrets: Secrets, places: Sequence[str] = OF_A_RUN
         shutil.rmtree(copies, ignore_errors=True)
         with suppress(OSError):  # a node that is still ending may write; the mask covers the rest
             remove_unchanged(str(copies.with_name("files")))
-    mask_folder(run, secrets, places)
+    mask_folder(run, secrets, patterns)
 
 
 def _readable_paths(top: Path) -> Iterator[Path]:

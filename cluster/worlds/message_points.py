@@ -149,9 +149,9 @@ class MessageWatch:
             self._requests[connection] = request[:CONTENT_BYTES]
             if len(self._requests) > OPEN_REQUESTS_MAX:
                 del self._requests[next(iter(self._requests))]
-        elif (place := self._asked.pop(connection, None)) is not None:
-            asked = self.sample[place]
-            self.sample[place] = asked._replace(answer=words_of(data), answer_checksum=crc32(data))
+        elif (index := self._asked.pop(connection, None)) is not None:
+            asked = self.sample[index]
+            self.sample[index] = asked._replace(answer=words_of(data), answer_checksum=crc32(data))
 
     def reaches(self, link: tuple[str, str], ports: tuple[int, int], data: bytes) -> bool:
         """Note a message, and return whether its sender must crash now. `link` and `ports` begin

@@ -60,7 +60,7 @@ def longest_words(spent: Mapping[str, float]) -> str:
     """Say which activity took longest, and what would shorten it; ``""`` if that is not known."""
     if not any(spent.values()):
         return ""
-    return _words(spent, max(spent, key=spent.__getitem__))
+    return _describe(spent, max(spent, key=spent.__getitem__))
 
 
 def long_wait_words(spent: Mapping[str, float]) -> str:
@@ -70,9 +70,9 @@ def long_wait_words(spent: Mapping[str, float]) -> str:
         for activity in spent
         if activity != LOAD and 4 * spent[activity] > sum(spent.values())
     ]
-    return _words(spent, max(long, key=spent.__getitem__)) if long else ""
+    return _describe(spent, max(long, key=spent.__getitem__)) if long else ""
 
 
-def _words(spent: Mapping[str, float], activity: str) -> str:
-    words = f"{100 * spent[activity] / sum(spent.values()):.0f} % of the time went into {activity}"
-    return f"{words}; {_REMEDIES[activity]} shortens that" if activity in _REMEDIES else words
+def _describe(spent: Mapping[str, float], activity: str) -> str:
+    text = f"{100 * spent[activity] / sum(spent.values()):.0f} % of the time went into {activity}"
+    return f"{text}; {_REMEDIES[activity]} shortens that" if activity in _REMEDIES else text

@@ -20,7 +20,7 @@ _POLL_S = 0.02
 def run_within(
     limit_s: float,
     what: str,
-    words: Sequence[str | os.PathLike[str]],
+    command: Sequence[str | os.PathLike[str]],
     *,
     check: bool = False,
     **options: Any,
@@ -32,7 +32,7 @@ def run_within(
     try:
         with named_wait(what):
             return subprocess.run(
-                words,
+                command,
                 capture_output=True,
                 errors="backslashreplace",
                 timeout=limit_s,

@@ -59,7 +59,7 @@ def until(condition: Callable[[], Any], limit_s: float = 90) -> Any:
 
 
 def disks_in(folder: Path) -> list[MountedDisk]:
-    return [disk for disk in mounted_disks() if disk.place.startswith(f"{folder}/")]
+    return [disk for disk in mounted_disks() if disk.mount_point.startswith(f"{folder}/")]
 
 
 def processes_of(folder: Path) -> list[str]:
@@ -97,7 +97,7 @@ def stop_daemons(folder: Path) -> None:
             return [
                 disk
                 for disk in disks_in(folder)
-                if (Path(disk.place).parents[2] / "history.jsonl").stat().st_size
+                if (Path(disk.mount_point).parents[2] / "history.jsonl").stat().st_size
             ]
         return []
 

@@ -80,10 +80,10 @@ def _tells_nothing(path: Path) -> bool:
     return False
 
 
-def paths_in(place: Path) -> Iterator[Path]:
-    """Yield `place` and the user's files, links and folders in it, but nothing in `_OF_TOOLS`."""
-    yield place
-    for folder, below, names in os.walk(place):
+def paths_in(top: Path) -> Iterator[Path]:
+    """Yield `top` and the user's files, links and folders in it, but nothing in `_OF_TOOLS`."""
+    yield top
+    for folder, below, names in os.walk(top):
         own = {name for name in (*below, *names) if not is_stored(Path(folder, name))}
         below[:] = own.intersection(below).difference(_OF_TOOLS)
         yield from (Path(folder, name) for name in own)

@@ -52,10 +52,10 @@ def _text_at(container: Container, path: str) -> str | None:
 
 def _source_of(container: Container, path: str) -> Path | str | None:
     """Return the file of the host or the text that is mounted at `path`; None if neither is."""
-    place = PurePosixPath(posixpath.normpath(posixpath.join(container.folder, path)))
+    inner_path = PurePosixPath(posixpath.normpath(posixpath.join(container.folder, path)))
     for mount in reversed(container.mounts):
-        if place.is_relative_to(mount.target):
+        if inner_path.is_relative_to(mount.target):
             if mount.kind == "bind":
-                return Path(mount.source, place.relative_to(mount.target))
+                return Path(mount.source, inner_path.relative_to(mount.target))
             return mount.source if mount.kind == "text" else None
     return None

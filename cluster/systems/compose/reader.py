@@ -190,13 +190,13 @@ def _command(service: Keys, usual: Keys) -> tuple[str, ...]:
     entrypoint, command = service.get("entrypoint"), service.get("command")
     if entrypoint is None:  # else the image's command is dropped too
         entrypoint, command = usual.get("Entrypoint"), command or usual.get("Cmd")
-    words = (*_words(entrypoint), *_words(command))
-    if not words:
+    arguments = (*_split_command(entrypoint), *_split_command(command))
+    if not arguments:
         raise ValueError("neither it nor its image has a command")
-    return words
+    return arguments
 
 
-def _words(given: str | Sequence[str] | None) -> Sequence[str]:
+def _split_command(given: str | Sequence[str] | None) -> Sequence[str]:
     if not given or given == [""]:
         return ()
     return shlex.split(given) if isinstance(given, str) else [*map(str, given)]
@@ -236,7 +236,7 @@ def _signal_name(word: str) -> str:
 def _health(service: Keys, usual: Keys) -> Health | None:
     given, of_image = service.get("healthcheck", {}), usual.get("Healthcheck") or {}
     test = given.get("test") or of_image.get("Test") or ["NONE"]
-    kind, *words = ["CMD-SHELL", test] if isinstance(test, str) else test
+    kind, *arguments = ["CMD-SHELL", test] if isinstance(test, str) else test
     if kind == "NONE" or given.get("disable"):
         return None
 
@@ -246,7 +246,7 @@ def _health(service: Keys, usual: Keys) -> Health | None:
 
     shell = (usual.get("Shell") or ["/bin/sh", "-c"]) if kind == "CMD-SHELL" else []
     return Health(
-        command=(*shell, *words), interval_s=seconds("interval"), timeout_s=seconds("timeout")
+        command=(*shell, *arguments), interval_s=seconds("interval"), timeout_s=seconds("timeout")
     )
 
 
@@ -325,8 +325,8 @@ def _with_shared_mounts(containers: Mapping[str, Container]) -> dict[str, Contai
     """Put what several mount, and one may change, on the disk of the first that serves."""
 
     def rank(node: str) -> tuple[bool, bool]:
-        one = containers[node]
-        return one.is_job, {"protocol", "client", "port"}.isdisjoint(one.settings)
+        candidate = containers[node]
+        return candidate.is_job, {"protocol", "client", "port"}.isdisjoint(candidate.settings)
 
     keepers: dict[str, tuple[str, str]] = {}
     for node in sorted(containers, key=rank):

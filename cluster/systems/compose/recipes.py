@@ -29,16 +29,16 @@ def further_folders(build: Keys) -> dict[str, str]:
 def options_of(build: Keys, project: Keys) -> list[str]:
     """Return the options for the keys of a ``build``, other than its context and Dockerfile."""
     plain = ("target", "network", "shm_size")
-    words = [f"--{key.replace('_', '-')}={build[key]}" for key in plain if key in build]
-    words += [f"--build-arg={name}={value}" for name, value in _arguments(build).items()]
-    words += [f"--label={name}={value}" for name, value in build.get("labels", {}).items()]
-    words += [f"--add-host={name}:{address}" for name, address in extra_hosts_of(build).items()]
-    words += [f"--build-context={name}={path}" for name, path in further_folders(build).items()]
+    options = [f"--{key.replace('_', '-')}={build[key]}" for key in plain if key in build]
+    options += [f"--build-arg={name}={value}" for name, value in _arguments(build).items()]
+    options += [f"--label={name}={value}" for name, value in build.get("labels", {}).items()]
+    options += [f"--add-host={name}:{address}" for name, address in extra_hosts_of(build).items()]
+    options += [f"--build-context={name}={path}" for name, path in further_folders(build).items()]
     for secret in build.get("secrets", ()):
         keys = project["secrets"][secret["source"]]
         origin = f"src={keys['file']}" if "file" in keys else f"env={keys.get('environment', '')}"
-        words.append(f"--secret=id={secret.get('target') or secret['source']},{origin}")
-    return words
+        options.append(f"--secret=id={secret.get('target') or secret['source']},{origin}")
+    return options
 
 
 def with_images(recipe: str, build: Keys, in_place_of: Callable[[str], str]) -> str:

@@ -92,8 +92,8 @@ def groups_of(containers: Mapping[str, Container]) -> dict[str, tuple[str, ...]]
     alike: dict[object, list[str]] = {}
     for name, container in containers.items():
         # A protocol tells the program better than a command, which differs for a replica.
-        is_told = "protocol" in container.settings
-        program = () if is_told else (program_of(container), code_of(container))
+        has_protocol = "protocol" in container.settings
+        program = () if has_protocol else (program_of(container), code_of(container))
         usual = (
             container.image_id,
             program,

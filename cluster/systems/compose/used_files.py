@@ -50,8 +50,8 @@ def used_files(
     words = _WORD.findall(_COMMENT.sub("", "\n".join(map(text_of, around.merged))))
     named = {Path(os.path.normpath(path.parent / word)) for word in words} - ignored
     secret = {path.parent / name for name in (DOT_ENV, *around.env_files)}
-    for place in (*around.secret_files, *secret_files(project).values()):
-        secret.update(paths_in(place))
+    for secret_path in (*around.secret_files, *secret_files(project).values()):
+        secret.update(paths_in(secret_path))
     private = secret | ((needed & ignored) - public) | _links_out_of(public, given)
     further = _existing((needed | public | named | secret) - {path})
     return [str(path), *further], _existing(private)

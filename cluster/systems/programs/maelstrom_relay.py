@@ -144,7 +144,7 @@ class Relay(asyncio.DatagramProtocol):
             if len(self.unfinished) > UNFINISHED_MAX:
                 del self.unfinished[next(iter(self.unfinished))]
             return
-        line = zlib.decompress(b"".join(parts[place] for place in range(count)))
+        line = zlib.decompress(b"".join(parts[index] for index in range(count)))
         destination = json.loads(line)["dest"]
         if destination == self.name:
             self.deliver(line)

@@ -29,8 +29,8 @@ def command_files(container: Container, root: str) -> dict[str, bool]:
     files = GivenFiles(container, root)
 
     def names_in(folder: str) -> list[str]:
-        place, folder = files.place_of(folder), files.without_links(folder)
-        own = os.listdir(place) if os.path.isdir(place) else []
+        host_path, folder = files.host_path_of(folder), files.without_links(folder)
+        own = os.listdir(host_path) if os.path.isdir(host_path) else []
         mounted = [
             target[len(folder) :].split("/")[1]
             for target in files.binds
@@ -44,9 +44,9 @@ def command_files(container: Container, root: str) -> dict[str, bool]:
         if not template.startswith(HELPER)
         for name in names_in(f"{FOLDER}/{template}")
     ]
-    places = {path: files.place_of(f"{FOLDER}/{path}") for path in paths}
+    host_paths = {path: files.host_path_of(f"{FOLDER}/{path}") for path in paths}
     return {
-        path: os.path.isfile(place) and bool(os.stat(place).st_mode & 0o111)
-        for path, place in places.items()
-        if not os.path.isdir(place)
+        path: os.path.isfile(host_path) and bool(os.stat(host_path).st_mode & 0o111)
+        for path, host_path in host_paths.items()
+        if not os.path.isdir(host_path)
     }

@@ -17,15 +17,15 @@ class GivenFiles:
         }
         self._root = root
 
-    def place_of(self, path: str) -> str:
+    def host_path_of(self, path: str) -> str:
         """Return where the file is that `path` leads to in the container."""
-        return self._place_without_following(self.without_links(path))
+        return self._host_path_without_following(self.without_links(path))
 
     def without_links(self, path: str) -> str:
         """Return the path in the container that `path` leads to."""
-        return without_links(path, self._place_without_following)
+        return without_links(path, self._host_path_without_following)
 
-    def _place_without_following(self, path: str) -> str:
+    def _host_path_without_following(self, path: str) -> str:
         for target in reversed(self.binds):
             if f"{path}/".startswith(f"{target}/"):
                 return os.path.realpath(self.binds[target]) + path.removeprefix(target)

@@ -159,7 +159,7 @@ class NodeFiles:
             ("hostname", f"{self.container.names[0]}\n"),
             ("resolv.conf", RESOLV_CONF),
         ):
-            Path(_new_place(self.disk, f"/etc/{name}")).write_text(text, encoding="utf-8")
+            Path(_cleared_path(self.disk, f"/etc/{name}")).write_text(text, encoding="utf-8")
 
     def _make_output_folder(self) -> None:
         if self._output and not os.path.exists(self._output):
@@ -168,9 +168,9 @@ class NodeFiles:
             os.symlink(self._assertions, f"{self._output}/{OUTPUT_FILE}")
 
     def _fill_mount(self, target: str, mount: Mount) -> None:
-        place = _new_place(self._copies(mount) or self.disk, target)
+        destination = _cleared_path(self._copies(mount) or self.disk, target)
         if mount.kind == "text":
-            Path(place).write_text(mount.source, encoding="utf-8")
+            Path(destination).write_text(mount.source, encoding="utf-8")
             return
         source = os.path.realpath(mount.source) if mount.kind == "bind" else self._content(mount)
         own = (os.path.realpath(self.disk), os.path.realpath(self._beside))
@@ -179,18 +179,18 @@ class NodeFiles:
             return mount.kind == "bind" and (path in own or is_stored(Path(path)))
 
         if os.path.exists(source):
-            _copy(source, place, is_ours)
+            _copy(source, destination, is_ours)
         else:
-            os.mkdir(place)
+            os.mkdir(destination)
         if mount.kind == "bind":
-            self._make_inner_folders(mount.source, place)
+            self._make_inner_folders(mount.source, destination)
 
-    def _make_inner_folders(self, source: str, place: str) -> None:
+    def _make_inner_folders(self, source: str, destination: str) -> None:
         """Docker makes each missing folder that is mounted, so a mount around it shows it."""
         for container in self._site.containers.values():
             for inner in container.mounts:
                 if inner.kept_by and inner.source.startswith(f"{source}/"):
-                    path = below(place, inner.source.removeprefix(source))
+                    path = below(destination, inner.source.removeprefix(source))
                     if not os.path.lexists(path):
                         os.makedirs(path)
 
@@ -250,12 +250,12 @@ def remove_unchanged(disk: str) -> None:
                 os.unlink(path)
 
 
-def _remove_copies(source: str, place: str) -> None:
+def _remove_copies(source: str, destination: str) -> None:
     """Files of the host may be private, and ``chown -R`` in an entrypoint makes them look new."""
-    inside = [str(path) for path, _ in files_below(place)]
-    for copy in (place, *inside):
+    inside = [str(path) for path, _ in files_below(destination)]
+    for copy in (destination, *inside):
         with suppress(OSError):  # the host has no such file
-            if filecmp.cmp(source + copy.removeprefix(place), copy, shallow=False):
+            if filecmp.cmp(source + copy.removeprefix(destination), copy, shallow=False):
                 os.unlink(copy)
 
 
@@ -270,14 +270,14 @@ def _is_within(path: str, folders: Collection[str]) -> bool:
     return any(f"{path}/".startswith(f"{folder}/") for folder in folders)
 
 
-def _new_place(root: str, path: str) -> str:
+def _cleared_path(root: str, path: str) -> str:
     """Return where `path` is below `root`, after making room for it."""
-    place = Path(below(root, path))
-    if place.is_dir():
-        shutil.rmtree(place)
-    place.unlink(missing_ok=True)
-    place.parent.mkdir(parents=True, exist_ok=True)
-    return str(place)
+    destination = Path(below(root, path))
+    if destination.is_dir():
+        shutil.rmtree(destination)
+    destination.unlink(missing_ok=True)
+    destination.parent.mkdir(parents=True, exist_ok=True)
+    return str(destination)
 
 
 def _copy(source: str, target: str, is_left_out: Callable[[str], bool]) -> None:

@@ -36,16 +36,16 @@ def unpack(archive: tarfile.TarFile, folder: Path, *, as_image: bool = False) ->
             member.linkname = same.linkname
             links.append(member)
         elif member.isdir():
-            _place(root, member.name).mkdir(parents=True, exist_ok=True)
+            _path_in(root, member.name).mkdir(parents=True, exist_ok=True)
         elif member.islnk():
-            _new_place(root, member.name).hardlink_to(_place(root, member.linkname))
+            _new_path_in(root, member.name).hardlink_to(_path_in(root, member.linkname))
         elif member.isreg():
-            place = _new_place(root, member.name)
+            path = _new_path_in(root, member.name)
             archive.extract(member, root, set_attrs=False)
-            place.chmod(member.mode & _KEPT_MODE | 0o600)
-            os.utime(place, (member.mtime, member.mtime))
+            path.chmod(member.mode & _KEPT_MODE | 0o600)
+            os.utime(path, (member.mtime, member.mtime))
         if as_image and (member.isdir() or member.isreg()):
-            _keep_rights(_place(root, member.name), member)
+            _keep_rights(_path_in(root, member.name), member)
     _make_links(root, links, keeps_all=as_image)
 
 
@@ -53,12 +53,12 @@ def _named(members: list[tarfile.TarInfo], name: str) -> tarfile.TarInfo | None:
     return next((member for member in members if member.name == name), None)
 
 
-def _keep_rights(place: Path, member: tarfile.TarInfo) -> None:
+def _keep_rights(path: Path, member: tarfile.TarInfo) -> None:
     """Without root all files stay ours, and we must be able to read and remove them."""
     with suppress(OSError):
-        os.chown(place, member.uid, member.gid)
+        os.chown(path, member.uid, member.gid)
     needed = 0o700 if member.isdir() else 0o400
-    place.chmod(member.mode | (needed if place.stat().st_uid == os.geteuid() else 0))
+    path.chmod(member.mode | (needed if path.stat().st_uid == os.geteuid() else 0))
 
 
 def _make_links(root: Path, links: list[tarfile.TarInfo], *, keeps_all: bool) -> None:
@@ -66,28 +66,28 @@ def _make_links(root: Path, links: list[tarfile.TarInfo], *, keeps_all: bool) ->
     made: list[Path] = []
     try:
         for link in links:
-            place = _new_place(root, link.name)
-            if os.path.lexists(place):
+            path = _new_path_in(root, link.name)
+            if os.path.lexists(path):
                 raise WorldFailed(f"an archive for {root} has {link.name!r} twice")
-            place.symlink_to(link.linkname)
-            made += [] if keeps_all else [place]
+            path.symlink_to(link.linkname)
+            made += [] if keeps_all else [path]
     finally:
         # Only now: where a link leads can depend on later ones.
-        for place in [created for created in made if not _real(created).is_relative_to(root)]:
-            place.unlink()
+        for path in [created for created in made if not _real(created).is_relative_to(root)]:
+            path.unlink()
 
 
-def _new_place(root: Path, name: str) -> Path:
-    place = _place(root, name)
-    place.parent.mkdir(parents=True, exist_ok=True)
-    return place
+def _new_path_in(root: Path, name: str) -> Path:
+    path = _path_in(root, name)
+    path.parent.mkdir(parents=True, exist_ok=True)
+    return path
 
 
-def _place(root: Path, name: str) -> Path:
-    place = _real(root / name)
-    if ".." in Path(name).parts or not place.is_relative_to(root):
+def _path_in(root: Path, name: str) -> Path:
+    path = _real(root / name)
+    if ".." in Path(name).parts or not path.is_relative_to(root):
         raise WorldFailed(f"an archive for {root} has {name!r}, which leads out of this folder")
-    return place
+    return path
 
 
 def _real(path: Path) -> Path:

@@ -50,8 +50,8 @@ LINKS_IN_DEV = {
 _libc = ctypes.PyDLL(None, use_errno=True)
 
 
-def without_links(path: str, place_of: Callable[[str], str]) -> str:
-    """Return where `path` leads in a container; `place_of` tells where one of its files is here.
+def without_links(path: str, host_path_of: Callable[[str], str]) -> str:
+    """Return where `path` leads in a container; `host_path_of` finds its files on this machine.
 
     The kernel would follow an absolute link to a file of this machine.
     """
@@ -62,7 +62,7 @@ def without_links(path: str, place_of: Callable[[str], str]) -> str:
             done = done.rpartition("/")[0]
         elif name not in ("", "."):
             try:
-                target = os.readlink(place_of(f"{done}/{name}"))
+                target = os.readlink(host_path_of(f"{done}/{name}"))
             except OSError:
                 done += f"/{name}"
                 continue
@@ -126,16 +126,16 @@ def mount_all(entry: Entry) -> None:
     sources = [os.open(source, os.O_PATH) if source else -1 for source, _, _ in entry["mounts"]]
     protected = [root] if entry["read_only"] else []
     for source, (_, target, is_read_only) in zip(sources, entry["mounts"], strict=True):
-        place = _mount_point(root, target, is_folder=source < 0 or os.path.isdir(source))
+        mount_point = _mount_point(root, target, is_folder=source < 0 or os.path.isdir(source))
         if source < 0:
-            mount("tmpfs", place, "tmpfs")
+            mount("tmpfs", mount_point, "tmpfs")
         else:
-            mount(f"/proc/self/fd/{source}", place, flags=_BIND)
+            mount(f"/proc/self/fd/{source}", mount_point, flags=_BIND)
             os.close(source)
-        protected += [place] if is_read_only else []
+        protected += [mount_point] if is_read_only else []
     _mount_point(root, entry["folder"])
-    for place in protected:
-        _protect(place)
+    for mount_point in protected:
+        _protect(mount_point)
     _write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0")  # as Docker does
 
 
@@ -265,12 +265,12 @@ def _number(name: str, rows: list[list[str]], what: str) -> int:
 
 
 def _mount_point(root: str, path: str, *, is_folder: bool = True) -> str:
-    place = below(root, path)
-    if not os.path.exists(place):
-        os.makedirs(place if is_folder else os.path.dirname(place), exist_ok=True)
+    mount_point = below(root, path)
+    if not os.path.exists(mount_point):
+        os.makedirs(mount_point if is_folder else os.path.dirname(mount_point), exist_ok=True)
         if not is_folder:
-            _write(place, "")
-    return place
+            _write(mount_point, "")
+    return mount_point
 
 
 def _protect(path: str) -> None:

@@ -52,11 +52,11 @@ def _hard_limit(limits: str) -> int:
 def _limit_as_owner(pid: int, soft: int, hard: int) -> None:
     """Set the limit with prlimit(1) as the owner of the process; needs root."""
     owner = Path(f"/proc/{pid}").stat()
-    words = [str(limit) if limit >= 0 else "unlimited" for limit in (soft, hard)]
+    values = [str(limit) if limit >= 0 else "unlimited" for limit in (soft, hard)]
     run_within(
         TOOL_S,
         "prlimit",
-        ["prlimit", "--pid", str(pid), f"--nofile={':'.join(words)}"],
+        ["prlimit", "--pid", str(pid), f"--nofile={':'.join(values)}"],
         user=owner.st_uid,
         group=owner.st_gid,
         check=True,

@@ -50,7 +50,7 @@ def spawn_session(
 
     It has no input, writes to `log`, blocks no signal, and does not ignore `default_signals`.
     """
-    words = _strings([os.fsencode(argument) for argument in arguments])
+    argv = _strings([os.fsencode(argument) for argument in arguments])
     variables = _strings([name + b"=" + value for name, value in environment.items()])
     actions, attributes, signals = _Opaque(), _Opaque(), _Opaque()
     pid = ctypes.c_int()
@@ -68,7 +68,7 @@ def spawn_session(
         flags = _SPAWN_SETSID | _SPAWN_SETSIGMASK | _SPAWN_SETSIGDEF
         _raise_if(_libc.posix_spawnattr_setflags(attributes, flags))
         path = os.fsencode(program)
-        _raise_if(_libc.posix_spawn(ctypes.byref(pid), path, actions, attributes, words, variables))
+        _raise_if(_libc.posix_spawn(ctypes.byref(pid), path, actions, attributes, argv, variables))
     finally:
         _libc.posix_spawn_file_actions_destroy(actions)
         _libc.posix_spawnattr_destroy(attributes)

@@ -172,7 +172,7 @@ class _Notes:
 def _mark_mounts(group: int) -> None:
     """Add the mounts of this process to a `group` of fanotify."""
     with open("/proc/self/mounts", "rb") as table:
-        kinds = {words[1]: words[2] for words in (line.split(b" ") for line in table)}
+        kinds = {fields[1]: fields[2] for fields in (line.split(b" ") for line in table)}
     events = ctypes.c_uint64(_FAN_OPEN | _FAN_ONDIR)
     for escaped, kind in kinds.items():
         # An event opens its file once more, which the disk of a node must not see.

@@ -60,6 +60,8 @@ def children(*, ended: bool = False, of: int = 0) -> list[tuple[int, str]]:
         with suppress(OSError):
             state, parent = (folder / "stat").read_bytes().rpartition(b")")[2].split()[:2]
             if int(parent) == (of or os.getpid()) and (ended or state != b"Z"):
-                words = (folder / "cmdline").read_bytes().replace(b"\0", b" ")
-                found.append((int(folder.name), words.decode(errors="replace").strip()[:200]))
+                command_line = (folder / "cmdline").read_bytes().replace(b"\0", b" ")
+                found.append(
+                    (int(folder.name), command_line.decode(errors="replace").strip()[:200])
+                )
     return found

@@ -38,7 +38,7 @@ def search_path() -> str:
 class Runner(Protocol):
     """Runs one program on some machine and waits for its end."""
 
-    def __call__(self, words: Sequence[str], text: str = "") -> str:
+    def __call__(self, arguments: Sequence[str], text: str = "") -> str:
         """Run a command with `text` as standard input; return its output. Raises WorldFailed."""
 
 
@@ -51,8 +51,8 @@ class LocalRunner:
     def __init__(self, namespace: str = "") -> None:
         self.namespace = namespace
 
-    def __call__(self, words: Sequence[str], text: str = "") -> str:
-        command = [*elevation(), *in_namespace(self.namespace, words)]
+    def __call__(self, arguments: Sequence[str], text: str = "") -> str:
+        command = [*elevation(), *in_namespace(self.namespace, arguments)]
         try:
             done = subprocess.run(
                 command,
@@ -71,8 +71,8 @@ class LocalRunner:
                 f"{' '.join(command)}: still running after {_TIMEOUT_S:g} s"
             ) from None
         if done.returncode != 0:
-            if missing_programs(words[:1]):  # nsenter or sudo has looked for it
-                raise WorldFailed(not_installed(words[0]))
+            if missing_programs(arguments[:1]):  # nsenter or sudo has looked for it
+                raise WorldFailed(not_installed(arguments[0]))
             output = (done.stderr or done.stdout).strip().replace("\n", "; ")
             raise WorldFailed(f"{' '.join(command)}: exit code {done.returncode}: {output}")
         return done.stdout
@@ -99,18 +99,18 @@ def elevation() -> tuple[str, ...]:
     return sudo if tried.returncode == 0 else ()
 
 
-def in_namespace(namespace: str, words: Sequence[str]) -> list[str]:
-    """Return the command that runs `words` in a network namespace."""
+def in_namespace(namespace: str, arguments: Sequence[str]) -> list[str]:
+    """Return the command that runs `arguments` in a network namespace."""
     entry = ["nsenter", f"--net={namespace}", "--"] if namespace else []
-    return [*entry, *words]
+    return [*entry, *arguments]
 
 
-def works_apart(words: Sequence[str], text: str) -> bool:
+def works_apart(arguments: Sequence[str], text: str) -> bool:
     """Return whether a command with this input succeeds in a temporary network namespace."""
     # In a user namespace, the root that sudo gives could not read the private home of its user.
     as_root = ["--user", "--map-root-user"] if os.geteuid() and not elevation() else []
     try:
-        LocalRunner()(["unshare", *as_root, "--net", *words], text)
+        LocalRunner()(["unshare", *as_root, "--net", *arguments], text)
     except WorldFailed:
         return False
     return True

@@ -171,12 +171,12 @@ def undo(change: Change) -> None:
 
 def _remove_table(change: Change, here: LocalRunner) -> None:
     """Remove a table of nft. A kernel that cannot make tables of its family has none to remove."""
-    words, script = ["nft", "-f", "-"], f"table {change.name}\ndelete table {change.name}\n"
+    command, script = ["nft", "-f", "-"], f"table {change.name}\ndelete table {change.name}\n"
     try:
-        here(words, script)
+        here(command, script)
     except WorldFailed:
         can_try = not missing_programs(["nft"]) and works_apart(["true"], "")
-        if not can_try or works_apart(words, script):
+        if not can_try or works_apart(command, script):
             raise
 
 

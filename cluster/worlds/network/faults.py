@@ -100,13 +100,15 @@ class HostNetwork:
 
     def silence_of(self, node: str) -> Silence:
         """Return what keeps `node` silent while it has no power; there must be other nodes."""
-        peers = [place for name, place in self._nodes.items() if name != node]
-        macs = [place.mac_address for place in peers if place.mac_address]
-        return Silence(self._nodes[node].namespace, [place.address for place in peers], macs)
+        peers = [interface for name, interface in self._nodes.items() if name != node]
+        macs = [interface.mac_address for interface in peers if interface.mac_address]
+        return Silence(
+            self._nodes[node].namespace, [interface.address for interface in peers], macs
+        )
 
-    def move(self, node: str, place: NodeInterface) -> None:
+    def move(self, node: str, interface: NodeInterface) -> None:
         """Give a node another interface, and apply its faults there."""
-        self._nodes[node] = place
+        self._nodes[node] = interface
         self._apply_tables()
         self._shaped.pop(node, None)
         if self._faults:
@@ -130,8 +132,8 @@ class HostNetwork:
         A cut has dropped packets for them, or the node's kernel has asked for their addresses.
         """
         dropped, found = self.drops().cut, {}
-        for node, place in self._nodes.items():
-            run = LocalRunner(place.namespace)
+        for node, interface in self._nodes.items():
+            run = LocalRunner(interface.namespace)
             with suppress(WorldFailed):
                 if run.is_elsewhere():
                     neighbours = _neighbours(run)
@@ -172,10 +174,10 @@ class HostNetwork:
     def _plan(self) -> LinkPlan:
         host = Equipment(has_netem=self._netem, has_iptables=self._has_iptables)
         return LinkPlan(
-            addresses={node: place.address for node, place in self._nodes.items()},
+            addresses={node: interface.address for node, interface in self._nodes.items()},
             equipment={
-                node: msgspec.structs.replace(host, mac_address=place.mac_address)
-                for node, place in self._nodes.items()
+                node: msgspec.structs.replace(host, mac_address=interface.mac_address)
+                for node, interface in self._nodes.items()
             },
             cut=self._cut,
             shut=self._shut,
@@ -185,9 +187,9 @@ class HostNetwork:
     def _namespaces(self) -> dict[str, str]:
         """Return the node of each namespace that exists."""
         return {
-            place.namespace: node
-            for node, place in self._nodes.items()
-            if LocalRunner(place.namespace).is_elsewhere()
+            interface.namespace: node
+            for node, interface in self._nodes.items()
+            if LocalRunner(interface.namespace).is_elsewhere()
         }
 
     def _apply_tables(self) -> None:
@@ -201,17 +203,17 @@ class HostNetwork:
         self._queues.apply(self._plan(), self._namespaces())
 
     def _count_queue_drops(self, node: str, *, with_held: bool = False) -> None:
-        place = self._nodes[node]
-        count = queue_drops(LocalRunner(place.namespace), place.device, with_held=with_held)
+        interface = self._nodes[node]
+        count = queue_drops(LocalRunner(interface.namespace), interface.device, with_held=with_held)
         self._queue_drops[node] = max(count, self._queue_drops.get(node, 0))  # it may have exited
 
     def _apply_rates(self) -> None:
         plan = self._plan()
-        for node, place in self._nodes.items():
-            self._apply_rates_of(node, place, plan.shaped_at(node), netem=plan.uses_netem(node))
+        for node, interface in self._nodes.items():
+            self._apply_rates_of(node, interface, plan.shaped_at(node), netem=plan.uses_netem(node))
 
     def _apply_rates_of(
-        self, node: str, place: NodeInterface, faults: dict[str, LinkFault], *, netem: bool
+        self, node: str, interface: NodeInterface, faults: dict[str, LinkFault], *, netem: bool
     ) -> None:
         if node in self._shaped:
             self._count_queue_drops(node, with_held=True)
@@ -220,13 +222,13 @@ class HostNetwork:
             if node in self._shaped:
                 self._changes.undo(self._shaped.pop(node))
             return
-        run = LocalRunner(place.namespace)
+        run = LocalRunner(interface.namespace)
         if not run.is_elsewhere():
             return
-        change = Change("queue", place.device, place.namespace)
+        change = Change("queue", interface.device, interface.namespace)
         self._changes.open(change)
         try:
-            shape(run, place.device, faults, netem=netem, active=node in self._shaped)
+            shape(run, interface.device, faults, netem=netem, active=node in self._shaped)
         except WorldFailed:
             self._shaped.pop(node, None)
             self._changes.undo(change)  # half a tree would block every later fault

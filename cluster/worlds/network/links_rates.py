@@ -143,10 +143,10 @@ def _delayed_packets(fault: LinkFault) -> int:
 
 def _netem(fault: LinkFault) -> str:
     half_ns = fault.jitter_ns // 2
-    words = []
+    options = []
     if fault.delay_ns or fault.jitter_ns:
-        words.append(f"delay {(fault.delay_ns + half_ns) / 1000:g}us {half_ns / 1000:g}us")
-    words += [
+        options.append(f"delay {(fault.delay_ns + half_ns) / 1000:g}us {half_ns / 1000:g}us")
+    options += [
         f"{name} {share * 100:g}%"
         for name, share in (
             ("loss", fault.loss),
@@ -155,4 +155,4 @@ def _netem(fault: LinkFault) -> str:
         )
         if share
     ]
-    return " ".join(words)
+    return " ".join(options)

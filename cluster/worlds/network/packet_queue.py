@@ -134,7 +134,7 @@ class PacketQueue:
                 with suppress(WorldFailed):
                     self._changes.undo(self._change("ip6tables"))
             self.gap = f"packets of IPv6: {failure}"
-        words = [
+        command = [
             *elevation(),
             "env",
             f"PYTHONPATH={module_path()}",
@@ -146,7 +146,7 @@ class PacketQueue:
             str(self._seed),
         ]
         self._daemon = subprocess.Popen(
-            in_namespace(self._here.namespace, words),
+            in_namespace(self._here.namespace, command),
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             process_group=0,
@@ -195,10 +195,10 @@ def _end(daemon: subprocess.Popen[bytes]) -> None:
 
 def report_gap(gap: str) -> None:
     """Tell the user of a `PacketQueue.gap`, once."""
-    words = f"bad links do not delay, duplicate or slow down {gap}"
-    if gap and words not in REPORTED_GAPS:
-        REPORTED_GAPS.append(words)
-        sys.stderr.write(f"reprise: {words}\n")
+    message = f"bad links do not delay, duplicate or slow down {gap}"
+    if gap and message not in REPORTED_GAPS:
+        REPORTED_GAPS.append(message)
+        sys.stderr.write(f"reprise: {message}\n")
 
 
 def render_rules(

@@ -54,6 +54,6 @@ def _has_joined(listing: str, group: str) -> bool:
     return group in Path("/proc/net", listing).read_text().split()
 
 
-def _without_hops(content: bytes, place: int) -> bytes:
+def _without_hops(content: bytes, offset: int) -> bytes:
     """Set the time to live to 0. A member of the group then keeps a multicast to itself."""
-    return content[:place] + b"\0" + content[place + 1 :]
+    return content[:offset] + b"\0" + content[offset + 1 :]

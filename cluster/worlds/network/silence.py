@@ -102,7 +102,7 @@ class Silence:
             for name, value in settings.items():
                 self._run(["tee", f"/proc/sys/net/ipv4/tcp_keepalive_{name}"], str(value))
 
-    def _run(self, words: Sequence[str], text: str = "") -> None:
+    def _run(self, command: Sequence[str], text: str = "") -> None:
         if not self._runner.is_elsewhere():
             raise WorldFailed(f"the network of a node is gone ({self._runner.namespace})")
-        self._runner(words, text)
+        self._runner(command, text)

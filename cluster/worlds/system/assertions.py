@@ -100,26 +100,30 @@ def _assertion(line: bytes) -> dict[str, Any] | None:
     found = json.loads(text, strict=False) if text else None
     if not isinstance(found, dict) or _KEY not in found:
         return None
-    one = {"hit": True, **found[_KEY]}
-    location, details, place = one.get("location"), one.get("details"), ""
+    assertion = {"hit": True, **found[_KEY]}
+    location, details, source_line = assertion.get("location"), assertion.get("details"), ""
     if isinstance(location, dict) and location.get("file"):
-        place = f"{location['file']}:{location.get('begin_line') or 0}"
+        source_line = f"{location['file']}:{location.get('begin_line') or 0}"
     shown = json.dumps(details, ensure_ascii=False, separators=(",", ":")) if details else ""
     return {
-        "message": masked(_legible(one["message"])),
-        "rule": _rule(one),
-        "outcome": "declared" if not one["hit"] else "true" if one["condition"] else "false",
-        "place": _legible(place),
+        "message": masked(_legible(assertion["message"])),
+        "rule": _rule(assertion),
+        "outcome": "declared"
+        if not assertion["hit"]
+        else "true"
+        if assertion["condition"]
+        else "false",
+        "place": _legible(source_line),
         "details": _legible(masked(shown)[:_SHOWN_MAX]),
     }
 
 
-def _rule(one: dict[str, Any]) -> str:
-    match one["assert_type"]:
+def _rule(assertion: dict[str, Any]) -> str:
+    match assertion["assert_type"]:
         case "reachability":
-            return "reachable" if one["must_hit"] else "unreachable"
+            return "reachable" if assertion["must_hit"] else "unreachable"
         case "always":
-            return "always" if one.get("must_hit", True) else "always-or-unreachable"
+            return "always" if assertion.get("must_hit", True) else "always-or-unreachable"
         case "sometimes":
             return "sometimes"
     raise ValueError("the type of the assertion is unknown")

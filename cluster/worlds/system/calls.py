@@ -82,5 +82,7 @@ async def call(thread: CallThread, function: Callable[..., Any], *arguments: Any
     except (asyncio.CancelledError, KeyboardInterrupt, GeneratorExit):
         raise
     except BaseException as error:  # noqa: BLE001 - the event loop would end without a word
-        words = f"the client crashed the process with {error!r}; it must raise an Exception instead"
-        raise ProcessExit(words).with_traceback(error.__traceback__) from None
+        message = (
+            f"the client crashed the process with {error!r}; it must raise an Exception instead"
+        )
+        raise ProcessExit(message).with_traceback(error.__traceback__) from None

@@ -116,9 +116,9 @@ class SystemConnection:
             self._forget()
             self._raise_defect(error)
             if isinstance(error, AssertionError) and self._is_clients_own(error):
-                place = traceback.extract_tb(error.__traceback__)[-1]
+                frame = traceback.extract_tb(error.__traceback__)[-1]
                 return unknown(
-                    FAILED_ASSERT, _one_line(error) if error.args else masked(f"{place.line}")
+                    FAILED_ASSERT, _one_line(error) if error.args else masked(f"{frame.line}")
                 )
             code = type(error).__name__
             return unknown(code if is_explained(error) else UNCAUGHT + code, _one_line(error))

@@ -32,7 +32,7 @@ class CrashesAtMessages:
         gate = cast("Any", self._hosts).gate
         await asyncio.to_thread(gate.prepare, nodes)
         watch = MessageWatch()
-        with gate.watching(nodes, watch, on_strike=lambda: None):
+        with gate.watching(nodes, watch, on_fire=lambda: None):
             await self._timeline.sleep(time_ns)
         return watch.sample
 
@@ -42,8 +42,8 @@ class CrashesAtMessages:
         await asyncio.to_thread(gate.prepare, nodes)
         watch = MessageWatch(moment.message, moment.number)
         reached = asyncio.Event()
-        on_strike = partial(asyncio.get_running_loop().call_soon_threadsafe, reached.set)
-        with gate.watching(nodes, watch, on_strike):
+        on_fire = partial(asyncio.get_running_loop().call_soon_threadsafe, reached.set)
+        with gate.watching(nodes, watch, on_fire):
             if await is_set_within(reached, timeout_ns / 1e9):
                 await self.crash_at(watch.struck, moment)
                 return watch.struck

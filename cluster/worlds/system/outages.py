@@ -84,7 +84,7 @@ class Outages:
         return [
             node
             for node in self._needed_by(slot)
-            if self._is_away(node) or self._outages_in_life(slot, node)
+            if self._is_away(node) or self._outages_of_incarnation(slot, node)
         ]
 
     def excuse(self, slot: NodeSlot, ending: Stopped, rules: ExitRules) -> bool:
@@ -139,7 +139,7 @@ class Outages:
         slot = self._slots[node]
         return node in self._away or bool(slot.intent) or slot.host.killed_by is not None
 
-    def _outages_in_life(self, slot: NodeSlot, node: str) -> list[Outage]:
+    def _outages_of_incarnation(self, slot: NodeSlot, node: str) -> list[Outage]:
         return [outage for outage in self._outages[node] if slot.began_ns <= outage.ended_ns]
 
     def _has_got_over(self, slot: NodeSlot, ending: Stopped, output: str) -> bool:
@@ -148,7 +148,7 @@ class Outages:
         # A wrapper passes on the signal of its child, whenever it comes to wait for that.
         if any(map(self._is_away, needed)) or ending.exit_code in _KILLED:
             return False
-        outages = [outage for node in needed for outage in self._outages_in_life(slot, node)]
+        outages = [outage for node in needed for outage in self._outages_of_incarnation(slot, node)]
         if lost_ns is not None:
             outages.append(Outage(lost_ns, lost_ns, has_killed=True))
         # No client talks to a worker, so only the system as a whole can serve again.

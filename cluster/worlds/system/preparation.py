@@ -51,9 +51,9 @@ def make_slots(
             variables = variables_for_commands(slot.service, slot.node)
             mask(secrets_of_start(system, (), variables))
         note_command(system, command, variables.values())
-        words = hosts.command(command, slot.service.install)
+        arguments = hosts.command(command, slot.service.install)
         timeout_s = max(PREPARE_TIMEOUT_S * slowness(), system.ready_timeout_s)
-        slot.host.run(words, user=slot.service.user, environment=variables, timeout_s=timeout_s)
+        slot.host.run(arguments, user=slot.service.user, environment=variables, timeout_s=timeout_s)
 
     for its_name, members in by_service(names).items():
         service = services[its_name]

@@ -104,10 +104,10 @@ class NodeProcesses:
     def kill_child(self, node: str, child: Child) -> bool:
         """See `Programs`. It never waits, so the fault is recorded before an exit that follows."""
         slot = self._slots[node]
-        if has_struck := cast("HostOnThisMachine", slot.host).kill_process(child.pid):
+        if was_killed := cast("HostOnThisMachine", slot.host).kill_process(child.pid):
             slot.incarnations[-1].lost_process_ns = time.monotonic_ns()
             self._trace.record_fault("kill-process", node)
-        return has_struck
+        return was_killed
 
     async def _stop(self, slot: NodeSlot, intent: str) -> None:
         async with slot.turn:
@@ -122,5 +122,5 @@ class NodeProcesses:
 
 def _command(process: ProcessFacts) -> str:
     """Return the command without its folders, which differ from machine to machine."""
-    words = without_folders([masked(word) for word in process.words])
-    return shorten(" ".join(words), _COMMAND_MAX, placeholder=" ...")
+    arguments = without_folders([masked(word) for word in process.words])
+    return shorten(" ".join(arguments), _COMMAND_MAX, placeholder=" ...")

@@ -91,7 +91,7 @@ class ResumedWorld(SystemWorld):
         self.program, self._progress.first_start_ns = crashed.program, crashed.first_start_ns
         self.secrets = Secrets()
         """Most such runs are thrown away. Whoever keeps one must mask its folder with these."""
-        self._secrets = RunSecrets(self._folder, is_guarded=False, places=())
+        self._secrets = RunSecrets(self._folder, is_guarded=False, patterns=())
 
     async def up(self) -> None:
         """Give the nodes their files. The nemesis starts them, as after any crash."""

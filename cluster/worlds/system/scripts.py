@@ -18,7 +18,7 @@ def source_of_script(file: str, container: Container | None = None, image_root: 
     """
     try:
         if container:
-            file = GivenFiles(container, image_root).place_of(file)
+            file = GivenFiles(container, image_root).host_path_of(file)
         path = Path(file)
         # A log can name anything, such as a pipe.
         is_script = path.is_file() and path.stat().st_size <= _BYTES_MAX

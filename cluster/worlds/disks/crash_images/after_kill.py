@@ -56,9 +56,11 @@ def after_kill(first: ReplayedDisk, point: int, second: ReplayedDisk) -> Replaye
 
 
 def _same_files(
-    one: ReplayedDisk, other: ReplayedDisk, numbers: tuple[int, int]
+    first_disk: ReplayedDisk, second_disk: ReplayedDisk, numbers: tuple[int, int]
 ) -> Iterator[tuple[int, int]]:
     """Yield the `numbers` of a file or folder on two equal disks, and those of all below it."""
     yield numbers
-    for name, file in one.folders.get(numbers[0], {}).items():
-        yield from _same_files(one, other, (file, other.folders[numbers[1]][name]))
+    for name, file in first_disk.folders.get(numbers[0], {}).items():
+        yield from _same_files(
+            first_disk, second_disk, (file, second_disk.folders[numbers[1]][name])
+        )

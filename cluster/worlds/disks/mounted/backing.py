@@ -137,19 +137,21 @@ class Backing:
         `zeros`, half of those with new blocks tear `with_zeros`. Return the paths of the files that
         have zeros because their length was stored without their bytes.
         """
-        places = dict(_walk(str(self._kept), str(self._kept)))
-        places |= {inode: self.at(path) for inode, path in self.paths().items()}
+        real_paths = dict(_walk(str(self._kept), str(self._kept)))
+        real_paths |= {inode: self.at(path) for inode, path in self.paths().items()}
         files, zeroed = content.files(), set()
-        sizes = {inode: os.stat(places[inode]).st_size for inode in files if inode in places}
+        sizes = {
+            inode: os.stat(real_paths[inode]).st_size for inode in files if inode in real_paths
+        }
         for inode, lost in _drawn_losses(content, sizes, below, ordered, zeros=zeros).items():
-            if self._may_lose("bytes", places[inode].removeprefix(f"{self.files}/")):
-                undo_in_place(places[inode], lost)
+            if self._may_lose("bytes", real_paths[inode].removeprefix(f"{self.files}/")):
+                undo_in_place(real_paths[inode], lost)
                 undo, dropped = files[inode]
                 since = 0 if inode in content.unwritten else (dropped or undo)[0][2]
                 if zeros and leaves_zeros(lost, since):
                     zeroed.add(inode)
         content.lost_power()
-        self._restore_names(places, names, below)
+        self._restore_names(real_paths, names, below)
         names.lost_power()
         shutil.rmtree(self._kept)
         self._kept.mkdir(mode=0o700)
@@ -162,7 +164,7 @@ class Backing:
         )
 
     def _restore_names(
-        self, places: dict[int, str], names: UnsyncedNames, below: Below | None
+        self, real_paths: dict[int, str], names: UnsyncedNames, below: Below | None
     ) -> None:
         """Move all files with un-synced names to ``kept``, then move the survivors to their names.
 
@@ -174,7 +176,7 @@ class Backing:
         try:
             for directory in before:
                 flags = os.O_PATH | os.O_DIRECTORY | os.O_CLOEXEC
-                open_directories[directory] = os.open(places[directory], flags)
+                open_directories[directory] = os.open(real_paths[directory], flags)
             for directory, entries in before.items():
                 for name, link in entries.items():
                     if link is not None:

@@ -50,10 +50,10 @@ def span_to_sync(thread: int, inode: int) -> Span | None:
 def is_in_fsync(thread: int) -> bool:
     """Return whether `thread`, which waits for a sync, has called fsync or fdatasync."""
     try:
-        words = _system_call(thread)
+        fields = _system_call(thread)
     except OSError:
         return False
-    return words[0] in _FSYNCS and words[-1] != "0x0"
+    return fields[0] in _FSYNCS and fields[-1] != "0x0"
 
 
 def read_of_memory(thread: int, name: str) -> str:
@@ -76,11 +76,11 @@ def read_of_memory(thread: int, name: str) -> str:
 def _system_call(thread: int) -> list[str]:
     """Return number and arguments. They show only once the thread sleeps."""
     for _ in range(_ATTEMPTS):
-        words = Path(f"/proc/{thread}/syscall").read_text().split()
-        if words != ["running"]:
+        fields = Path(f"/proc/{thread}/syscall").read_text().split()
+        if fields != ["running"]:
             break
         time.sleep(_RETRY_S)
-    return words
+    return fields
 
 
 def mapped_span(maps: str, inode: int, addresses: Span) -> Span | None:

@@ -27,7 +27,7 @@ class CrashGate:
         self._report = report
         self._crash: DiskCrash | None = None
         self._count = 0
-        self._strikes = 0
+        self._fired_count = 0
         self._changing = threading.Lock()
         self._released = threading.Event()
 
@@ -40,7 +40,7 @@ class CrashGate:
                 self._released.clear()
             self._count = 0
             self._crash = crash
-            return self._strikes
+            return self._fired_count
 
     @property
     def is_armed(self) -> bool:
@@ -80,7 +80,7 @@ class CrashGate:
             if self._count < crash.number:
                 return None
             self._crash = None
-            self._strikes += 1
+            self._fired_count += 1
         return crash
 
     def hold(self, operation: str, path: str) -> None:

@@ -58,9 +58,9 @@ class KeptFiles:
 
     def exchange(self, link: Link, first: str, second: str) -> None:
         """Exchange two names; `link` is that of the first."""
-        places = [self._backing.at(first), self._backing.kept(link), self._backing.at(second)]
+        paths = [self._backing.at(first), self._backing.kept(link), self._backing.at(second)]
         for old, new in ((0, 1), (2, 0), (1, 2)):
-            os.rename(places[old], places[new])
+            os.rename(paths[old], paths[new])
 
     def delete(self, link: Link, *, is_directory: bool) -> None:
         """Delete a kept link for good."""

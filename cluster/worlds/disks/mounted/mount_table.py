@@ -38,7 +38,7 @@ _PARENT, _STARTED = 1, 19
 class MountedDisk(NamedTuple):
     """A line of the mount table. The label of a disk has the id and start time of its daemon."""
 
-    place: str
+    mount_point: str
     connection: str
     """Its name in /sys/fs/fuse/connections."""
     daemon: int
@@ -64,17 +64,17 @@ def mounted_disks() -> list[MountedDisk]:
         kind, label = right.split(" ")[:2]
         if kind == FILE_SYSTEM:
             _, _, device, _, escaped = left.split(" ")[:5]
-            place = re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), escaped)
+            mount_point = re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), escaped)
             _, pid, started = label.split(":")
-            disks.append(MountedDisk(place, device.partition(":")[2], int(pid), int(started)))
+            disks.append(MountedDisk(mount_point, device.partition(":")[2], int(pid), int(started)))
     return disks
 
 
 def unmount_at(mount: Path) -> None:
     """Unmount the disk at `mount`, if there is one, as `unmount` does."""
-    place = os.path.join(os.path.realpath(mount.parent), mount.name)
+    mount_point = os.path.join(os.path.realpath(mount.parent), mount.name)
     for disk in mounted_disks():
-        if disk.place == place:
+        if disk.mount_point == mount_point:
             unmount(disk)
 
 
@@ -87,12 +87,12 @@ def unmount(disk: MountedDisk) -> None:
     with suppress(OSError):  # a user may do this, where the folder is mounted
         Path("/sys/fs/fuse/connections", disk.connection, "abort").write_text("1")
     with suppress(OSError):  # only root may
-        entering.call("umount2", os.fsencode(disk.place), _FORCE | _DETACH | _NO_FOLLOW)
+        entering.call("umount2", os.fsencode(disk.mount_point), _FORCE | _DETACH | _NO_FOLLOW)
         return
-    words = ["fusermount3", "-u", "-z", disk.place]
-    done = run_within(_UNMOUNT_S, f"the unmount of {disk.place}", words)
+    command = ["fusermount3", "-u", "-z", disk.mount_point]
+    done = run_within(_UNMOUNT_S, f"the unmount of {disk.mount_point}", command)
     if done.returncode != 0 and disk in mounted_disks():  # or another harness was faster
-        raise WorldFailed(f"{disk.place}: cannot be unmounted: {done.stderr.strip()}")
+        raise WorldFailed(f"{disk.mount_point}: cannot be unmounted: {done.stderr.strip()}")
 
 
 def unmount_stale() -> list[str]:
@@ -106,7 +106,7 @@ def unmount_stale() -> list[str]:
         if not disk.has_daemon and (_is_zombie(disk) or _is_disconnected(disk)):
             with suppress(WorldFailed):
                 unmount(disk)
-                stale.append(disk.place)
+                stale.append(disk.mount_point)
     return stale
 
 
@@ -144,8 +144,8 @@ def _is_disconnected(disk: MountedDisk) -> bool:
     if disk in _silent:
         return False
     nowhere = subprocess.DEVNULL
-    words = ["stat", "-f", disk.place]  # statvfs, which unlike stat is never cached
-    probe = subprocess.Popen(words, stdin=nowhere, stdout=nowhere, stderr=nowhere, cwd="/")
+    command = ["stat", "-f", disk.mount_point]  # statvfs, which unlike stat is never cached
+    probe = subprocess.Popen(command, stdin=nowhere, stdout=nowhere, stderr=nowhere, cwd="/")
     try:
         return probe.wait(_PROBE_S) > 0
     except subprocess.TimeoutExpired:

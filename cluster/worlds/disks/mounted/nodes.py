@@ -22,7 +22,7 @@ Place = tuple[int, str]
 
 class _Node(msgspec.Struct, gc=False):
     inode: int
-    places: list[Place]
+    entries: list[Place]
     """Those that the kernel has asked for, oldest first."""
     lookups: int = 0
     has_last_name: bool = False
@@ -40,7 +40,7 @@ class Nodes:
         self._inode_at = inode_at
         self._nodes = {ROOT: _Node(0, [])}
         self._by_inode: dict[int, int] = {}
-        self._by_place: dict[Place, int] = {}
+        self._by_entry: dict[Place, int] = {}
         self._numbers = count(ROOT + 1)
 
     def path(self, node: int) -> str:
@@ -48,24 +48,24 @@ class Nodes:
         if node == ROOT:
             return ""
         known = self._nodes.get(node)
-        return self.path_of(known.places[0]) if known and known.places else f"{_LAST_NAME}{node}"
+        return self.path_of(known.entries[0]) if known and known.entries else f"{_LAST_NAME}{node}"
 
-    def path_of(self, place: Place) -> str:
+    def path_of(self, entry: Place) -> str:
         """Return the path of a name in a directory."""
-        directory, name = place
+        directory, name = entry
         return name if directory == ROOT else f"{self.path(directory)}/{name}"
 
-    def found(self, place: Place, inode: int) -> int:
+    def found(self, entry: Place, inode: int) -> int:
         """Record that the kernel is told of a name; return its node."""
         node = self._by_inode.get(inode) or self.new()
-        self.told(node, inode)
-        if self._by_place.get(place) != node:
+        self.looked_up(node, inode)
+        if self._by_entry.get(entry) != node:
             # A power loss and the harness change names without a request.
-            for other in self._nodes[node].places[:]:
+            for other in self._nodes[node].entries[:]:
                 if self._inode_at(self.path_of(other)) != inode:
                     self.removed(other)
-            self.removed(place)
-            self._add(node, place)
+            self.removed(entry)
+            self._add(node, entry)
         return node
 
     def new(self) -> int:
@@ -74,7 +74,7 @@ class Nodes:
         self._nodes[node] = _Node(0, [])
         return node
 
-    def told(self, node: int, inode: int) -> None:
+    def looked_up(self, node: int, inode: int) -> None:
         """Record that the kernel is told of a node."""
         known = self._nodes[node]
         known.inode, self._by_inode[inode] = inode, node
@@ -85,16 +85,16 @@ class Nodes:
         self._nodes[node].has_last_name = True
         return f"{_LAST_NAME}{node}"
 
-    def last_name_after(self, place: Place) -> str:
-        """Return the last name that the file at `place` needs without that name, or ``""``."""
-        node = self._by_place.get(place)
-        return self.last_name(node) if node and self._nodes[node].places == [place] else ""
+    def last_name_after(self, entry: Place) -> str:
+        """Return the last name that the file at `entry` needs without that name, or ``""``."""
+        node = self._by_entry.get(entry)
+        return self.last_name(node) if node and self._nodes[node].entries == [entry] else ""
 
-    def removed(self, place: Place) -> int:
+    def removed(self, entry: Place) -> int:
         """Record that a name is gone; return the node that had it, or 0."""
-        node = self._by_place.pop(place, 0)
+        node = self._by_entry.pop(entry, 0)
         if node:
-            self._nodes[node].places.remove(place)
+            self._nodes[node].entries.remove(entry)
         return node
 
     def moved(self, old: Place, new: Place, *, is_exchange: bool) -> None:
@@ -111,13 +111,13 @@ class Nodes:
         known.lookups -= lookups
         if known.lookups > 0 or node == ROOT:
             return ""
-        for place in known.places:
-            del self._by_place[place]
+        for entry in known.entries:
+            del self._by_entry[entry]
         if self._by_inode.get(known.inode) == node:
             del self._by_inode[known.inode]
         del self._nodes[node]
         return f"{_LAST_NAME}{node}" if known.has_last_name else ""
 
-    def _add(self, node: int, place: Place) -> None:
-        self._nodes[node].places.append(place)
-        self._by_place[place] = node
+    def _add(self, node: int, entry: Place) -> None:
+        self._nodes[node].entries.append(entry)
+        self._by_entry[entry] = node

@@ -131,9 +131,9 @@ class Requests:
 
     def _create(self, directory: int, body: bytes) -> bytes:
         flags, mode = struct.unpack_from("II", body)
-        place = (directory, names_in(body[16:])[0])
-        handle = self._operations.create(self._nodes.path_of(place), mode, flags)
-        return self._entry(place) + OPENED.pack(handle, 0)
+        entry = (directory, names_in(body[16:])[0])
+        handle = self._operations.create(self._nodes.path_of(entry), mode, flags)
+        return self._entry(entry) + OPENED.pack(handle, 0)
 
     def _create_nameless(self, directory: int, body: bytes) -> bytes:
         flags, mode = struct.unpack_from("II", body)
@@ -141,7 +141,7 @@ class Requests:
         handle = self._operations.create_nameless(self._path(directory), last_name, mode, flags)
         # The kernel takes one link away, and refuses a count of zero.
         status = self._operations.getattr(last_name)._replace(links=1)
-        self._nodes.told(node, status.inode)
+        self._nodes.looked_up(node, status.inode)
         return protocol.entry(node, status) + OPENED.pack(handle, 0)
 
     def _open(self, node: int, body: bytes) -> bytes:
@@ -188,9 +188,9 @@ class Requests:
 
     # -- names ---------------------------------------------------------------------------------
 
-    def _entry(self, place: Place) -> bytes:
-        status = self._operations.getattr(self._nodes.path_of(place))
-        return protocol.entry(self._nodes.found(place, status.inode), status)
+    def _entry(self, entry: Place) -> bytes:
+        status = self._operations.getattr(self._nodes.path_of(entry))
+        return protocol.entry(self._nodes.found(entry, status.inode), status)
 
     def _inode_at(self, path: str) -> int:
         with suppress(OSError):
@@ -198,14 +198,14 @@ class Requests:
         return 0
 
     def _make_node(self, directory: int, body: bytes) -> bytes:
-        place = (directory, names_in(body[16:])[0])
-        self._operations.mknod(self._nodes.path_of(place), *struct.unpack_from("II", body))
-        return self._entry(place)
+        entry = (directory, names_in(body[16:])[0])
+        self._operations.mknod(self._nodes.path_of(entry), *struct.unpack_from("II", body))
+        return self._entry(entry)
 
     def _make_directory(self, directory: int, body: bytes) -> bytes:
-        place = (directory, names_in(body[COUNT.size :])[0])
-        self._operations.mkdir(self._nodes.path_of(place), *COUNT.unpack_from(body))
-        return self._entry(place)
+        entry = (directory, names_in(body[COUNT.size :])[0])
+        self._operations.mkdir(self._nodes.path_of(entry), *COUNT.unpack_from(body))
+        return self._entry(entry)
 
     def _make_symlink(self, directory: int, body: bytes) -> bytes:
         name, leads_to = names_in(body)
@@ -213,14 +213,14 @@ class Requests:
         return self._entry((directory, name))
 
     def _link(self, directory: int, body: bytes) -> bytes:
-        place = (directory, names_in(body[NUMBER.size :])[0])
-        self._operations.link(self._nodes.path_of(place), self._path(*NUMBER.unpack_from(body)))
-        return self._entry(place)
+        entry = (directory, names_in(body[NUMBER.size :])[0])
+        self._operations.link(self._nodes.path_of(entry), self._path(*NUMBER.unpack_from(body)))
+        return self._entry(entry)
 
     def _remove(self, remove: Callable[[str, str], None], directory: int, body: bytes) -> bytes:
-        place = (directory, names_in(body)[0])
-        remove(self._nodes.path_of(place), self._nodes.last_name_after(place))
-        self._nodes.removed(place)
+        entry = (directory, names_in(body)[0])
+        remove(self._nodes.path_of(entry), self._nodes.last_name_after(entry))
+        self._nodes.removed(entry)
         return b""
 
     def _rename(self, directory: int, body: bytes) -> bytes:

@@ -135,8 +135,8 @@ def _between_writes(undo: Sequence[Undo]) -> list[int]:
     A write across the end of the file has two records, and nothing comes between them.
     """
     inner = [
-        place
-        for place, ((_, end, _, replaced), (first, _, _, old)) in enumerate(pairwise(undo), 1)
+        index
+        for index, ((_, end, _, replaced), (first, _, _, old)) in enumerate(pairwise(undo), 1)
         if old or not replaced or first != end
     ]
     return [0, *inner, len(undo)]

@@ -129,7 +129,7 @@ class UnsyncedNames:
 
     def no_data(self, directory: int, name: str) -> None:
         """Treat a new name as durable: the file is a lock, not data."""
-        changes = [c for c in self._changes.values() if (directory, name) in _places(c)]
+        changes = [c for c in self._changes.values() if (directory, name) in _entries_of(c)]
         if len(changes) == 1 and not changes[0].gone:
             del self._changes[changes[0].number]
 
@@ -156,7 +156,7 @@ class UnsyncedNames:
         """
         inodes: set[int] = set()
         emptied: set[int] = set()
-        places: set[Place] = set()
+        entries: set[Place] = set()
         needed: list[Change] = []
         is_tied = False
         for change in reversed(self._changes.values()):
@@ -166,11 +166,11 @@ class UnsyncedNames:
                 or change.number <= files.get(change.link.inode, 0)
                 or change.link.inode in inodes
                 or not emptied.isdisjoint((change.source, change.target))
-                or not places.isdisjoint(_places(change))
+                or not entries.isdisjoint(_entries_of(change))
             ):
                 needed.append(change)
                 inodes |= {change.link.inode, change.source, change.target}
-                places.update(_places(change))
+                entries.update(_entries_of(change))
                 gone = change.replaced if change.come else change.link
                 emptied.update([gone.inode] if gone else [])
                 is_tied = change.is_tied
@@ -196,7 +196,7 @@ class UnsyncedNames:
         """Return the names of each directory that are not durable, in order of their changes."""
         found: dict[int, dict[str, None]] = {}
         for change in self._changes.values():
-            for directory, name in _places(change):
+            for directory, name in _entries_of(change):
                 if name != _PASSING:
                     found.setdefault(directory, {})[name] = None
         return {directory: list(names) for directory, names in found.items()}
@@ -220,7 +220,7 @@ class UnsyncedNames:
         def survives(change: Change) -> bool:
             nonlocal lost_between
             drawn = below is not None and bool(below(2))
-            drawn = drawn or not any(may_lose(name) for _, name in _places(change))
+            drawn = drawn or not any(may_lose(name) for _, name in _entries_of(change))
             removed = change.replaced if change.come else change.link
             if removed is not None and removed.inode in not_empty:
                 drawn, not_empty[change.target] = False, None
@@ -275,7 +275,7 @@ class UnsyncedNames:
             del self._changes[change.number]
         unsynced = self.entries()
         for change in changes:
-            for directory, name in _places(change):
+            for directory, name in _entries_of(change):
                 if name not in unsynced.get(directory, ()):
                     self._links.get(directory, {}).pop(name, None)
         removed = [change.replaced if change.come else change.link for change in changes]
@@ -306,7 +306,7 @@ class UnsyncedNames:
         }
 
 
-def _places(change: Change) -> list[Place]:
+def _entries_of(change: Change) -> list[Place]:
     """Return directory and name before and after the change, without empty names."""
     sides = [(change.source, change.gone), (change.target, change.come)]
     return [(directory, name) for directory, name in sides if name]

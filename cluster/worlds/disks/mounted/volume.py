@@ -320,10 +320,10 @@ class Volume:
 
     def exchange(self, source: str, path: str) -> None:
         """Implement RENAME_EXCHANGE. Unlike after a rename, ext4 flushes neither file."""
-        places = self._directory_and_name(source), self._directory_and_name(path)
+        entries = self._directory_and_name(source), self._directory_and_name(path)
         inodes = self.attributes(source).st_ino, self.attributes(path).st_ino
-        self._kept.exchange(self._names.link(*places[0], inodes[0]), source, path)
-        self._names.exchanged(*places, *inodes)
+        self._kept.exchange(self._names.link(*entries[0], inodes[0]), source, path)
+        self._names.exchanged(*entries, *inodes)
         self._first.name_changed()
         for inode in inodes:
             self._journal.touched(inode)
@@ -368,12 +368,12 @@ class Volume:
 
     # -- power -------------------------------------------------------------------------------------
 
-    def mark(self, words: str) -> None:
+    def mark(self, label: str) -> None:
         """Record that a program passed a crash point.
 
-        `words` has the name of the point and, after a space, what the program was working on.
+        `label` has the name of the point and, after a space, what the program was working on.
         """
-        name, _, subject = words.partition(" ")
+        name, _, subject = label.partition(" ")
         self.recorder.record("mark", name, source=subject)
 
     def power_off(self, name: str) -> None:

@@ -33,22 +33,22 @@ def entry_at(path: str) -> str:
 
 
 class Accesses:
-    """The handlers for one run of a program whose own folder is `place`. Paths lead through no
+    """The handlers for one run of a program whose own folder is `own_folder`. Paths lead through no
     links. The program's listings of folders lack those of the files `undone` that exist, and have
     those that do not.
     """
 
-    def __init__(self, place: str, undone: Collection[str] = ()) -> None:
+    def __init__(self, own_folder: str, undone: Collection[str] = ()) -> None:
         self.read: set[str] = set()
         """The files that it has read or executed, unless it had replaced them before."""
         self.claimed: set[str] = set()
         """The files and ports at which two such runs would get in each other's way."""
-        self._place = f"{place}/"
+        self._own_folder = f"{own_folder}/"
         self._replaced: set[str] = set()
         self._changed: set[str] = set()
         self._looked_for: set[str] = set()
         self._opened_folders: set[str] = set()
-        """Only those in `place`, where no interpreter looks for its modules."""
+        """Only those in `own_folder`, where no interpreter looks for its modules."""
         self._listed: set[str] = set()
         self._attributes_read: set[str] = set()
         self._hidden = {*filter(os.path.lexists, undone)}
@@ -113,7 +113,7 @@ class Accesses:
     def _open(self, call: Call, folder: int, address: int, flags: int, *_: int) -> None:
         path = call.real_path(folder, address)
         if flags & os.O_DIRECTORY:
-            if call.text(address).startswith(self._place):
+            if call.text(address).startswith(self._own_folder):
                 self._opened_folders.add(path)
         elif flags & (os.O_TRUNC | os.O_EXCL) or (flags & os.O_CREAT and not os.path.exists(path)):
             self._replace(call, folder, address)
@@ -127,7 +127,7 @@ class Accesses:
     def _look_for(self, call: Call, folder: int, address: int, *_: int) -> None:
         self._looked_for.add(real := call.real_path(folder, address))
         # A link into its own folder only shows the way to the data.
-        if not real.startswith(self._place):
+        if not real.startswith(self._own_folder):
             self._looked_for.add(_entry_of(call, folder, address))
 
     def _list(self, call: Call, descriptor: int, address: int, *_: int) -> None:
@@ -150,8 +150,8 @@ class Accesses:
     def _add_entry(self, call: Call, folder: str, address: int) -> None:
         """At the end of a listing: let it go on with one more name, if one is left."""
         if folder not in self._to_add:
-            places = map(os.path.split, self._added)
-            self._to_add[folder] = [name for parent, name in places if parent == folder]
+            entries = map(os.path.split, self._added)
+            self._to_add[folder] = [name for parent, name in entries if parent == folder]
         if not self._to_add[folder]:
             del self._to_add[folder]
             return
@@ -187,7 +187,7 @@ class Accesses:
             self._claim(call.real_path(AT_CWD, address + 2))
 
     def _claim(self, path: str) -> None:
-        if is_stored(path) and not path.startswith(self._place):
+        if is_stored(path) and not path.startswith(self._own_folder):
             self.claimed.add(path)
 
 

@@ -141,7 +141,7 @@ class Calls:
             ("open", from_here(self._open)),
             ("creat", lambda call, path, *_: self._open(call, AT_CWD, path, creat)),
             ("openat", self._open),
-            ("openat2", self._open_as_told),
+            ("openat2", self._open_with_how),
             ("mkdir mknod", from_here(self._make)),
             ("mkdirat mknodat", self._make),
             ("symlink", lambda call, _, path, *__: self._make(call, AT_CWD, path)),
@@ -344,7 +344,7 @@ class Calls:
             return
         if file is not None and not flags & os.O_TRUNC:
             return
-        if file is not None or self._files.place_of(path) or os.path.islink(path):
+        if file is not None or self._files.entry_of(path) or os.path.islink(path):
             self._begin(call)
         with self._changing(file):
             if (descriptor := call.carry_out()) < 0:
@@ -352,15 +352,15 @@ class Calls:
         link = call.link(descriptor)
         if file is not None:
             self._resized(call, file, 0, link)
-        elif place := self._files.place_of(real := call.within(os.readlink(link))):
+        elif entry := self._files.entry_of(real := call.within(os.readlink(link))):
             exclusive = bool(flags & os.O_EXCL)
-            self._files.named(real, place, exclusive=exclusive, stack=self._stacks.of(call))
+            self._files.named(real, entry, exclusive=exclusive, stack=self._stacks.of(call))
         else:
             self._changed_outside(link)
 
-    def _open_as_told(self, call: Call, folder: int, address: int, how: int, *_: int) -> None:
-        told = call.read(how, _OPEN_HOW_BYTES).ljust(_OPEN_HOW_BYTES, b"\0")
-        flags, resolve = unpack("Q8xQ", told)
+    def _open_with_how(self, call: Call, folder: int, address: int, how: int, *_: int) -> None:
+        open_how = call.read(how, _OPEN_HOW_BYTES).ljust(_OPEN_HOW_BYTES, b"\0")
+        flags, resolve = unpack("Q8xQ", open_how)
         if resolve & _RESOLVE_IN_ROOT:
             self._refuse(call, errno.ENOSYS, "RESOLVE_IN_ROOT")
         else:
@@ -368,17 +368,17 @@ class Calls:
 
     def _make(self, call: Call, folder: int, address: int, *_: int) -> None:
         path = call.path(folder, address).rstrip("/")
-        if place := self._files.place_of(path):
+        if entry := self._files.entry_of(path):
             self._begin(call)
             if call.carry_out() == 0:
-                self._files.named(path, place, stack=self._stacks.of(call))
+                self._files.named(path, entry, stack=self._stacks.of(call))
         elif self._terminal and call.carry_out() == 0:
             self._name_changed_outside(path)
 
     def _move(self, call: Call, *arguments: int) -> None:
         """Handle a rename or a hard link. The folder is a file system of its own."""
         old, new = call.path(*arguments[:2]), call.path(*arguments[2:4])
-        source, target = self._files.place_of(old), self._files.place_of(new)
+        source, target = self._files.entry_of(old), self._files.entry_of(new)
         is_link = call.name.startswith("link")
         flags = arguments[4] if call.name == "renameat2" else 0
         inside = source is not None or (is_link and self._files.at(old) is not None)
@@ -407,10 +407,10 @@ class Calls:
     def _remove(self, call: Call, folder: int, address: int, *_: int) -> None:
         if self._files.is_root(path := call.path(folder, address)):
             self._refuse(call, errno.EBUSY, _OWN_FOLDER)  # as for a mount point
-        elif place := self._files.place_of(path):
+        elif entry := self._files.entry_of(path):
             self._begin(call)
             if call.carry_out() == 0:
-                self._files.removed(place, stack=self._stacks.of(call))
+                self._files.removed(entry, stack=self._stacks.of(call))
         elif os.path.isfile(path) or os.path.isdir(path) or os.path.islink(path):
             self._name_changed_outside(path, is_removed=True)
 

@@ -24,9 +24,9 @@ UNNAMED = "(unnamed)"
 class File:
     """A file, folder or symbolic link. Its open `descriptor` keeps the inode from being reused."""
 
-    def __init__(self, number: int, descriptor: int, place: Place) -> None:
+    def __init__(self, number: int, descriptor: int, entry: Place) -> None:
         self.number, self.descriptor = number, descriptor
-        self.place = place
+        self.entry = entry
         """Its newest name."""
         found = os.fstat(descriptor)
         self.identity = (found.st_dev, found.st_ino)
@@ -92,25 +92,25 @@ class Files:
         """Return whether `path` is on the file system of the folder."""
         return os.path.exists(path) and os.stat(path).st_dev == self._root.identity[0]
 
-    def place_of(self, path: str) -> Place | None:
+    def entry_of(self, path: str) -> Place | None:
         """Return folder and name of `path`, if that folder is recorded."""
         parent, _, name = path.rstrip("/").rpartition("/")
         folder = self.at(f"{parent}/")
         return None if folder is None else (folder.number, name)
 
-    def named(self, path: str, place: Place, **more: Any) -> File | None:
-        """Add the new name `place`, which `path` leads to. Sockets and pipes are left out."""
+    def named(self, path: str, entry: Place, **more: Any) -> File | None:
+        """Add the new name `entry`, which `path` leads to. Sockets and pipes are left out."""
         mode = os.lstat(path).st_mode
         file = self.at(path, follow=False)
         kind: Kind = "link"
         if file is None:
             if not (stat.S_ISREG(mode) or stat.S_ISDIR(mode) or stat.S_ISLNK(mode)):
                 return None
-            file = self._open(path, place, is_link=stat.S_ISLNK(mode))
+            file = self._open(path, entry, is_link=stat.S_ISLNK(mode))
             kind = "mkdir" if file.is_folder else "symlink" if stat.S_ISLNK(mode) else "create"
-        file.place, self._names[place] = place, file
+        file.entry, self._names[entry] = entry, file
         source = os.readlink(path) if kind == "symlink" else ""
-        self.add(kind, file, place=place, mode=stat.S_IMODE(mode), source=source, **more)
+        self.add(kind, file, place=entry, mode=stat.S_IMODE(mode), source=source, **more)
         return file
 
     def unnamed(self, link: str, folder: File) -> None:
@@ -123,31 +123,33 @@ class Files:
         mode = stat.S_IMODE(os.fstat(file.descriptor).st_mode)
         self.add("chmod", file, mode=mode, extended=extended_of(file.descriptor))
 
-    def exchanged(self, one: Place, other: Place, **more: Any) -> None:
+    def exchanged(self, entry: Place, other: Place, **more: Any) -> None:
         """Add an exchange of two names."""
-        first, second = self._names.get(one), self._names.get(other)
+        first, second = self._names.get(entry), self._names.get(other)
         if first is None or second is None:  # a socket or pipe
-            self.renamed(*((one, other) if first else (other, one)), **more)
+            self.renamed(*((entry, other) if first else (other, entry)), **more)
         elif first is not second:
-            first.place, second.place = other, one
-            self._names |= {other: first, one: second}
-            self.add("exchange", first, place=other, old_place=one, source=self._path(one), **more)
+            first.entry, second.entry = other, entry
+            self._names |= {other: first, entry: second}
+            self.add(
+                "exchange", first, place=other, old_place=entry, source=self._path(entry), **more
+            )
 
     def renamed(self, old: Place, new: Place, **more: Any) -> None:
         """Add a rename within the folder."""
         file = self._names.get(old)
         if file is not None and self._names.get(new) is not file:
             source = self._path(old)
-            file.place, self._names[new] = new, self._names.pop(old)
+            file.entry, self._names[new] = new, self._names.pop(old)
             self.add("rename", file, place=new, old_place=old, source=source, **more)
 
-    def removed(self, place: Place, **more: Any) -> None:
+    def removed(self, entry: Place, **more: Any) -> None:
         """Add the removal of a name."""
-        if (file := self._names.pop(place, None)) is not None:
-            file.place = place
-            self.add("rmdir" if file.is_folder else "unlink", file, place=place, **more)
+        if (file := self._names.pop(entry, None)) is not None:
+            file.entry = entry
+            self.add("rmdir" if file.is_folder else "unlink", file, place=entry, **more)
             if os.fstat(file.descriptor).st_nlink:
-                file.place = next((at for at, named in self._names.items() if named is file), place)
+                file.entry = next((at for at, named in self._names.items() if named is file), entry)
 
     @property
     def joins_output(self) -> bool:
@@ -166,7 +168,7 @@ class Files:
             more |= {"data_at": self._data.tell(), "length": len(data)}
             self._data.write(data)
         if file is not None:
-            more |= {"file": file.number, "path": self._path(file.place)}
+            more |= {"file": file.number, "path": self._path(file.entry)}
         operation = Operation(kind, at_ns=time.monotonic_ns(), **more)
         if kind == "output" and self.joins_output:
             earlier = self.operations.pop()
@@ -182,12 +184,12 @@ class Files:
         if self._data.tell() + size > DATA_BYTES_MAX:
             raise TooLong(f"{DATA_BYTES_MAX >> 20} MiB of written data")
 
-    def _path(self, place: Place) -> str:
-        folder, name = place
-        return name if folder <= ROOT else f"{self._path(self._by_number[folder].place)}/{name}"
+    def _path(self, entry: Place) -> str:
+        folder, name = entry
+        return name if folder <= ROOT else f"{self._path(self._by_number[folder].entry)}/{name}"
 
-    def _open(self, path: str, place: Place, *, is_link: bool = False) -> File:
+    def _open(self, path: str, entry: Place, *, is_link: bool = False) -> File:
         link = os.O_PATH | os.O_NOFOLLOW if is_link else 0
-        file = File(len(self._by_number) + ROOT, os.open(path, os.O_RDONLY | link), place)
+        file = File(len(self._by_number) + ROOT, os.open(path, os.O_RDONLY | link), entry)
         self._by_number[file.number] = self._by_identity[file.identity] = file
         return file

@@ -61,7 +61,7 @@ class Mappings:
             before = len(self._files.operations)
             for file, mapped in [*self._mapped.items()]:
                 mapped.compare(partial(self._written, file))
-                if not os.fstat(file.descriptor).st_nlink and file.place[1] != UNNAMED:
+                if not os.fstat(file.descriptor).st_nlink and file.entry[1] != UNNAMED:
                     del self._mapped[file]
             if len(self._files.operations) == before:
                 return

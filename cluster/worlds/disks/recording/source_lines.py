@@ -108,8 +108,8 @@ def symbols_at(file: str, positions: list[int]) -> dict[int, str]:
     with suppress(OSError, StructError, subprocess.SubprocessError):
         addresses = {position: _address(file, position) for position in positions}
         for table in (["--dynamic"], []) if positions else ():
-            words = ["nm", "--print-size", "--demangle", *table, file]
-            done = subprocess.run(words, capture_output=True, check=False, timeout=_TIMEOUT_S)
+            command = ["nm", "--print-size", "--demangle", *table, file]
+            done = subprocess.run(command, capture_output=True, check=False, timeout=_TIMEOUT_S)
             for start, size, name in _SYMBOL.findall(done.stdout.decode(errors="replace")):
                 span = range(int(start, 16), int(start, 16) + int(size, 16))
                 found |= {
@@ -129,8 +129,17 @@ def lines_at(file: str, positions: list[int]) -> dict[int, list[SourceLine]]:
     with suppress(OSError, StructError, subprocess.SubprocessError):
         by_address = {_address(file, position): position for position in positions}
         # Twice: at first addr2line gives an inlined function of Go the name of its caller.
-        words = [_reader_of(file), "-a", "-f", "-i", "-C", "-e", file, *2 * [*map(hex, by_address)]]
-        done = subprocess.run(words, capture_output=True, check=True, timeout=_TIMEOUT_S)
+        command = [
+            _reader_of(file),
+            "-a",
+            "-f",
+            "-i",
+            "-C",
+            "-e",
+            file,
+            *2 * [*map(hex, by_address)],
+        ]
+        done = subprocess.run(command, capture_output=True, check=True, timeout=_TIMEOUT_S)
         for block in f"\n{done.stdout.decode(errors='replace')}".split("\n0x")[1:]:
             address, *rows = block.splitlines()
             lines = found[by_address[int(address, 16)]] = []

@@ -138,8 +138,8 @@ class Call:
     def position_and_flags(self, descriptor: int) -> tuple[int, int]:
         """Return these of an open file; zeros if it is not open."""
         with suppress(FileNotFoundError):
-            words = read_file(f"/proc/{self.thread}/fdinfo/{int32(descriptor)}").split(maxsplit=4)
-            return int(words[1]), int(words[3], 8)
+            fields = read_file(f"/proc/{self.thread}/fdinfo/{int32(descriptor)}").split(maxsplit=4)
+            return int(fields[1]), int(fields[3], 8)
         return 0, 0
 
     def path(self, folder: int, address: int) -> str:

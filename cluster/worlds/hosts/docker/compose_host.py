@@ -95,7 +95,7 @@ class ComposeHost(ContainerHost):
         self, command: Sequence[str], environment: Mapping[str, str], output: Path
     ) -> FurtherCommand:
         assert self._newest is not None, "a program runs"
-        return FurtherCommand(self._place.client, self._newest, command, environment, output)
+        return FurtherCommand(self._setting.client, self._newest, command, environment, output)
 
     def _mounts(self) -> list[tuple[str, str, bool]]:
         assertions = (str(self.disk.mount / MOUNTED_FILE), f"/{MOUNTED_FILE}", False)
@@ -114,7 +114,7 @@ class ComposeHost(ContainerHost):
             working_dir=wanted.folder,
             read_only=wanted.read_only,
             mounts=[
-                Mount(target, self._place.paths.of(source), type="bind", read_only=is_read_only)
+                Mount(target, self._setting.paths.of(source), type="bind", read_only=is_read_only)
                 for source, target, is_read_only in mounts
                 if source
             ],

@@ -35,15 +35,15 @@ class EnginePaths:
         if not self._volume:
             return str(path)
         name = f"mount-{secrets.token_hex(8)}"
-        place, path = Path(STATE, name), path.resolve()
+        mount_point, path = Path(STATE, name), path.resolve()
         with self._lock:
             self._changes = self._changes or ChangeLog(changes_directory(), name)
-            self._changes.open(Change("bind-mount", str(place)))
+            self._changes.open(Change("bind-mount", str(mount_point)))
             if path.is_dir():
-                place.mkdir()
+                mount_point.mkdir()
             else:
-                place.touch()
-            LocalRunner()(["mount", "--rbind", str(path), str(place)])
+                mount_point.touch()
+            LocalRunner()(["mount", "--rbind", str(path), str(mount_point)])
             self._shown[path] = Path(self._volume, name)
             return str(self._shown[path])
 
@@ -53,9 +53,9 @@ class EnginePaths:
             return str(path)
         path = Path(path).resolve()
         with self._lock:
-            for folder, place in self._shown.items():
+            for folder, mount_point in self._shown.items():
                 if path.is_relative_to(folder):
-                    return str(place / path.relative_to(folder))
+                    return str(mount_point / path.relative_to(folder))
             if any(map(path.is_relative_to, self._shared)):
                 return str(path)
             if any(Path(folder).is_relative_to(path) for folder in (*self._shared, STATE)):

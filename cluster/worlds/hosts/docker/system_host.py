@@ -57,11 +57,11 @@ class ContainerHost(ProgramHost):
     """The host of one node."""
 
     def __init__(
-        self, name: str, address: str, *, place: Place, changes: ChangeLog, **disk: Any
+        self, name: str, address: str, *, setting: Place, changes: ChangeLog, **disk: Any
     ) -> None:
         """`disk` are the other arguments of `ProgramHost`."""
         super().__init__(name, address, **disk)
-        self._place, self._changes = place, changes
+        self._setting, self._changes = setting, changes
         self._group: GroupLimits | None = None
         self._syncs = CallCounter({"sync": "", "syncfs": ""})
         """Docker starts its programs, so their `sync` and `syncfs` store nothing on its disk."""
@@ -102,13 +102,13 @@ class ContainerHost(ProgramHost):
             os.chown(self.data, *self._ids_of(user))
         files = self._limits.open_files
         real = self.recorded_folder.disk.mount if self.recorded_folder else self.log.parent
-        own = Mount(str(self.folder), self._place.paths.of(real), type="bind")
+        own = Mount(str(self.folder), self._setting.paths.of(real), type="bind")
         container = self._create(
-            self._place.image,
+            self._setting.image,
             command,
             user=user or "0:0",
             environment=dict(environment),
-            mounts=[*self._place.readable, own],
+            mounts=[*self._setting.readable, own],
             working_dir=str(self.data),
             security_opt=["no-new-privileges"],
             ulimits=[Ulimit(name="nofile", soft=files)] if files else None,
@@ -121,11 +121,11 @@ class ContainerHost(ProgramHost):
         from docker.types import LogConfig  # noqa: PLC0415 - an extra
 
         try:
-            return self._place.client.containers.create(
+            return self._setting.client.containers.create(
                 image,
                 entrypoint=[*command],
-                labels=labels(self._place.run),
-                network_mode=f"container:{self._place.holder}",
+                labels=labels(self._setting.run),
+                network_mode=f"container:{self._setting.holder}",
                 userns_mode="host",
                 shm_size=_SHARED_MEMORY,
                 log_config=LogConfig(type="none"),
@@ -165,14 +165,14 @@ class ContainerHost(ProgramHost):
             return int(user), int(user)
         if user not in self._users:
             raise WorldFailed(
-                f"the image {self._place.image} has no user {user!r}: create it there"
+                f"the image {self._setting.image} has no user {user!r}: create it there"
             )
         return self._users[user]
 
     @cached_property
     def _users(self) -> dict[str, tuple[int, int]]:
         """The users of the image; nothing is started to read them."""
-        container = self._create(self._place.image, ["true"])
+        container = self._create(self._setting.image, ["true"])
         try:
             pieces, _ = container.get_archive("/etc/passwd")
             with tarfile.open(fileobj=io.BytesIO(b"".join(pieces))) as archive:

@@ -232,7 +232,7 @@ class ContainerHosts:
             return kind(
                 node,
                 addresses[node],
-                place=Place(client, self._run, holder, image, readable, self._paths),
+                setting=Place(client, self._run, holder, image, readable, self._paths),
                 changes=self._changes,
                 folder=self._directory / "nodes" / node,
                 name_rule=self._name_rule,

@@ -80,9 +80,9 @@ def _pip(scratch: Path) -> list[str]:
     return [str(scratch / "venv" / "bin" / "python"), "-m", "pip"]
 
 
-def _run_pip(action: str, *words: str) -> None:
+def _run_pip(action: str, *arguments: str) -> None:
     with tempfile.TemporaryDirectory(prefix="reprise-pip-") as scratch:
-        command = [*_pip(Path(scratch)), action, *_QUIET, "--no-deps", *words]
+        command = [*_pip(Path(scratch)), action, *_QUIET, "--no-deps", *arguments]
         done = run_within(IMAGE_S, f"pip {action}", command)
     if done.returncode != 0:
         raise WorldFailed(f"cannot make wheels for the nodes; pip says: {done.stderr.strip()}")

@@ -139,9 +139,9 @@ class IsolatedHosts:
         owner = SharedNetworks(self._containers).owner
         ips = self._addresses or addresses(self._nodes, self._containers)
         networks = {name: (self._namespace(), ips[name]) for name in ips if owner(name) == name}
-        places = {name: networks[owner(name)] for name in ips}
+        endpoints = {name: networks[owner(name)] for name in ips}
         join(hub, networks, bridge_for(self._containers))
-        self.gate = MessageGate(places, str(bridge_for(self._containers).ip))
+        self.gate = MessageGate(endpoints, str(bridge_for(self._containers).ip))
         enter(hub, self._undo)
         if not self._home:
             self._prepare_faults(hub, networks)
@@ -149,7 +149,7 @@ class IsolatedHosts:
         changes = ChangeLog(changes_directory(), f"isolated-{os.getpid()}-{id(self):x}")
         self._undo.callback(changes.close)
         names = self._directory / "hosts"
-        lines = ["127.0.0.1 localhost", *(f"{ip} {name}" for name, (_, ip) in places.items())]
+        lines = ["127.0.0.1 localhost", *(f"{ip} {name}" for name, (_, ip) in endpoints.items())]
         names.write_text("\n".join([*lines, ""]))
         short = self._short_path(changes)
         kind = ImageHost if images else IsolatedHost
@@ -167,7 +167,7 @@ class IsolatedHosts:
                 changes=changes,
                 short=short if short.is_symlink() else None,
             )
-            for name, (namespace, address) in places.items()
+            for name, (namespace, address) in endpoints.items()
         }
         for host in self.hosts.values():
             self._undo.callback(host.close)

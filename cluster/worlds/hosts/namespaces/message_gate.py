@@ -38,39 +38,39 @@ _LAST_PACKETS_MAX = 4096
 
 
 class MessageGate:
-    """The gate of one run. `places` has the namespace and the address of each node."""
+    """The gate of one run. `endpoints` has the namespace and the address of each node."""
 
     def __init__(
-        self, places: Mapping[str, tuple[NetworkNamespace, str]], clients: str = BRIDGE_ADDRESS
+        self, endpoints: Mapping[str, tuple[NetworkNamespace, str]], clients: str = BRIDGE_ADDRESS
     ) -> None:
-        self._places = places
-        self._receivers = {address: node for node, (_, address) in reversed([*places.items()])}
+        self._endpoints = endpoints
+        self._receivers = {address: node for node, (_, address) in reversed([*endpoints.items()])}
         self._receivers[clients] = CLIENTS
         self._prepared: set[str] = set()
 
     def prepare(self, nodes: Sequence[str]) -> None:
         """Add the rules for `nodes`, which takes some milliseconds. Raises WorldFailed."""
         for node in nodes:
-            if (namespace := self._places[node][0].path) not in self._prepared:
+            if (namespace := self._endpoints[node][0].path) not in self._prepared:
                 for rule in _RULES:
                     LocalRunner(namespace)(["iptables", "-w", *rule.split()])
                 self._prepared.add(namespace)
 
     @contextmanager
     def watching(
-        self, nodes: Sequence[str], watch: MessageWatch, on_strike: Callable[[], object]
+        self, nodes: Sequence[str], watch: MessageWatch, on_fire: Callable[[], object]
     ) -> Iterator[None]:
         """Show the messages of prepared `nodes` to `watch`. Raises WorldFailed.
 
-        Another thread calls `on_strike` at the crash point. Kill the node before leaving the block.
+        Another thread calls `on_fire` at the crash point. Kill the node before leaving the block.
         """
         with ExitStack() as undo:
             queues = []
             # The packets of nodes that share a network count as those of the first.
-            senders = {self._places[node][0]: node for node in reversed(nodes)}
+            senders = {self._endpoints[node][0]: node for node in reversed(nodes)}
             for namespace, node in senders.items():
                 with namespace.entered():
-                    queue = _Queue(node, self._places[node][1], self._receivers, watch, on_strike)
+                    queue = _Queue(node, self._endpoints[node][1], self._receivers, watch, on_fire)
                 queues.append(undo.enter_context(closing(queue)))
             stop, stopped = map(undo.enter_context, socket.socketpair())
             # Not in the event loop: a client that blocks it may be waiting for these packets.
@@ -102,7 +102,7 @@ class _Queue:
         address: str,
         receivers: Mapping[str, str],
         watch: MessageWatch,
-        on_strike: Callable[[], object],
+        on_fire: Callable[[], object],
     ) -> None:
         try:
             self.socket = open_queue(_QUEUE)
@@ -112,7 +112,7 @@ class _Queue:
         self._address = address
         self._receivers = receivers
         self._watch = watch
-        self._on_strike = on_strike
+        self._on_fire = on_fire
         self._held: list[QueuedPacket] = []
         self._beginnings: dict[tuple[str, str, tuple[int, int]], bytes] = {}
         """For each connection, the first bytes of a long message whose end has not come."""
@@ -128,7 +128,7 @@ class _Queue:
                 self._held.append(queued)
             elif packet is not None and self._is_crash_point(packet):
                 self._held.append(queued)
-                self._on_strike()
+                self._on_fire()
             else:
                 self._accept(queued)
 

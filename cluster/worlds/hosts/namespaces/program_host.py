@@ -129,8 +129,8 @@ class ProgramHost(ABC):
         self._exit_code: int | None = None
         self._descriptor = -1
         self._armed: DiskCrash | None = None
-        self._strikes = 0
-        self._strike_done = threading.Condition()
+        self._fired_count = 0
+        self._crash_done = threading.Condition()
         self._watcher: threading.Thread | None = None
 
     # -- what a subclass adds ----------------------------------------------------------------------
@@ -423,15 +423,15 @@ class ProgramHost(ABC):
         crash stays armed over ends and starts of the program. One that has just met its operation
         is carried out first, or the program would live to see that operation fail.
         """
-        strikes = self.disk.arm(None)
-        with self._strike_done:
-            self._strike_done.wait_for(lambda: self._strikes >= strikes, STRIKE_TIMEOUT_S)
+        fired_count = self.disk.arm(None)
+        with self._crash_done:
+            self._crash_done.wait_for(lambda: self._fired_count >= fired_count, STRIKE_TIMEOUT_S)
         if crash is None:
             return
         self._armed = crash
         self.disk.arm(crash)
         if self._watcher is None:
-            self._watcher = threading.Thread(target=self._await_strikes, daemon=True)
+            self._watcher = threading.Thread(target=self._await_crashes, daemon=True)
             self._watcher.start()
 
     async def replace_disk(self, fill: Callable[[str], None]) -> None:
@@ -552,7 +552,7 @@ class ProgramHost(ABC):
         self._program = None
         self._clock.forget()
 
-    def _await_strikes(self) -> None:
+    def _await_crashes(self) -> None:
         """Kill the program whenever an armed crash holds it. This thread does not use the disk."""
         while (strike := self.disk.next_strike()) is not None:
             with self._starting:
@@ -564,9 +564,9 @@ class ProgramHost(ABC):
                 self.killed_by = Struck(time.monotonic_ns(), crash, strike)
                 self.struck.append(self.killed_by)
             self.disk.release()
-            with self._strike_done:
-                self._strikes += 1
-                self._strike_done.notify_all()
+            with self._crash_done:
+                self._fired_count += 1
+                self._crash_done.notify_all()
 
     def _replace_disk(self, fill: Callable[[str], None]) -> None:
         """Work behind the mount, which is much faster."""

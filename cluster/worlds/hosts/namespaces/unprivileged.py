@@ -55,8 +55,8 @@ def require_isolation() -> None:
         packages = " ".join(dict.fromkeys(PACKAGES[name] for name in missing))
         raise HostUnfit(f"{', '.join(missing)}: not installed", f"apt-get install -y {packages}")
     as_root = os.geteuid() == 0
-    words = ["unshare", "--net", "--mount", "true"] if as_root else [*_ENTER, "true"]
-    tried = run_within(TOOL_S, "unshare", words)
+    arguments = ["unshare", "--net", "--mount", "true"] if as_root else [*_ENTER, "true"]
+    tried = run_within(TOOL_S, "unshare", arguments)
     if tried.returncode != 0:
         raise HostUnfit(*why_no_namespaces(tried.stderr.strip(), as_root=as_root))
     require_fuse("in real time a system needs FUSE for its disks, whatever its faults")

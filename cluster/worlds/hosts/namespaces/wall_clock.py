@@ -49,7 +49,7 @@ class _Layout(msgspec.Struct, frozen=True):
     """The vDSO of this kernel: its content, where `CODE` fits, and where each function begins."""
 
     image: bytes
-    place: int
+    code_offset: int
     functions: dict[str, int]
 
 
@@ -84,7 +84,7 @@ def set_clock(pid: int, error: ClockError | None) -> None:
                 )
             if error is not None:
                 data = _DATA.pack(error.offset_ns, error.since_ns, error.drift_ppm)
-                write(layout.place, data + CODE[_DATA.size :])
+                write(layout.code_offset, data + CODE[_DATA.size :])
             for name, at in layout.functions.items():
                 write(at, layout.image[at : at + _JUMP.size] if error is None else _jump(name))
     except (FileNotFoundError, ProcessLookupError):
@@ -114,16 +114,16 @@ def wait_stopped(pids: Sequence[int]) -> bool:
     deadline = time.monotonic() + _STOP_TIMEOUT_S
     for pid in pids:
         for thread in Path(f"/proc/{pid}/task").glob("*/syscall"):
-            while (words := _read_words(thread)) == ["running"]:
+            while (fields := _read_fields(thread)) == ["running"]:
                 if time.monotonic() > deadline:
                     raise WorldFailed(f"process {pid} does not stop: its clock cannot be changed")
                 time.sleep(0.0005)
-            if words and _is_in_jump(pid, int(words[-1], 16)):
+            if fields and _is_in_jump(pid, int(fields[-1], 16)):
                 return False
     return True
 
 
-def _read_words(file: Path) -> list[str]:
+def _read_fields(file: Path) -> list[str]:
     try:
         return file.read_text().split()
     except OSError:
@@ -142,7 +142,7 @@ def _is_in_jump(pid: int, instruction: int) -> bool:
 def _jump(function: str) -> bytes:
     """Return the instruction that jumps from the begin of `function` to its replacement."""
     layout = _layout()
-    target = layout.place + _FUNCTIONS[function]
+    target = layout.code_offset + _FUNCTIONS[function]
     return _JUMP.pack(0xE9, target - layout.functions[function] - _JUMP.size)
 
 
@@ -174,13 +174,13 @@ def find_functions(image: bytes) -> _Layout:
     """
     (headers,) = struct.unpack_from("<Q", image, 32)
     (count,) = struct.unpack_from("<H", image, 56)
-    dynamic = base = place = 0
+    dynamic = base = code_offset = 0
     for number in range(count):
         kind, _, offset, address, _, size = struct.unpack_from(
             "<IIQQQQ", image, headers + 56 * number
         )
         if kind == _PT_LOAD:
-            base, place = address - offset, (offset + size + 15) // 16 * 16
+            base, code_offset = address - offset, (offset + size + 15) // 16 * 16
         elif kind == _PT_DYNAMIC:
             dynamic = offset
     tables = {}
@@ -195,6 +195,6 @@ def find_functions(image: bytes) -> _Layout:
         name = image[begin : image.index(b"\0", begin)].decode()
         if name in _FUNCTIONS:
             functions[name] = value - base
-    if len(functions) < len(_FUNCTIONS) or place + len(CODE) > len(image):
+    if len(functions) < len(_FUNCTIONS) or code_offset + len(CODE) > len(image):
         raise WorldFailed("this kernel's vDSO has another form: the clocks of programs stay right")
-    return _Layout(image, place, functions)
+    return _Layout(image, code_offset, functions)

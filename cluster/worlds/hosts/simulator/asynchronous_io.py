@@ -105,18 +105,18 @@ class AsynchronousIO:
         self._scheduler, self._waits, self._handler_of = scheduler, waits, handler_of
 
     @handles("io_setup")
-    def _set_up(self, thread: Thread, events: int, place: int, *_: int) -> None:
+    def _set_up(self, thread: Thread, events: int, pointer: int, *_: int) -> None:
         contexts, events = thread.process.contexts, events & 0xFFFFFFFF
         free = next((context_id for context_id in _IDS if context_id not in contexts), 0)
-        if len(thread.peek(place, 8)) < 8:
+        if len(thread.peek(pointer, 8)) < 8:
             thread.answer(-errno.EFAULT)
-        elif not events or thread.integer(place):
+        elif not events or thread.integer(pointer):
             thread.answer(-errno.EINVAL)
         elif events > _EVENTS_MAX or not free:
             thread.answer(-errno.EAGAIN)
         else:
             contexts[free] = _Context(max(2 * events, _EVENTS_MIN))
-            thread.poke(place, free.to_bytes(8, "little"))
+            thread.poke(pointer, free.to_bytes(8, "little"))
             thread.answer(0)
 
     @handles("io_destroy")
@@ -139,7 +139,7 @@ class AsynchronousIO:
 
     @handles("io_getevents")
     def _fetch(self, thread: Thread, number: int, least: int, most: int, *more: int) -> None:
-        context, (place, timeout, *_) = thread.process.contexts.get(number), more
+        context, (pointer, timeout, *_) = thread.process.contexts.get(number), more
         if context is None or not 0 <= least <= most:
             thread.answer(-errno.EINVAL)
             return
@@ -153,7 +153,7 @@ class AsynchronousIO:
             thread.answer(-errno.EINTR)
         else:
             del context.events[:most]
-            thread.poke(place, b"".join(events))
+            thread.poke(pointer, b"".join(events))
             thread.answer(len(events))
 
     @handles("io_submit")

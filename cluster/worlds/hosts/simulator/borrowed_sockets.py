@@ -22,13 +22,13 @@ def borrowed(thread: Thread, descriptor: int) -> Any:
         return None
 
 
-def is_udp(one: socket.socket) -> bool:
+def is_udp(sock: socket.socket) -> bool:
     """Return whether this is a socket of UDP."""
-    if one.family not in (socket.AF_INET, socket.AF_INET6):
+    if sock.family not in (socket.AF_INET, socket.AF_INET6):
         return False
-    return one.getsockopt(socket.SOL_SOCKET, socket.SO_PROTOCOL) == socket.IPPROTO_UDP
+    return sock.getsockopt(socket.SOL_SOCKET, socket.SO_PROTOCOL) == socket.IPPROTO_UDP
 
 
-def take_error(one: socket.socket) -> int:
+def take_error(sock: socket.socket) -> int:
     """Return the error that the kernel has for a socket, which it then forgets."""
-    return one.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)
+    return sock.getsockopt(socket.SOL_SOCKET, socket.SO_ERROR)

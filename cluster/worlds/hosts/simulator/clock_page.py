@@ -247,8 +247,8 @@ def _auxiliary(process: str) -> dict[int, int]:
 def _inject(thread: Thread, name: str, *arguments: int) -> int:
     """Let the thread make a call through the ``syscall; int3`` at its instruction pointer."""
     registers = Registers.from_buffer_copy(thread.registers)
-    for place, value in zip((RESULT, *ARGUMENTS), (NUMBERS[name], *arguments), strict=False):
-        registers[place] = value
+    for index, value in zip((RESULT, *ARGUMENTS), (NUMBERS[name], *arguments), strict=False):
+        registers[index] = value
     thread.request(abi.SET_REGISTERS, None, registers)
     ran = thread.runs
     thread.runs = False  # `spins` must leave it and its registers alone

@@ -180,9 +180,9 @@ def _different_words(first: bytes, second: bytes) -> list[int]:
 def _vector_registers(thread: Thread) -> bytes:
     """Return those of x87, SSE and AVX, in which a loop may count too."""
     saved = ctypes.create_string_buffer(_VECTOR_BYTES)
-    place = (ctypes.c_long * 2)(ctypes.addressof(saved), _VECTOR_BYTES)
-    if abi.ptrace(_GET_REGISTER_SET, thread.tid, _VECTOR_REGISTERS, place):
-        thread.request(_GET_REGISTER_SET, _X87_AND_SSE_REGISTERS, place)
+    iovec = (ctypes.c_long * 2)(ctypes.addressof(saved), _VECTOR_BYTES)
+    if abi.ptrace(_GET_REGISTER_SET, thread.tid, _VECTOR_REGISTERS, iovec):
+        thread.request(_GET_REGISTER_SET, _X87_AND_SSE_REGISTERS, iovec)
     return saved.raw
 
 

@@ -283,8 +283,8 @@ class Thread:
 
     def set(self, values: Mapping[int, int]) -> None:
         """Change registers."""
-        for place, value in values.items():
-            self.registers[place] = value
+        for index, value in values.items():
+            self.registers[index] = value
         self.request(SET_REGISTERS, None, self.pointer)
 
     def read_registers(self) -> None:

@@ -83,9 +83,9 @@ class _Program:
         if not select.select([self._report], [], [], timeout_s)[0]:
             raise subprocess.TimeoutExpired(self._host.name, timeout_s or 0)
         with open(self._report, "rb") as report:
-            code, struck = pickle.load(report)  # noqa: S301 - from the supervisor
+            code, fired = pickle.load(report)  # noqa: S301 - from the supervisor
         if not self._is_hook:
-            self._host.killed_by = struck
+            self._host.killed_by = fired
         return int(code)
 
 
@@ -233,12 +233,12 @@ class SimulatedHosts:
     ) -> None:
         """`versions` has the output of version commands, which were run outside."""
         name_no_waits()
-        places = addresses(tuple(nodes), containers)
+        ips = addresses(tuple(nodes), containers)
         self.hosts: Any = {
             name: _ImageHost(name, ip, seed, containers[name])
             if containers
             else SimulatedHost(name, ip, seed)
-            for name, ip in places.items()
+            for name, ip in ips.items()
         }
         self._has_images = bool(containers)
         self.network = SUPERVISOR.links

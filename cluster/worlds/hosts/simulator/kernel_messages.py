@@ -15,19 +15,19 @@ from reprise.cluster.worlds.hosts.simulator.clocks import SECOND_NS
 from reprise.cluster.worlds.hosts.simulator.guests import ARGUMENTS, PAIR, Thread
 from reprise.cluster.worlds.hosts.simulator.system_calls import NAMES
 
-_Places = Mapping[int, "_Places | slice"]
-"""Kind of attribute -> its bytes that do not repeat, or such places in the attributes inside it."""
+_Spans = Mapping[int, "_Spans | slice"]
+"""Kind of attribute -> its bytes that do not repeat, or such spans in the attributes inside it."""
 _ALL = slice(None)
-_OF_IPV6: _Places = {3: _ALL, 5: slice(4, 12), 6: _ALL}
+_OF_IPV6: _Spans = {3: _ALL, 5: slice(4, 12), 6: _ALL}
 """IFLA_INET6_STATS, the age and the drawn timeout in IFLA_INET6_CACHEINFO, and ICMP6STATS."""
-_REAL: dict[int, tuple[int, _Places]] = {
+_REAL: dict[int, tuple[int, _Spans]] = {
     16: (16, {7: _ALL, 23: _ALL, 12: _OF_IPV6, 26: {AF_INET6: _OF_IPV6}}),  # devices: counters
     20: (8, {6: slice(8, 16)}),  # addresses: IFA_CACHEINFO
     24: (12, {12: _ALL}),  # routes: RTA_CACHEINFO
     28: (12, {3: _ALL}),  # neighbours: NDA_CACHEINFO
     64: (4, {5: _ALL, 6: {2: _ALL, 3: _ALL}, 7: _ALL}),  # their tables, which all namespaces share
 }
-"""Kind of message of rtnetlink(7) -> how many bytes come before its attributes, and the places."""
+"""Kind of message of rtnetlink(7) -> how many bytes come before its attributes, and the spans."""
 _MESSAGE = Struct("IH10x")
 _ATTRIBUTE = Struct("HH")
 """Both have a length and a kind."""
@@ -41,8 +41,8 @@ def mend_on_return(thread: Thread, descriptor: int, wall_ns: int) -> None:
     call = NAMES[thread.number]
     _, address, size, *_ = thread.arguments
     then = thread.then
-    one = borrowed(thread, descriptor)
-    is_netlink = one is not None and one.family == AF_NETLINK
+    sock = borrowed(thread, descriptor)
+    is_netlink = sock is not None and sock.family == AF_NETLINK
 
     def mend_message(header: int, length: int) -> None:
         _set_timestamps(thread, header, wall_ns)
@@ -78,18 +78,18 @@ def _set_timestamps(thread: Thread, header: int, wall_ns: int) -> None:
 def _mend_netlink(thread: Thread, pieces: list[tuple[int, int]], received: int) -> None:
     data = bytearray(b"".join(thread.peek(*piece) for piece in pieces)[:received])
     for kind, body in _parts(memoryview(data), _MESSAGE):
-        before_attributes, places = _REAL.get(kind, (0, {}))
-        _clear(body[before_attributes:], places)
+        before_attributes, spans = _REAL.get(kind, (0, {}))
+        _clear(body[before_attributes:], spans)
     messages.scatter(thread, pieces, bytes(data))
 
 
-def _clear(attributes: memoryview, places: _Places) -> None:
+def _clear(attributes: memoryview, spans: _Spans) -> None:
     for kind, value in _parts(attributes, _ATTRIBUTE):
-        place = places.get(kind & _KIND_BITS)
-        if isinstance(place, slice):
-            value[place] = bytes(len(value[place]))
-        elif place:
-            _clear(value, place)
+        span = spans.get(kind & _KIND_BITS)
+        if isinstance(span, slice):
+            value[span] = bytes(len(value[span]))
+        elif span:
+            _clear(value, span)
 
 
 def _parts(data: memoryview, head: Struct) -> Iterator[tuple[int, memoryview]]:

@@ -34,7 +34,9 @@ class Logs:
         self.outside = outside
         self.of_nodes = [f"nodes/{node}/{LOG}" for node in sorted(nodes)]
         self._names = [*self.of_nodes, "clients.log", "runner.log"]
-        self._places = [outside + place for place in (folder, *_DISKS) if place]
+        self._spill_folders = [
+            outside + spill_folder for spill_folder in (folder, *_DISKS) if spill_folder
+        ]
         self._moved: dict[str, tuple[BinaryIO, int]] = {}
         """Log -> a file with its middle at the same offsets, and where that middle ends."""
 
@@ -88,10 +90,11 @@ class Logs:
             libc.fallocate(log.fileno(), _PUNCH_HOLE, *map(ctypes.c_int64, (start, end - start)))
 
     def _new_file(self) -> BinaryIO:
-        place = next(
-            (folder for folder in self._places if os.access(folder, os.W_OK)), self._places[-1]
+        spill_folder = next(
+            (folder for folder in self._spill_folders if os.access(folder, os.W_OK)),
+            self._spill_folders[-1],
         )
-        return tempfile.TemporaryFile(dir=place)
+        return tempfile.TemporaryFile(dir=spill_folder)
 
 
 def _is(file: os.stat_result, name: str) -> bool:

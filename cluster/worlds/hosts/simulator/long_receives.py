@@ -50,9 +50,9 @@ class LongReceives:
         """Carry out a blocking recvfrom or recvmsg with MSG_WAITALL, if it reads nothing but the
         bytes of a stream. Return whether it does.
         """
-        one = borrowed(thread, descriptor)
+        sock = borrowed(thread, descriptor)
         (_, address, size, _, _, length) = thread.arguments
-        if one is None or one.getsockopt(socket.SOL_SOCKET, socket.SO_TYPE) != socket.SOCK_STREAM:
+        if sock is None or sock.getsockopt(socket.SOL_SOCKET, socket.SO_TYPE) != socket.SOCK_STREAM:
             return False
         if thread.number == NUMBERS["recvfrom"]:
             pieces = [(address, size)]
@@ -69,11 +69,11 @@ class LongReceives:
     def _fill(
         self, thread: Thread, descriptor: int, *_: int, pieces: list[tuple[int, int]], got: int
     ) -> None:
-        one = borrowed(thread, descriptor)
-        while pieces and one is not None:
+        sock = borrowed(thread, descriptor)
+        while pieces and sock is not None:
             address, size = pieces[0]
             try:
-                data = one.recv(min(size, _PART_MAX), MSG_DONTWAIT)
+                data = sock.recv(min(size, _PART_MAX), MSG_DONTWAIT)
             except BlockingIOError:
                 thread.handler = partial(self._fill, pieces=pieces, got=got)
                 ending = self._sockets.block(thread, descriptor, select.POLLIN)

@@ -58,17 +58,17 @@ class ArmedMoment:
         """Return the messages that were watched last."""
         return self._messages.sample
 
-    def disarm(self, struck: str = "") -> None:
+    def disarm(self, fired_at: str = "") -> None:
         """Stop waiting, and tell the runner."""
         self._network.gate = None
         for node in self._nodes.values():
             node.watcher = None
-        self._tell_runner(struck)
+        self._tell_runner(fired_at)
 
-    def _tell_runner(self, struck: str) -> None:
+    def _tell_runner(self, fired_at: str) -> None:
         tell, self._tell = self._tell, None
         if tell is not None:
-            tell(struck.encode())
+            tell(fired_at.encode())
 
     def _look_at_send(self, thread: Thread, name: str) -> None:
         """Let the network take a message at once, so that its thread can stop right behind it."""

@@ -92,16 +92,16 @@ class Names:
                 disk.notice_closes()  # the new descriptor may get the number of a closed one
         if not flags & (os.O_CREAT | os.O_TRUNC | _NAMELESS) or flags & os.O_PATH:
             return
-        place = self._place(path, follow=not flags & (os.O_EXCL | os.O_NOFOLLOW))
-        if place is None:
+        location = self._locate(path, follow=not flags & (os.O_EXCL | os.O_NOFOLLOW))
+        if location is None:
             self._refuse_in_removed_folder(thread, folder, address)
         elif flags & _NAMELESS:
-            self._open_nameless(thread, place, flags)
-        elif not _mode(place):
+            self._open_nameless(thread, location, flags)
+        elif not _mode(location):
             if flags & os.O_CREAT:
-                self._let_create(thread, place, "create")
-        elif flags & os.O_TRUNC and not flags & os.O_EXCL and stat.S_ISREG(_mode(place)):
-            self._open_and_truncate(thread, place, flags)
+                self._let_create(thread, location, "create")
+        elif flags & os.O_TRUNC and not flags & os.O_EXCL and stat.S_ISREG(_mode(location)):
+            self._open_and_truncate(thread, location, flags)
 
     def _open_in_proc(self, thread: Thread, path: str, flags: int) -> bool:
         """Let the kernel open our file in place of one in /proc. Return whether this is one."""
@@ -161,19 +161,19 @@ class Names:
         if self._nameless.pop((disk, inode)) == disk.node.boots:
             disk.volume.forget(_last_name(inode))
 
-    def _open_and_truncate(self, thread: Thread, place: Place, flags: int) -> None:
+    def _open_and_truncate(self, thread: Thread, location: Place, flags: int) -> None:
         """Let the kernel open a file without O_TRUNC, and empty the file only if that succeeds."""
 
         def returned(descriptor: int) -> None:
             if descriptor >= 0:
-                end = place[0].begin(thread.node, "truncate", place[1], is_open=True)
-                self._truncate(place, 0)
-                inode = place[0].volume.attributes(place[1]).st_ino
-                place[0].notice_open(thread, descriptor, inode)
+                end = location[0].begin(thread.node, "truncate", location[1], is_open=True)
+                self._truncate(location, 0)
+                inode = location[0].volume.attributes(location[1]).st_ino
+                location[0].notice_open(thread, descriptor, inode)
                 end()
 
         name = NAMES[thread.number]
-        if not flags & os.O_ACCMODE and (error := _why_not_writable(thread, place)):
+        if not flags & os.O_ACCMODE and (error := _why_not_writable(thread, location)):
             thread.answer(-error)
             return
         if name == "creat":
@@ -188,14 +188,14 @@ class Names:
 
     @handles("truncate")
     def _truncate_path(self, thread: Thread, address: int, size: int, *_: int) -> None:
-        place = self._place(thread.path(AT_CWD, address, follow=True), follow=True)
-        if place is None or size < 0 or not stat.S_ISREG(_mode(place)):
+        location = self._locate(thread.path(AT_CWD, address, follow=True), follow=True)
+        if location is None or size < 0 or not stat.S_ISREG(_mode(location)):
             return
-        if error := _why_not_writable(thread, place):
+        if error := _why_not_writable(thread, location):
             thread.answer(-error)
         else:
-            end = place[0].begin(thread.node, "truncate", place[1])
-            self._files.carry_out(thread, end, lambda: self._truncate(place, size))
+            end = location[0].begin(thread.node, "truncate", location[1])
+            self._files.carry_out(thread, end, lambda: self._truncate(location, size))
 
     @handles("mkdir", "mkdirat", "mknod", "mknodat", "symlink", "symlinkat", timed=False)
     def _make(self, thread: Thread, *_: int) -> None:
@@ -208,11 +208,11 @@ class Names:
         if not self._step(thread):
             return
         self._fifos.exist |= name.startswith("mknod") and stat.S_ISFIFO(mode & 0xFFFF)
-        place = self._place(path)
-        if place is None:
+        location = self._locate(path)
+        if location is None:
             self._refuse_in_removed_folder(thread, folder, address)
-        elif not _mode(place):
-            self._let_create(thread, place, "mkdir" if name.startswith("mkdir") else "create")
+        elif not _mode(location):
+            self._let_create(thread, location, "mkdir" if name.startswith("mkdir") else "create")
 
     def _refuse_in_removed_folder(self, thread: Thread, folder: int, address: int) -> None:
         """The volume keeps a folder until its removal is durable, so the kernel would use it."""
@@ -227,14 +227,14 @@ class Names:
         folder, address, flags = with_folder(thread)[:3]
         name = NAMES[thread.number]
         flags = {"rmdir": _REMOVE_FOLDER, "unlink": 0}.get(name, int32(flags))
-        place = self._place(_named(thread, folder, address))
-        if place is None or flags & ~_REMOVE_FOLDER or not (mode := _mode(place)):
+        location = self._locate(_named(thread, folder, address))
+        if location is None or flags & ~_REMOVE_FOLDER or not (mode := _mode(location)):
             return
-        disk, path = place
-        if stat.S_ISDIR(mode) == bool(flags) and _may_change(thread, place):
+        disk, path = location
+        if stat.S_ISDIR(mode) == bool(flags) and _may_change(thread, location):
             end = disk.begin(thread.node, "rmdir" if flags else "unlink", path)
             remove = disk.volume.remove_directory if flags else disk.volume.unlink
-            self._change(thread, end, lambda: remove(path), place)
+            self._change(thread, end, lambda: remove(path), location)
 
     @handles("rename", "renameat", "renameat2", timed=False)
     def _rename(self, thread: Thread, *arguments: int) -> None:
@@ -245,7 +245,7 @@ class Names:
             return
         if not self._step(thread):
             return
-        old, new = self._place(source), self._place(target)
+        old, new = self._locate(source), self._locate(target)
         if old is None or new is None or old[0] is not new[0] or not (moved := _mode(old)):
             return
         if not _may_change(thread, old, new) or (target[-1] == "/" and not stat.S_ISDIR(moved)):
@@ -276,14 +276,14 @@ class Names:
         source, target = _two_paths(thread)
         if flags & _EMPTY_PATH and not source:
             source = f"/proc/{thread.tid}/fd/{int32(arguments[0])}"
-        new, follows = self._place(target), bool(flags & (_FOLLOW | _EMPTY_PATH))
+        new, follows = self._locate(target), bool(flags & (_FOLLOW | _EMPTY_PATH))
         if new is None or flags & ~(_FOLLOW | _EMPTY_PATH) or target[-1] == "/":
             return
         try:
             found = os.stat(source, follow_symlinks=follows)
         except OSError:
             return
-        disk, old = new[0], self._place(source, follow=follows)
+        disk, old = new[0], self._locate(source, follow=follows)
         is_nameless = found.st_dev == disk.number and (disk, found.st_ino) in self._nameless
 
         def link() -> None:
@@ -302,18 +302,18 @@ class Names:
             self._change(thread, disk.begin(thread.node, "link", new[1]), link, new)
 
     def _change(
-        self, thread: Thread, end: Callable[[], None], change: Callable[[], None], *places: Place
+        self, thread: Thread, end: Callable[[], None], change: Callable[[], None], *locations: Place
     ) -> None:
-        """Answer a call with the result of `change`, which modifies the folders of `places`."""
+        """Answer a call with the result of `change`, which modifies the folders of `locations`."""
 
         def carry_out() -> None:
             change()
-            for place in places:
-                self._touch_parent(place)
+            for location in locations:
+                self._touch_parent(location)
 
         self._files.carry_out(thread, end, carry_out)
 
-    def _place(self, path: str, *, follow: bool = False) -> Place | None:
+    def _locate(self, path: str, *, follow: bool = False) -> Place | None:
         """Return where a path leads, with `follow` also through its last name; None: to no disk."""
         folder, _, name = path.rstrip("/").rpartition("/")
         if not path.startswith("/") or (name in (".", "..") and not follow):
@@ -333,30 +333,30 @@ class Names:
                 return disk, real[len(disk.data) + 1 :]
         return None
 
-    def _let_create(self, thread: Thread, place: Place, operation: str) -> None:
+    def _let_create(self, thread: Thread, location: Place, operation: str) -> None:
         """Let the kernel make a new file or directory, and record it."""
-        disk, path = place
+        disk, path = location
         end = disk.begin(thread.node, operation, path)
 
         def returned(_result: int) -> None:
-            if _mode(place):
+            if _mode(location):
                 disk.volume.created(operation, path)
                 self._files.touch(disk, inode := disk.volume.attributes(path).st_ino)
                 self._status.changed(disk.number, inode)
-                self._touch_parent(place)
+                self._touch_parent(location)
             end()
 
         thread.then = returned
 
-    def _truncate(self, place: Place, size: int) -> None:
-        descriptor = os.open(f"{place[0].data}/{place[1]}", os.O_RDONLY)
+    def _truncate(self, location: Place, size: int) -> None:
+        descriptor = os.open(f"{location[0].data}/{location[1]}", os.O_RDONLY)
         try:
-            self._files.resize(place[0], descriptor, size)
+            self._files.resize(location[0], descriptor, size)
         finally:
             os.close(descriptor)
 
-    def _touch_parent(self, place: Place) -> None:
-        disk, parent = place[0], place[1].rpartition("/")[0]
+    def _touch_parent(self, location: Place) -> None:
+        disk, parent = location[0], location[1].rpartition("/")[0]
         if _mode((disk, parent)):
             self._files.touch(disk, disk.volume.attributes(parent).st_ino)
 
@@ -377,9 +377,9 @@ def _two_paths(thread: Thread) -> tuple[str, str]:
     return _named(thread, *arguments[:2]), _named(thread, *arguments[2:4])
 
 
-def _may_change(thread: Thread, *places: Place) -> bool:
+def _may_change(thread: Thread, *locations: Place) -> bool:
     """Return whether a thread may change the folders of these places."""
-    modes = [_mode((disk, path.rpartition("/")[0])) for disk, path in places]
+    modes = [_mode((disk, path.rpartition("/")[0])) for disk, path in locations]
     return all(mode & _CHANGING == _CHANGING for mode in modes) or _overrides_modes(thread)
 
 
@@ -388,23 +388,23 @@ def _overrides_modes(thread: Thread) -> bool:
     return bool(int(status.partition(b"CapEff:")[2].split()[0], 16) & _OVERRIDES_MODES)
 
 
-def _why_not_writable(thread: Thread, place: Place) -> int:
+def _why_not_writable(thread: Thread, location: Place) -> int:
     """Return the error that a thread would get if it opened a file for writing, or 0.
 
     All files of a disk belong to the guest, so only the bits of the owner count.
     """
-    if not _mode(place) & stat.S_IWUSR and not _overrides_modes(thread):
+    if not _mode(location) & stat.S_IWUSR and not _overrides_modes(thread):
         return errno.EACCES
     try:
-        os.close(os.open(f"{place[0].data}/{place[1]}", os.O_WRONLY))
+        os.close(os.open(f"{location[0].data}/{location[1]}", os.O_WRONLY))
     except OSError as error:  # it is being executed
         return error.errno or errno.EIO
     return 0
 
 
-def _mode(place: Place) -> int:
+def _mode(location: Place) -> int:
     """Return type and mode of what has this name; 0: nothing has."""
     try:
-        return place[0].volume.attributes(place[1]).st_mode
+        return location[0].volume.attributes(location[1]).st_mode
     except OSError:
         return 0

@@ -582,10 +582,10 @@ class Network:
             end.socket = None
             self._probe_at(end, 0)
 
-    def _close(self, one: End) -> None:
+    def _close(self, end: End) -> None:
         """End a connection at both sides."""
-        self._release(one)
-        self._release(one.other)
+        self._release(end)
+        self._release(end.other)
 
 
 def _name_of(end: End) -> bytes:

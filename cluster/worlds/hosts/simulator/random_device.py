@@ -18,7 +18,7 @@ _HEADER, _SECTION, _SYMBOL = Struct("40xQ12xH"), Struct("4xI8xQQQI20x"), Struct(
 _DYNAMIC_SYMBOLS = 11
 
 
-def place_of(library: mmap.mmap, function: bytes) -> int:
+def offset_of(library: mmap.mmap, function: bytes) -> int:
     """Return where in its file a library has a function that it exports; 0: nowhere. See elf(5)."""
     start, count = _HEADER.unpack_from(library)
     sections = [*_SECTION.iter_unpack(library[start : start + count * _SECTION.size])]
@@ -37,7 +37,7 @@ class RandomDevice:
 
     def __init__(self, page: ClockPage, shared: Handler) -> None:
         self._jump, self._shared = page.jump_to("random_device"), shared
-        self._places: dict[str, int] = {}
+        self._offsets: dict[str, int] = {}
         """Path of a library -> the place of the function."""
 
     @handles("mmap", timed=False)
@@ -48,14 +48,14 @@ class RandomDevice:
             return
         if not protection & mmap.PROT_EXEC or _LIBRARY not in (path := thread.path(descriptor, 0)):
             return
-        if path not in self._places:
+        if path not in self._offsets:
             with mmap.mmap(thread.borrow(descriptor), 0, prot=mmap.PROT_READ) as library:
-                self._places[path] = place_of(library, _FUNCTION)
-        place = self._places[path]
+                self._offsets[path] = offset_of(library, _FUNCTION)
+        function_offset = self._offsets[path]
 
         def mapped(address: int) -> None:
             if address > 0:
-                thread.poke(address + place - offset, self._jump)
+                thread.poke(address + function_offset - offset, self._jump)
 
-        if place and offset <= place < offset + size:
+        if function_offset and offset <= function_offset < offset + size:
             thread.then = mapped

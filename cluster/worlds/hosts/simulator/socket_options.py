@@ -97,10 +97,10 @@ _NAMES_OF_TCP = range(1, 47)
 _VALUE_MAX = 256
 
 
-def setting(one: TcpSocket, option: Option) -> int:
+def setting(sock: TcpSocket, option: Option) -> int:
     """Return an option that is a number, or its default."""
-    defaults = _WITH_SHORT_KEEPALIVES if one.node.has_short_keepalives else _DEFAULTS
-    return one.value(option, defaults.get(option, 0))
+    defaults = _WITH_SHORT_KEEPALIVES if sock.node.has_short_keepalives else _DEFAULTS
+    return sock.value(option, defaults.get(option, 0))
 
 
 def is_length(thread: Thread, address: int) -> bool:
@@ -109,9 +109,9 @@ def is_length(thread: Thread, address: int) -> bool:
     return len(data) == 4 and data[3] < 0x80
 
 
-def resets_at_close(one: TcpSocket) -> bool:
+def resets_at_close(sock: TcpSocket) -> bool:
     """Return whether SO_LINGER is on, with no time."""
-    return one.options.get(LINGER) == pack("ii", 1, 0)
+    return sock.options.get(LINGER) == pack("ii", 1, 0)
 
 
 def limit_buffer(unix: socket.socket, size: int) -> None:
@@ -122,9 +122,9 @@ def limit_buffer(unix: socket.socket, size: int) -> None:
     unix.setsockopt(SOL_SOCKET, socket.SO_SNDBUF, min(size, _UNIX_BUFFER_MAX) // 2)
 
 
-def limit_sender(unix: socket.socket, one: TcpSocket) -> None:
+def limit_sender(unix: socket.socket, sock: TcpSocket) -> None:
     """Give the Unix socket of a guest its half of the send buffer; the other is under way."""
-    if size := one.value(SEND_BUFFER):
+    if size := sock.value(SEND_BUFFER):
         limit_buffer(unix, size // 2)
 
 
@@ -143,11 +143,11 @@ class SocketOptions:
     @handles("setsockopt")
     def _set(self, thread: Thread, descriptor: int, level: int, name: int, *more: int) -> None:
         option = (int32(level), int32(name))
-        one = self._sockets.of(thread, descriptor)
+        sock = self._sockets.of(thread, descriptor)
         self._sockets.have_timeouts |= option in _TIMEOUTS
-        if what := _ignored(thread, option, more[0], is_tcp=one is not None):
+        if what := _ignored(thread, option, more[0], is_tcp=sock is not None):
             thread.node.ignored[what] = None
-        if one is None:
+        if sock is None:
             if option in _GROUPS or option in _TIMESTAMPING:
                 thread.answer(0)
             elif option == REUSE_PORT:
@@ -155,20 +155,20 @@ class SocketOptions:
         elif option[0] != SOL_SOCKET or option in _OF_SOCKET:
             size = min(max(0, int32(more[1])), _VALUE_MAX)
             data = thread.peek(more[0], size)
-            thread.answer(-(errno.EFAULT if len(data) < size else _store(one, option, data)))
+            thread.answer(-(errno.EFAULT if len(data) < size else _store(sock, option, data)))
             if option == SEND_BUFFER:
-                limit_sender(borrowed(thread, descriptor), one)
-            if one.retune is not None:
-                one.retune()
+                limit_sender(borrowed(thread, descriptor), sock)
+            if sock.retune is not None:
+                sock.retune()
 
     @handles("getsockopt")
     def _get(self, thread: Thread, descriptor: int, level: int, name: int, *more: int) -> None:
         option = (int32(level), int32(name))
-        one = self._sockets.of(thread, descriptor)
+        sock = self._sockets.of(thread, descriptor)
         if option in _OF_REAL_MACHINE:
             thread.refuse(_OF_REAL_MACHINE[option], errno.ENOPROTOOPT)
             return
-        if one is None:
+        if sock is None:
             if option == REUSE_PORT:
                 _stand_in(thread, descriptor)
             return
@@ -177,12 +177,12 @@ class SocketOptions:
         if not is_length(thread, more[1]):
             thread.answer(-errno.EINVAL if thread.peek(more[1], 4) else -errno.EFAULT)
             return
-        if not _has_level(one, option[0]) or _is_unknown(option):
+        if not _has_level(sock, option[0]) or _is_unknown(option):
             thread.answer(-(errno.ENOPROTOOPT if _is_unknown(option) else errno.EOPNOTSUPP))
             return
-        data = _load(one, option)[: thread.integer(more[1], 4)]
+        data = _load(sock, option)[: thread.integer(more[1], 4)]
         if option == _ERROR:
-            one.error = 0
+            sock.error = 0
             take_error(borrowed(thread, descriptor))
         thread.poke(more[0], data)
         thread.poke(more[1], pack("i", len(data)))
@@ -213,22 +213,22 @@ def _is_unknown(option: Option) -> bool:
     return option[0] == IPPROTO_TCP and option[1] not in _NAMES_OF_TCP
 
 
-def _has_level(one: TcpSocket, level: int) -> bool:
+def _has_level(sock: TcpSocket, level: int) -> bool:
     if level == IPPROTO_IPV6:
-        return one.family == socket.AF_INET6
+        return sock.family == socket.AF_INET6
     return level in (SOL_SOCKET, IPPROTO_IP, IPPROTO_TCP)
 
 
-def _store(one: TcpSocket, option: Option, data: bytes) -> int:
+def _store(sock: TcpSocket, option: Option, data: bytes) -> int:
     """Set an option. Return the error, or 0."""
-    if not _has_level(one, option[0]) or _is_unknown(option):
+    if not _has_level(sock, option[0]) or _is_unknown(option):
         return errno.ENOPROTOOPT
     if option == _CONGESTION:
-        one.options[option] = data[:15].ljust(16, b"\0")
+        sock.options[option] = data[:15].ljust(16, b"\0")
         return 0
     if option[0] == IPPROTO_IP and len(data) < 4:  # it also takes a single byte
         data = data[:1].ljust(4, b"\0")
-    if len(data) < (8 if option == LINGER else 4) or (option == ONLY_6 and one.address[1]):
+    if len(data) < (8 if option == LINGER else 4) or (option == ONLY_6 and sock.address[1]):
         return errno.EINVAL
     value = int.from_bytes(data[:4], "little", signed=True)
     if (option, value) == (_TTL, -1):
@@ -239,19 +239,19 @@ def _store(one: TcpSocket, option: Option, data: bytes) -> int:
         value = bool(value)
     elif option in _BUFFER_MIN:
         value = max(_BUFFER_MIN[option], 2 * min(value & 0xFFFFFFFF, _BUFFER_MAX))
-    one.options[option] = pack("i", value) + (data[4:8] if option == LINGER else b"")
+    sock.options[option] = pack("i", value) + (data[4:8] if option == LINGER else b"")
     return 0
 
 
-def _load(one: TcpSocket, option: Option) -> bytes:
-    if option in one.options:
-        return one.options[option]
+def _load(sock: TcpSocket, option: Option) -> bytes:
+    if option in sock.options:
+        return sock.options[option]
     others = {
-        _ERROR: pack("i", one.error),
-        _DOMAIN: pack("i", one.family),
-        _INFO: pack("B231x", one.state),
+        _ERROR: pack("i", sock.error),
+        _DOMAIN: pack("i", sock.family),
+        _INFO: pack("B231x", sock.state),
         _CONGESTION: pack("16s", b"cubic"),
         LINGER: bytes(8),
         _PEER: pack("iii", 0, -1, -1),
     }
-    return others.get(option) or pack("i", setting(one, option))
+    return others.get(option) or pack("i", setting(sock, option))

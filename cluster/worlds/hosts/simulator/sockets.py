@@ -94,19 +94,19 @@ class Sockets:
             else:
                 then(result)
 
-        one = borrowed(thread, descriptor)
+        sock = borrowed(thread, descriptor)
         at = _FLAGS_OF_SEND[thread.number]
-        if one is None or self.block(thread, descriptor, select.POLLOUT) != READY:
+        if sock is None or self.block(thread, descriptor, select.POLLOUT) != READY:
             return
-        if one.family == socket.AF_UNIX:
+        if sock.family == socket.AF_UNIX:
             thread.rewrite({at: thread.arguments[at] | socket.MSG_DONTWAIT}, returned)
 
     def _timeout_ns(self, thread: Thread, descriptor: int, event: int) -> int:
         """Return when a call that waits for `event` gives up."""
-        if (one := borrowed(thread, descriptor)) is None:
+        if (sock := borrowed(thread, descriptor)) is None:
             return NEVER
         option = socket.SO_RCVTIMEO if event == select.POLLIN else socket.SO_SNDTIMEO
-        seconds, micros = unpack("qq", one.getsockopt(socket.SOL_SOCKET, option, 16))
+        seconds, micros = unpack("qq", sock.getsockopt(socket.SOL_SOCKET, option, 16))
         timeout_ns = (seconds * 10**6 + micros) * 1000
         return self._waits.after(thread, timeout_ns) if timeout_ns else NEVER
 
@@ -114,8 +114,8 @@ class Sockets:
         """Return whether a descriptor is a connection to another node of the system, or a UDP
         socket.
         """
-        if (one := self.tcp.of(thread, descriptor)) is not None:
-            return one.peer is not None and self._network.is_peer(one.peer[0], thread.node)
+        if (sock := self.tcp.of(thread, descriptor)) is not None:
+            return sock.peer is not None and self._network.is_peer(sock.peer[0], thread.node)
         other = borrowed(thread, descriptor)
         return other is not None and is_udp(other)
 
@@ -124,21 +124,21 @@ class Sockets:
 
         A Unix socket knows no timeout, and tells a writer EPIPE where TCP tells ECONNRESET.
         """
-        one = self.tcp.at(found)
-        if one is not None and one.peer is None:
+        sock = self.tcp.at(found)
+        if sock is not None and sock.peer is None:
             _refuse_unconnected(thread, reads=reads)
             return True
-        if one is None or not one.error:
+        if sock is None or not sock.error:
             return False
         unix = borrowed(thread, descriptor)
         if reads and ioctl(unix, FIONREAD, bytes(4)) != bytes(4):
             return False  # what came before the error is read first
         take_error(unix)
-        if one.error == errno.EPIPE:  # the kernel gives a reader the end, and a writer the signal
-            one.error = one.error if reads else 0
+        if sock.error == errno.EPIPE:  # the kernel gives a reader the end, and a writer the signal
+            sock.error = sock.error if reads else 0
             return False
-        thread.answer(-one.error)
-        one.error = 0
+        thread.answer(-sock.error)
+        sock.error = 0
         return True
 
     def send_datagram(
@@ -185,11 +185,11 @@ class Sockets:
 
     def _other_node(self, thread: Thread, descriptor: int, pointer: int) -> Address | None:
         """Return where a datagram goes, if this is one to another node."""
-        one = borrowed(thread, descriptor) if pointer or self._connects_datagrams else None
-        if one is None or not is_udp(one):
+        sock = borrowed(thread, descriptor) if pointer or self._connects_datagrams else None
+        if sock is None or not is_udp(sock):
             return None
-        self._give_port(thread.node, one)
-        target = _address_at(thread, pointer) if pointer else _udp_peer(one)
+        self._give_port(thread.node, sock)
+        target = _address_at(thread, pointer) if pointer else _udp_peer(sock)
         if target is None or target[0] in self._network.broadcasts:
             return target
         if addresses.is_multicast(target[0]):
@@ -203,14 +203,14 @@ class Sockets:
         """Send a message of UDP; return its size, or the error as a negative number."""
         if len(data) > _DATAGRAM_MAX:
             return -errno.EMSGSIZE
-        one = borrowed(thread, descriptor)
-        if target[0] in self._network.broadcasts and not one.getsockopt(
+        sock = borrowed(thread, descriptor)
+        if target[0] in self._network.broadcasts and not sock.getsockopt(
             socket.SOL_SOCKET, socket.SO_BROADCAST
         ):
             return -errno.EACCES
         size = messages.segment_size(thread, header) if header else 0
-        size = size or one.getsockopt(*messages.SEGMENT)
-        port = one.getsockname()[1]
+        size = size or sock.getsockopt(*messages.SEGMENT)
+        port = sock.getsockname()[1]
         parts = [data[at : at + size] for at in range(0, len(data), size)] if size else []
         for part in parts or [data]:
             self._network.send_datagram(thread.node, port, target, part)
@@ -238,93 +238,93 @@ class Sockets:
     @handles("bind")
     def _bind(self, thread: Thread, descriptor: int, pointer: int, *_: int) -> None:
         address = _address_at(thread, pointer)
-        one = self.tcp.of(thread, descriptor)
+        sock = self.tcp.of(thread, descriptor)
         other = borrowed(thread, descriptor)
-        if one is None and (address is None or other is None or not is_udp(other)):
+        if sock is None and (address is None or other is None or not is_udp(other)):
             if other is not None:
                 self._bind_without_chance(thread, other)
                 kind = other.getsockopt(socket.SOL_SOCKET, socket.SO_TYPE)
                 if (other.family, kind) == (socket.AF_UNIX, socket.SOCK_DGRAM):
                     self._network.note_bypass()  # a sender need not connect
             return
-        if (error := _address_error(thread, (one or other).family)) or address is None:
+        if (error := _address_error(thread, (sock or other).family)) or address is None:
             pass
-        elif one is None and address[0] in self._network.broadcasts:
+        elif sock is None and address[0] in self._network.broadcasts:
             error = self._bind_udp(thread.node, other, address)
         elif self._network.node_at(address[0], thread.node) is not thread.node:
             error = errno.EADDRNOTAVAIL
-        elif one is None:
+        elif sock is None:
             error = self._bind_udp(thread.node, other, address)
-        elif one.address[1] or (one.value(ONLY_6) and len(address[0]) == len(ANY)):
+        elif sock.address[1] or (sock.value(ONLY_6) and len(address[0]) == len(ANY)):
             error = errno.EINVAL
         else:
-            error = self.tcp.bind(one, address)
+            error = self.tcp.bind(sock, address)
         thread.answer(-error)
 
-    def _bind_without_chance(self, thread: Thread, one: socket.socket) -> None:
+    def _bind_without_chance(self, thread: Thread, sock: socket.socket) -> None:
         """Choose the name of a Unix socket or the port of netlink, where the kernel would draw."""
         _, pointer, size, *_ = thread.arguments
         names: list[bytes | tuple[int, int]] = []
-        if one.family == socket.AF_UNIX and int32(size) == _FAMILY_BYTES:
+        if sock.family == socket.AF_UNIX and int32(size) == _FAMILY_BYTES:
             names = [b"\0%05x" % next(self._names)]
-        elif one.family == socket.AF_NETLINK and not thread.integer(pointer + 4, 4):
+        elif sock.family == socket.AF_NETLINK and not thread.integer(pointer + 4, 4):
             groups = thread.integer(pointer + 8, 4)
             names = [(thread.process.pid, groups), (next(self._netlink_ports), groups)]
         for name in names:
             with suppress(OSError):
-                one.bind(name)
+                sock.bind(name)
                 thread.answer(0)
                 return
 
     @handles("listen", timed=False)
     def _listen(self, thread: Thread, descriptor: int, *_: int) -> None:
-        one = self.tcp.of(thread, descriptor)
-        if one is None or one.state == LISTEN:
+        sock = self.tcp.of(thread, descriptor)
+        if sock is None or sock.state == LISTEN:
             return
-        if error := errno.EINVAL if one.peer or one.name else self.tcp.listen(one):
+        if error := errno.EINVAL if sock.peer or sock.name else self.tcp.listen(sock):
             thread.answer(-error)
         else:
-            one.name = b"\0tcp listener %d" % next(self._names)
-            borrowed(thread, descriptor).bind(one.name)
+            sock.name = b"\0tcp listener %d" % next(self._names)
+            borrowed(thread, descriptor).bind(sock.name)
 
     @handles("shutdown", timed=False)
     def _shut_down(self, thread: Thread, descriptor: int, how: int, *_: int) -> None:
         """The other side of a Unix socket cannot tell a shutdown from a close."""
-        one = self.tcp.of(thread, descriptor)
+        sock = self.tcp.of(thread, descriptor)
         directions = int32(how) + 1
-        if one is None or directions not in (1, 2, 3):
+        if sock is None or directions not in (1, 2, 3):
             return
-        if one.state == CLOSED:
+        if sock.state == CLOSED:
             thread.answer(-errno.ENOTCONN)
-        elif one.state == LISTEN and directions & READING:
-            one.state = CLOSED
+        elif sock.state == LISTEN and directions & READING:
+            sock.state = CLOSED
         else:
-            one.shut |= directions
+            sock.shut |= directions
 
     @handles("connect")
     def _connect(self, thread: Thread, descriptor: int, pointer: int, *_: int) -> None:
         target = _address_at(thread, pointer)
         node = thread.node
-        one = self.tcp.of(thread, descriptor)
+        sock = self.tcp.of(thread, descriptor)
         unix = borrowed(thread, descriptor)
-        if one is None:
+        if sock is None:
             if target is not None and unix is not None and is_udp(unix):
                 self._give_port(node, unix)
                 self._connects_datagrams |= self._network.node_at(target[0], node) is not node
             elif unix is not None and unix.family == socket.AF_UNIX and not leads_outside(thread):
                 self._connect_unix(thread, descriptor)
-        elif (error := _address_error(thread, one.family)) or target is None:
+        elif (error := _address_error(thread, sock.family)) or target is None:
             thread.answer(-error)
-        elif one.state == SYN_SENT and os.get_blocking(thread.borrow(descriptor)):
+        elif sock.state == SYN_SENT and os.get_blocking(thread.borrow(descriptor)):
             thread.handler = self._connected  # a signal has restarted it
             self._connected(thread, descriptor)
-        elif one.peer is not None or one.name:
-            if one.refusal:
+        elif sock.peer is not None or sock.name:
+            if sock.refusal:
                 node.refused["another connect after one that did not wait was refused"] = None
             thread.answer(
-                -(errno.EISCONN if one.name or one.connect_told else _progress(one, unix))
+                -(errno.EISCONN if sock.name or sock.connect_told else _progress(sock, unix))
             )
-        elif error := self._begin(one, unix, target):
+        elif error := self._begin(sock, unix, target):
             thread.answer(-error)
         else:
             thread.handler = self._connected
@@ -354,32 +354,32 @@ class Sockets:
         else:
             thread.then = note_peer
 
-    def _begin(self, one: TcpSocket, unix: socket.socket, target: Address) -> int:
+    def _begin(self, sock: TcpSocket, unix: socket.socket, target: Address) -> int:
         """Begin to connect. Return the error, or 0."""
         host = {ANY: LOOPBACK, ANY_6: LOOPBACK_6}.get(target[0], target[0])
         is_4 = len(host) == len(ANY)
-        if self._network.node_at(host, one.node) is None or (is_4 and one.value(ONLY_6)):
+        if self._network.node_at(host, sock.node) is None or (is_4 and sock.value(ONLY_6)):
             return errno.ENETUNREACH
-        own = socket.inet_aton(one.node.address)
+        own = socket.inet_aton(sock.node.address)
         if addresses.is_local(host):
             own = LOOPBACK if is_4 else LOOPBACK_6
-        if not one.address[1] and self.tcp.bind(one, (own, 0)):
+        if not sock.address[1] and self.tcp.bind(sock, (own, 0)):
             return errno.EADDRNOTAVAIL
-        if one.address[0] in (ANY, ANY_6):
-            one.address = (own, one.address[1])
-        self._network.connect(one, unix, (host, target[1]))
+        if sock.address[0] in (ANY, ANY_6):
+            sock.address = (own, sock.address[1])
+        self._network.connect(sock, unix, (host, target[1]))
         return 0
 
     def _connected(self, thread: Thread, descriptor: int, *_: int) -> None:
-        one = self.tcp.of(thread, descriptor)
-        if one is None:  # another thread has closed it
+        sock = self.tcp.of(thread, descriptor)
+        if sock is None:  # another thread has closed it
             thread.answer(-errno.EBADF)
             return
         blocks = os.get_blocking(thread.borrow(descriptor))
         ending = self.block(thread, descriptor, select.POLLOUT) if blocks else TIMED_OUT
-        one.connect_waits = ending == PARKED
+        sock.connect_waits = ending == PARKED
         if ending == READY:
-            thread.answer(-_progress(one, borrowed(thread, descriptor)))
+            thread.answer(-_progress(sock, borrowed(thread, descriptor)))
         elif ending == SIGNALLED and self._timeout_ns(thread, descriptor, select.POLLOUT) == NEVER:
             end_for_signal(thread)
         elif ending != PARKED:
@@ -393,13 +393,15 @@ class Sockets:
         def returned(accepted: int) -> None:
             if accepted >= 0 and listener is not None:
                 unix = borrowed(thread, accepted)
-                one = listener.waiting.pop(unix.getpeername())
-                self.tcp.add(one, thread, accepted)
-                limit_sender(unix, one)
+                sock = listener.waiting.pop(unix.getpeername())
+                self.tcp.add(sock, thread, accepted)
+                limit_sender(unix, sock)
                 if self.tcp.have_timeouts:
                     pass_timeouts_on(borrowed(thread, descriptor), unix)
-                if pointer and one.peer is not None:
-                    _give_address(thread, addresses.encoded(one.peer, one.family), pointer, length)
+                if pointer and sock.peer is not None:
+                    _give_address(
+                        thread, addresses.encoded(sock.peer, sock.family), pointer, length
+                    )
 
         blocks = copy >= 0 and os.get_blocking(copy) and _can_accept(thread, descriptor)
         if blocks and self.block(thread, descriptor, select.POLLIN) != READY:
@@ -411,31 +413,31 @@ class Sockets:
 
     @handles("getsockname", "getpeername")
     def _name_of(self, thread: Thread, descriptor: int, pointer: int, length: int, *_: int) -> None:
-        one = self.tcp.of(thread, descriptor)
-        if one is None or not is_length(thread, length):
+        sock = self.tcp.of(thread, descriptor)
+        if sock is None or not is_length(thread, length):
             return
         if thread.number == NUMBERS["getsockname"]:
-            address = one.address
-        elif one.peer is None or one.state in (SYN_SENT, CLOSED):
+            address = sock.address
+        elif sock.peer is None or sock.state in (SYN_SENT, CLOSED):
             thread.answer(-errno.ENOTCONN)
             return
         else:
-            address = one.peer
-        _give_address(thread, addresses.encoded(address, one.family), pointer, length)
+            address = sock.peer
+        _give_address(thread, addresses.encoded(address, sock.family), pointer, length)
         thread.answer(0)
 
-    def _give_port(self, node: Node, one: socket.socket) -> None:
+    def _give_port(self, node: Node, sock: socket.socket) -> None:
         """Give a UDP socket a port, unless it has one. The kernel would choose a random one."""
-        if not one.getsockname()[1]:
-            self._bind_udp(node, one, (ANY if one.family == socket.AF_INET else ANY_6, 0))
+        if not sock.getsockname()[1]:
+            self._bind_udp(node, sock, (ANY if sock.family == socket.AF_INET else ANY_6, 0))
 
-    def _bind_udp(self, node: Node, one: socket.socket, address: Address) -> int:
+    def _bind_udp(self, node: Node, sock: socket.socket, address: Address) -> int:
         """Bind a socket, to the next free port if `address` has none. Return the error, or 0."""
-        host = addresses.as_text(address[0], one.family)
+        host = addresses.as_text(address[0], sock.family)
         port = address[1]
         for _ in range(PORTS):
             try:
-                one.bind((host, port or self.tcp.next_port(node)))
+                sock.bind((host, port or self.tcp.next_port(node)))
             except OSError as error:
                 if port or error.errno != errno.EADDRINUSE:
                     return error.errno or errno.EINVAL
@@ -444,16 +446,16 @@ class Sockets:
         return errno.EADDRINUSE
 
 
-def _progress(one: TcpSocket, unix: socket.socket) -> int:
+def _progress(sock: TcpSocket, unix: socket.socket) -> int:
     """Return the error of a socket that has begun to connect; 0: it has connected."""
-    if error := one.refusal:
-        one.error = 0
+    if error := sock.refusal:
+        sock.error = 0
         take_error(unix)
-    if one.spare is not None:
-        one.peer = None
-        one.refusal = 0
-    one.connect_told = not error and one.state != SYN_SENT
-    return errno.EALREADY if one.state == SYN_SENT else error
+    if sock.spare is not None:
+        sock.peer = None
+        sock.refusal = 0
+    sock.connect_told = not error and sock.state != SYN_SENT
+    return errno.EALREADY if sock.state == SYN_SENT else error
 
 
 def _address_error(thread: Thread, family: int) -> int:
@@ -469,8 +471,8 @@ def _address_error(thread: Thread, family: int) -> int:
 def _can_accept(thread: Thread, descriptor: int) -> bool:
     """Return whether the kernel would wait, and not refuse the call."""
     flags = int32(thread.arguments[3]) if thread.number == NUMBERS["accept4"] else 0
-    one = borrowed(thread, descriptor)
-    listens = one is not None and one.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN)
+    sock = borrowed(thread, descriptor)
+    listens = sock is not None and sock.getsockopt(socket.SOL_SOCKET, socket.SO_ACCEPTCONN)
     return bool(listens) and not flags & ~(os.O_NONBLOCK | os.O_CLOEXEC)
 
 
@@ -482,10 +484,10 @@ def _refuse_unconnected(thread: Thread, *, reads: bool) -> None:
         libc.syscall(NUMBERS["tgkill"], thread.process.pid, thread.tid, SIGPIPE)
 
 
-def _udp_peer(one: socket.socket) -> Address | None:
+def _udp_peer(sock: socket.socket) -> Address | None:
     with suppress(OSError):
-        host, port, *_ = one.getpeername()
-        return addresses.of_text(host, one.family), port
+        host, port, *_ = sock.getpeername()
+        return addresses.of_text(host, sock.family), port
     return None
 
 

@@ -81,11 +81,11 @@ class Streams:
         """Return whether the kernel can make a read or a write as it is. Most calls are such: on a
         connection that does not block and has no error, while no moment is armed.
         """
-        one = self._tcp.get(found.st_ino)
+        sock = self._tcp.get(found.st_ino)
         if (
-            one is None
-            or one.error
-            or one.peer is None
+            sock is None
+            or sock.error
+            or sock.peer is None
             or thread.node.watcher
             or S_IFMT(found.st_mode) != S_IFSOCK
         ):

@@ -156,9 +156,9 @@ class Supervisor:
         self._scheduler = scheduler = Scheduler(page.clock, self._draws("schedule"))
         self._log = CallLog(calls, page.clock, simulation.calls_of) if calls else None
         self.tracer = Tracer(scheduler, page, self._log)
-        places = addresses(simulation.nodes, simulation.containers)
-        world.name_hosts(places)
-        self._nodes = {name: Node(name, ip, simulation.seed) for name, ip in places.items()}
+        ips = addresses(simulation.nodes, simulation.containers)
+        world.name_hosts(ips)
+        self._nodes = {name: Node(name, ip, simulation.seed) for name, ip in ips.items()}
         self.disks = {
             name: Disk(node, simulation.name_rule, simulation.loses_only, zeros=simulation.zeros)
             for name, node in self._nodes.items()
@@ -186,7 +186,7 @@ class Supervisor:
         self.set_deadline(_FIRST_DEADLINE_S * SECOND_NS)
         self.fingerprint = self.began_ns = 0
         """When the load began."""
-        self._struck: Struck | None = None
+        self._fired: Struck | None = None
         self._silenced: set[Node] = set()
         """The nodes whose power losses are silent."""
         self._replies: dict[Thread, bytes] = {}
@@ -252,8 +252,8 @@ class Supervisor:
             self._run_threads(runner)
 
     def _start_resolver(self) -> Resolver:
-        places = {name: node.address for name, node in self._nodes.items()}
-        resolver = Resolver(zone_of(self._simulation.containers, places))
+        ips = {name: node.address for name, node in self._nodes.items()}
+        resolver = Resolver(zone_of(self._simulation.containers, ips))
         for node in self._nodes.values():
             if node.network_owner is node:
                 resolver.listen(self.network.udp_socket(node))
@@ -272,12 +272,12 @@ class Supervisor:
                 self.tracer.run(self._running)
             except Crashed as crashed:
                 self._at_crash(self._running)
-                self._struck = Struck(self.clock[NOW], *crashed.args)
-                if self._struck.crash.power and self._running.node in self._silenced:
+                self._fired = Struck(self.clock[NOW], *crashed.args)
+                if self._fired.crash.power and self._running.node in self._silenced:
                     self.network.switch_off(self._running.node)
                 for process in [*self._running.node.processes.values()]:
                     self.tracer.kill(process)
-                self._struck = None
+                self._fired = None
             if resolver is not None:
                 resolver.answer_waiting()
             if events := sent(0, 1024):
@@ -468,7 +468,7 @@ class Supervisor:
                 self._scheduler.resume(node)
                 self.disks[name].forget_mappings()
                 shutil.rmtree(shared_memory(name), ignore_errors=True)
-            tell(pickle.dumps((code, self._struck)))
+            tell(pickle.dumps((code, self._fired)))
 
         self.links.without_power.discard(name)
         self.disks[name].end_syncs_of_killed()

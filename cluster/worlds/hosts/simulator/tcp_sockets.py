@@ -115,43 +115,43 @@ class TcpSockets:
         """Like `of`. Files of other kinds count their inodes apart."""
         return self.by_inode.get(found.st_ino) if found.st_mode >> 12 == 0o14 else None
 
-    def add(self, one: TcpSocket, thread: Thread, descriptor: int) -> None:
+    def add(self, sock: TcpSocket, thread: Thread, descriptor: int) -> None:
         """Note that a guest has got a socket."""
         self._until_sweep -= 1
         if self._until_sweep < 0:
             self._sweep()
-        one.inode = os.fstat(thread.borrow(descriptor)).st_ino
-        one.holder = (thread.process, descriptor)
-        self.by_inode[one.inode] = one
-        if one.address[1]:
-            self._bound.setdefault((one.node.network_owner, one.address[1]), []).append(one)
+        sock.inode = os.fstat(thread.borrow(descriptor)).st_ino
+        sock.holder = (thread.process, descriptor)
+        self.by_inode[sock.inode] = sock
+        if sock.address[1]:
+            self._bound.setdefault((sock.node.network_owner, sock.address[1]), []).append(sock)
 
     def next_port(self, node: Node) -> int:
         """Return the next port for a socket that asks for none. The kernel would draw one."""
         self._ports_given[node.network_owner] += 1
         return _FIRST_PORT + (self._ports_given[node.network_owner] - 1) % PORTS
 
-    def bind(self, one: TcpSocket, address: Address) -> int:
+    def bind(self, sock: TcpSocket, address: Address) -> int:
         """Give a socket its address, with a free port for port 0. Return the error, or 0."""
-        before, one.address = one.address, address
+        before, sock.address = sock.address, address
         if not address[1]:
-            ports = (self.next_port(one.node) for _ in range(PORTS))
-            one.address = (address[0], next((at for at in ports if self._is_free(one, at)), 0))
-        if not one.address[1] or (address[1] and self._is_taken(one)):
-            one.address = before
+            ports = (self.next_port(sock.node) for _ in range(PORTS))
+            sock.address = (address[0], next((at for at in ports if self._is_free(sock, at)), 0))
+        if not sock.address[1] or (address[1] and self._is_taken(sock)):
+            sock.address = before
             return errno.EADDRINUSE
-        self._bound.setdefault((one.node.network_owner, one.address[1]), []).append(one)
+        self._bound.setdefault((sock.node.network_owner, sock.address[1]), []).append(sock)
         return 0
 
-    def listen(self, one: TcpSocket) -> int:
+    def listen(self, sock: TcpSocket) -> int:
         """Let a socket listen. Return the error, or 0."""
-        if not one.address[1]:
-            if error := self.bind(one, one.address):
+        if not sock.address[1]:
+            if error := self.bind(sock, sock.address):
                 return error
-        elif self._is_taken(one):  # with SO_REUSEADDR two can bind, but only one can listen
+        elif self._is_taken(sock):  # with SO_REUSEADDR two can bind, but only one can listen
             return errno.EADDRINUSE
-        one.state = LISTEN
-        self._listeners.setdefault((one.node.network_owner, one.address[1]), []).append(one)
+        sock.state = LISTEN
+        self._listeners.setdefault((sock.node.network_owner, sock.address[1]), []).append(sock)
         return 0
 
     def listeners(self, node: Node, address: Address) -> list[TcpSocket]:
@@ -171,36 +171,38 @@ class TcpSockets:
             if socket.node.network_owner is node.network_owner
         ]
 
-    def time_wait(self, one: TcpSocket) -> None:
+    def time_wait(self, sock: TcpSocket) -> None:
         """Let a socket that was the first to end its connection keep its port for a while."""
-        one.keeps_port_until_ns = self._clock[NOW] + _TIME_WAIT_NS
+        sock.keeps_port_until_ns = self._clock[NOW] + _TIME_WAIT_NS
 
-    def _is_free(self, one: TcpSocket, port: int) -> bool:
+    def _is_free(self, sock: TcpSocket, port: int) -> bool:
         # TIME_WAIT does not count: Linux has all ports for each peer, and we have them once.
-        return not any(other.inode for other in self._bound.get((one.node.network_owner, port), ()))
+        return not any(
+            other.inode for other in self._bound.get((sock.node.network_owner, port), ())
+        )
 
-    def _is_taken(self, one: TcpSocket) -> bool:
-        key = (one.node.network_owner, one.address[1])
-        if any(map(one.collides_with, self._bound.get(key, ()))):
+    def _is_taken(self, sock: TcpSocket) -> bool:
+        key = (sock.node.network_owner, sock.address[1])
+        if any(map(sock.collides_with, self._bound.get(key, ()))):
             self._sweep()
-        return any(map(one.collides_with, self._bound.get(key, ())))
+        return any(map(sock.collides_with, self._bound.get(key, ())))
 
     def _sweep(self) -> None:
         nodes = dict.fromkeys(socket.node for socket in self.by_inode.values())
         still_open = {inode for node in nodes for inode in self._open_inodes(node)}
         for inode in self.by_inode.keys() - still_open:
-            one = self.by_inode.pop(inode)
-            one.inode, one.holder = 0, None
-            if one.state == LISTEN:
-                one.state = CLOSED
+            sock = self.by_inode.pop(inode)
+            sock.inode, sock.holder = 0, None
+            if sock.state == LISTEN:
+                sock.state = CLOSED
         self._bound = _only(self._bound, self._keeps_port)
         self._listeners = _only(self._listeners, lambda socket: socket.state == LISTEN)
         self._until_sweep = _SWEEP_AFTER + sum(map(len, self._bound.values()))
 
-    def _keeps_port(self, one: TcpSocket) -> bool:
+    def _keeps_port(self, sock: TcpSocket) -> bool:
         # A kernel that has booted since knows nothing of old connections.
-        waits = one.keeps_port_until_ns > self._clock[NOW] and one.boots == one.node.boots
-        return bool(one.inode) or waits
+        waits = sock.keeps_port_until_ns > self._clock[NOW] and sock.boots == sock.node.boots
+        return bool(sock.inode) or waits
 
 
 def _only(

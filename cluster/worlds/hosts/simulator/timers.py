@@ -204,7 +204,7 @@ class Timers:
     def _tick(self, timer: _Timer, expirations: int) -> None:
         """No copy of a timerfd is kept here: it would stay in the guest's epoll after its close."""
         is_open = False
-        for process, descriptor in _places(timer):
+        for process, descriptor in _holders_of(timer):
             if (copy := process.copy(descriptor)) >= 0:
                 if is_open := _mark_of(copy)[0] == timer.mark:
                     timer.process, timer.descriptor = process, descriptor
@@ -304,7 +304,7 @@ def _add_ticks(copy: int, timer: _Timer, ticks: int) -> None:
         expired.poll()
 
 
-def _places(timer: _Timer) -> Iterator[tuple[Process, int]]:
+def _holders_of(timer: _Timer) -> Iterator[tuple[Process, int]]:
     """Yield where a timerfd may be: it can be copied, inherited and sent."""
     if timer.process.threads:
         yield timer.process, timer.descriptor

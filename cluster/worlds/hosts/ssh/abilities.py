@@ -90,9 +90,9 @@ def _require(program: str, package: str) -> None:
         raise WorldMissing(f"{program} is missing", f"apt-get install -y {package}") from None
 
 
-def _try(words: list[str], text: str = "") -> None:
+def _try(command: list[str], text: str = "") -> None:
     try:
-        LocalRunner()(words, text)
+        LocalRunner()(command, text)
     except WorldFailed as failure:
         raise WorldMissing(str(failure), "give the host CAP_NET_ADMIN") from None
 

@@ -68,7 +68,7 @@ class AgentClient:
 
         `hear` gets the agent's messages, `lost` the reason if the connection is lost.
         """
-        self.place = connection.place
+        self.target = connection.target
         self.address = connection.address
         self._connection = connection
         self._hear = hear
@@ -81,10 +81,10 @@ class AgentClient:
         self._clock = HostClock(same=True)
         self._closing = threading.Event()
         self._channel = self._connection.open(launch_script(python, bundles, as_root=as_root))
-        threading.Thread(target=self._read, name=f"reads {self.place.shown}", daemon=True).start()
+        threading.Thread(target=self._read, name=f"reads {self.target.shown}", daemon=True).start()
         self.call("read_clock")
         # From now on: the agent's lease runs while the other hosts still get their programs.
-        name = f"heartbeats {self.place.shown}"
+        name = f"heartbeats {self.target.shown}"
         threading.Thread(target=self._send_heartbeats, name=name, daemon=True).start()
 
     def call(self, act: str, timeout_s: float = _CALL_TIMEOUT_S, **arguments: Any) -> Any:
@@ -93,7 +93,7 @@ class AgentClient:
             return self._start_call(act, arguments).result(timeout_s)
         except TimeoutError:
             raise WorldFailed(
-                f"{self.place.shown}: no answer to {act!r} in {timeout_s:g} s"
+                f"{self.target.shown}: no answer to {act!r} in {timeout_s:g} s"
             ) from None
 
     async def ask(self, act: str, **arguments: Any) -> Any:
@@ -147,7 +147,7 @@ class AgentClient:
                 self._channel.sendall(message_frame(message))
             except (OSError, EOFError) as error:
                 if not self._broken:
-                    raise WorldFailed(f"cannot send to {self.place.shown}: {error}") from error
+                    raise WorldFailed(f"cannot send to {self.target.shown}: {error}") from error
 
     def _read(self) -> None:
         frames = FrameDecoder(ToHarness)
@@ -169,7 +169,7 @@ class AgentClient:
         if not message.failed:
             _settle(future, lambda: future.set_result(message.value))
             return
-        text = f"{self.place.shown}: {message.failed}"
+        text = f"{self.target.shown}: {message.failed}"
         error = WorldMissing(text, message.remedy) if message.remedy else WorldFailed(text)
         _settle(future, lambda: future.set_exception(error))
 
@@ -177,7 +177,7 @@ class AgentClient:
         """Fail all open calls after the end of the agent; `reason` may be empty."""
         errors = self._channel.recv_stderr(_ERROR_BYTES).decode(errors="replace").strip()
         reason = reason or errors.rpartition("\n")[2] or "the connection was closed"
-        error = WorldFailed(f"lost the agent on {self.place.shown}: {reason}")
+        error = WorldFailed(f"lost the agent on {self.target.shown}: {reason}")
         with self._lock:
             self._broken = str(error)
             waiting = list(self._open.values())

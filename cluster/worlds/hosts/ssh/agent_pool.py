@@ -155,9 +155,9 @@ class _BundleCache:
 
 
 def _start(
-    place: HostAddress, reach: SshAccess, cache: _BundleCache, listener: Listener, *, as_root: bool
+    target: HostAddress, reach: SshAccess, cache: _BundleCache, listener: Listener, *, as_root: bool
 ) -> AgentClient:
-    connection = HostConnection(place, reach)
+    connection = HostConnection(target, reach)
     try:
         python = find_python(connection)
         bundles = cache.get(python.fits)
@@ -179,11 +179,11 @@ def _check_distinct(agents: Sequence[AgentClient]) -> None:
     for agent in agents:
         if agent.address in seen:
             raise WorldMissing(
-                f"{seen[agent.address]} and {agent.place.written} are the same host, "
+                f"{seen[agent.address]} and {agent.target.written} are the same host, "
                 f"{agent.address}; "
                 "each node needs its own"
             )
-        seen[agent.address] = agent.place.written
+        seen[agent.address] = agent.target.written
 
 
 def _unexpected(message: FileChunk | NodeExit | ProgramEnd) -> None:

@@ -86,11 +86,11 @@ def find_python(connection: HostConnection) -> HostPython:
     words = output.split()
     if exit_code != 0 or len(words) != 4:
         raise WorldMissing(
-            f"{connection.place.shown} has no Python 3.11 or later", "apt-get install -y python3"
+            f"{connection.target.shown} has no Python 3.11 or later", "apt-get install -y python3"
         )
     path, version, machine, glibc = words
     if glibc == "0":
-        raise WorldMissing(f"{connection.place.shown} has no glibc: no binary wheels fit it")
+        raise WorldMissing(f"{connection.target.shown} has no glibc: no binary wheels fit it")
     return HostPython(path, ImagePython(version, machine, int(glibc)))
 
 
@@ -122,7 +122,7 @@ def upload(connection: HostConnection, python: HostPython, bundles: Bundles) -> 
         exit_code, output = connection.run(unpack, archive)
         if exit_code != 0:
             error = output.rpartition("\n")[2]
-            raise WorldFailed(f"cannot copy the program to {connection.place.shown}: {error}")
+            raise WorldFailed(f"cannot copy the program to {connection.target.shown}: {error}")
 
 
 def _program(python: ImagePython) -> tuple[str, bytes]:

@@ -95,14 +95,14 @@ def _options_without_ssh(host: str, config: str) -> Mapping[str, Any]:
 class HostConnection:
     """An open connection. All methods block."""
 
-    def __init__(self, place: HostAddress, reach: SshAccess) -> None:
-        """Connect to `place` with the key and known hosts of `reach`.
+    def __init__(self, target: HostAddress, reach: SshAccess) -> None:
+        """Connect to `target` with the key and known hosts of `reach`.
 
         Raises WorldMissing with a remedy.
         """
         import paramiko  # noqa: PLC0415 - an extra
 
-        self.place = place
+        self.target = target
         logging.getLogger("paramiko").addHandler(logging.NullHandler())
         self._client = paramiko.SSHClient()
         self._connect(reach)
@@ -130,7 +130,7 @@ class HostConnection:
             return channel.recv_exit_status(), output.decode(errors="replace").strip()
         except (OSError, EOFError) as error:
             raise WorldFailed(
-                f"{self.place.shown}: {str(error) or 'a command did not end in time'}"
+                f"{self.target.shown}: {str(error) or 'a command did not end in time'}"
             ) from error
         finally:
             channel.close()
@@ -143,7 +143,7 @@ class HostConnection:
             channel = self._transport.open_session()
             channel.exec_command(f"exec sh -c {shlex.quote(script)}")
         except (paramiko.SSHException, OSError, EOFError) as error:
-            raise WorldFailed(f"{self.place.shown} cannot run a command: {error}") from error
+            raise WorldFailed(f"{self.target.shown} cannot run a command: {error}") from error
         return channel
 
     def close(self) -> None:
@@ -153,16 +153,16 @@ class HostConnection:
     def _connect(self, reach: SshAccess) -> None:
         import paramiko  # noqa: PLC0415 - an extra
 
-        place = self.place
-        known = _known_keys(place, reach)
-        keys: Any = [reach.key] if reach.key else _readable(place.keys)
-        self._client.set_missing_host_key_policy(_policy(known, any_key=place.any_key))
+        target = self.target
+        known = _known_keys(target, reach)
+        keys: Any = [reach.key] if reach.key else _readable(target.keys)
+        self._client.set_missing_host_key_policy(_policy(known, any_key=target.any_key))
         try:
-            sock = _socket(place)
+            sock = _socket(target)
             self._client.connect(
-                place.host,
-                place.port,
-                place.user,
+                target.host,
+                target.port,
+                target.user,
                 sock=sock,
                 key_filename=keys or None,
                 allow_agent=not reach.key,
@@ -173,31 +173,32 @@ class HostConnection:
                 auth_timeout=2 * _CONNECT_S,
             )
         except _RefusedKeyError as refused:
-            raise WorldMissing(*_refusal(place, refused, reach)) from None
+            raise WorldMissing(*_refusal(target, refused, reach)) from None
         except paramiko.PasswordRequiredException:
-            raise WorldMissing(f"the key for {place.shown} has a passphrase", "ssh-add") from None
+            raise WorldMissing(f"the key for {target.shown} has a passphrase", "ssh-add") from None
         except paramiko.AuthenticationException as error:
             raise WorldMissing(
-                f"{place.shown} accepts none of your keys: {_one_line(error)}",
-                f"ssh-copy-id -p {place.port} {place.user}@{place.host}, or another --ssh-key",
+                f"{target.shown} accepts none of your keys: {_one_line(error)}",
+                f"ssh-copy-id -p {target.port} {target.user}@{target.host}, or another --ssh-key",
             ) from None
         except FileNotFoundError as error:
             raise WorldMissing(f"the key file {error.filename} does not exist") from None
         except (paramiko.SSHException, OSError, EOFError, ValueError) as error:
-            proxy = f"; clients must reach it directly, not through {place.proxy}"
+            proxy = f"; clients must reach it directly, not through {target.proxy}"
+            advice = proxy if target.proxy else ""
             raise WorldMissing(
-                f"{place.shown} cannot be reached: {_one_line(error)}{proxy if place.proxy else ''}"
+                f"{target.shown} cannot be reached: {_one_line(error)}{advice}"
             ) from None
 
 
-def _known_keys(place: HostAddress, reach: SshAccess) -> KnownKeys:
-    """Return what is known of the keys of `place`. Raises WorldMissing."""
-    files = [reach.known_hosts] if reach.known_hosts else _readable(place.known_hosts)
+def _known_keys(target: HostAddress, reach: SshAccess) -> KnownKeys:
+    """Return what is known of the keys of `target`. Raises WorldMissing."""
+    files = [reach.known_hosts] if reach.known_hosts else _readable(target.known_hosts)
     try:
         text = "\n".join(Path(file).read_text(errors="replace") for file in files)
     except OSError as error:
         raise WorldMissing(f"the known hosts cannot be read: {_one_line(error)}") from None
-    return known_keys(text, place.host, place.port, place.key_alias)
+    return known_keys(text, target.host, target.port, target.key_alias)
 
 
 def _readable(files: Iterable[str]) -> list[str]:
@@ -242,7 +243,7 @@ def _transport_factory(known: KnownKeys) -> Any:
     return Asking
 
 
-def _socket(place: HostAddress) -> socket.socket:
+def _socket(target: HostAddress) -> socket.socket:
     """Return a connected IPv4 socket, because nodes have IPv4 addresses.
 
     Raises OSError after some seconds.
@@ -255,12 +256,12 @@ def _socket(place: HostAddress) -> socket.socket:
         retry=tenacity.retry_if_exception_type((ConnectionRefusedError, TimeoutError)),
         reraise=True,
     )
-    return attempts(_connected, place)
+    return attempts(_connected, target)
 
 
-def _connected(place: HostAddress) -> socket.socket:
+def _connected(target: HostAddress) -> socket.socket:
     [(family, kind, protocol, _, address), *_] = socket.getaddrinfo(
-        place.host, place.port, socket.AF_INET, socket.SOCK_STREAM
+        target.host, target.port, socket.AF_INET, socket.SOCK_STREAM
     )
     sock = socket.socket(family, kind, protocol)
     try:
@@ -273,24 +274,24 @@ def _connected(place: HostAddress) -> socket.socket:
     return sock
 
 
-def _refusal(place: HostAddress, refused: _RefusedKeyError, reach: SshAccess) -> tuple[str, str]:
+def _refusal(target: HostAddress, refused: _RefusedKeyError, reach: SshAccess) -> tuple[str, str]:
     """Return the message for a host key that is not accepted, and the command that helps."""
     key = f"{refused.kind} {refused.fingerprint}"
     if refused.verdict == "revoked":
-        return f"the host key of {place.shown} is revoked: {key}", "give the host a new key"
+        return f"the host key of {target.shown} is revoked: {key}", "give the host a new key"
     if refused.verdict == "changed":
         option = f" -f {shlex.quote(reach.known_hosts)}" if reach.known_hosts else ""
-        name = place.host if place.port == 22 else f"[{place.host}]:{place.port}"
-        remove = f"ssh-keygen -R {shlex.quote(place.key_alias or name)}{option}"
+        name = target.host if target.port == 22 else f"[{target.host}]:{target.port}"
+        remove = f"ssh-keygen -R {shlex.quote(target.key_alias or name)}{option}"
         reason = "it was set up again, or the connection is being intercepted"
         return (
-            f"{place.shown} has a new host key ({key}), not the known one: {reason}",
+            f"{target.shown} has a new host key ({key}), not the known one: {reason}",
             f"if it was set up again: {remove}, and add the new key",
         )
     file = shlex.quote(reach.known_hosts) if reach.known_hosts else "~/.ssh/known_hosts"
     return (
-        f"the host key of {place.shown} is not known: {key}",
-        f"ssh-keyscan -p {place.port} {place.host} >>{file} once you have compared it",
+        f"the host key of {target.shown} is not known: {key}",
+        f"ssh-keyscan -p {target.port} {target.host} >>{file} once you have compared it",
     )
 
 

@@ -81,16 +81,16 @@ def known_keys(text: str, host: str, port: int = 22, alias: str = "") -> KnownKe
 def _lines(text: str) -> Iterator[_Line]:
     """Yield the lines with a key; others are skipped, as by OpenSSH."""
     for line in text.splitlines():
-        words = line.split()
-        marker = words.pop(0) if words and words[0].startswith("@") else ""
-        if len(words) < 3 or words[0].startswith("#"):
+        fields = line.split()
+        marker = fields.pop(0) if fields and fields[0].startswith("@") else ""
+        if len(fields) < 3 or fields[0].startswith("#"):
             continue
         try:
-            key = b64decode(words[2], validate=True)
-            if words[0].startswith("|1|"):
-                b64decode(words[0].split("|")[2])
-            if _kind(key) == words[1]:
-                yield marker, words[0], key
+            key = b64decode(fields[2], validate=True)
+            if fields[0].startswith("|1|"):
+                b64decode(fields[0].split("|")[2])
+            if _kind(key) == fields[1]:
+                yield marker, fields[0], key
         except (ValueError, struct.error):
             continue
 

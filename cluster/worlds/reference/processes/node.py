@@ -65,17 +65,17 @@ class NodeRecord:
         return log_tail(self.log, self.log_start)
 
 
-def exit_cause(node: NodeRecord, exit_code: int, strike: str) -> tuple[str, str]:
+def exit_cause(node: NodeRecord, exit_code: int, fired_action: str) -> tuple[str, str]:
     """Return why a process ended (as in `cluster.trace.Stopped`), and its last log line if that
     helps.
 
-    `strike` is the action of the crash point that struck, or ``""``.
+    `fired_action` is the action of the crash point that struck, or ``""``.
     """
     last_line = node.last_output().rpartition("\n")[2]
     if exit_code == NodeHalted.exit_code:
         return "halt", last_line
     if exit_code == -signal.SIGKILL:
-        return node.intent or strike or "kill", ""
+        return node.intent or fired_action or "kill", ""
     if exit_code == 0 or (node.intent, exit_code) == ("stop", -signal.SIGTERM):
         return "stop", ""
     return "error", last_line

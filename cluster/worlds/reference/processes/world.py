@@ -278,7 +278,7 @@ class ProcessWorld(WallTimeline):
         if exit_code == UNKNOWN_EXIT:
             self.fail(unknown_exit(real.name))
             return
-        cause, message = exit_cause(real, exit_code, self._strike_action(real))
+        cause, message = exit_cause(real, exit_code, self._fired_action(real))
         self._trace.append(
             Stopped(
                 at_ns=(ended_ns - self.start_ns) // self.slowdown,
@@ -290,7 +290,7 @@ class ProcessWorld(WallTimeline):
             )
         )
 
-    def _strike_action(self, real: NodeRecord) -> str:
+    def _fired_action(self, real: NodeRecord) -> str:
         """Return the action of the crash point that struck this incarnation, or ``""``."""
         for event in reversed(self.trace()):
             if (

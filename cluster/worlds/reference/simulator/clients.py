@@ -28,11 +28,11 @@ class Clients:
     scheduler: Scheduler
 
     def __init__(
-        self, kernel: Kernel, network: Network, places: Mapping[str, NodeSlot], recorder: Recorder
+        self, kernel: Kernel, network: Network, slots: Mapping[str, NodeSlot], recorder: Recorder
     ) -> None:
         self.kernel = kernel
         self._network = network
-        self._places = places
+        self._slots = slots
         self._recorder = recorder
         self.requests = 0
         """How many requests were sent so far."""
@@ -42,42 +42,42 @@ class Clients:
     def ask(self, node: str, request: Request, future: Future[Reply]) -> None:
         """Send `request` to `node`; `future` gets the reply, if one comes."""
         self.requests += 1
-        place = self._places[node]
+        slot = self._slots[node]
         for time_ns in self._network.arrivals(CLIENT, node, self.kernel.now_ns):
-            self.kernel.at(time_ns, self._deliver, place, self.requests, request, future)
+            self.kernel.at(time_ns, self._deliver, slot, self.requests, request, future)
 
-    def answer(self, place: NodeSlot, number: int, reply: Reply) -> None:
+    def answer(self, slot: NodeSlot, number: int, reply: Reply) -> None:
         """Send the reply of a node to the client that waits for request `number`."""
-        future = place.waiting.pop(number, None)
+        future = slot.waiting.pop(number, None)
         if future is not None:
-            self._send(place, future, reply)
+            self._send(slot, future, reply)
 
-    def lost(self, place: NodeSlot) -> None:
+    def lost(self, slot: NodeSlot) -> None:
         """End all requests that a stopped node had received as ``unknown``."""
-        pending, place.waiting = place.waiting, {}
-        reply = unknown("Unavailable", f"{place.name} died before it answered")
+        pending, slot.waiting = slot.waiting, {}
+        reply = unknown("Unavailable", f"{slot.name} died before it answered")
         for future in pending.values():
-            self._send(place, future, reply)
+            self._send(slot, future, reply)
 
     def _deliver(
-        self, place: NodeSlot, number: int, request: Request, future: Future[Reply]
+        self, slot: NodeSlot, number: int, request: Request, future: Future[Reply]
     ) -> None:
-        node = place.node
-        if self._network.cuts and (CLIENT, place.name) in self._network.cuts:
+        node = slot.node
+        if self._network.cuts and (CLIENT, slot.name) in self._network.cuts:
             self._network.dropped += 1
             return
         if node is None:
-            self._send(place, future, refused("Unavailable", f"{place.name} is down"))
+            self._send(slot, future, refused("Unavailable", f"{slot.name} is down"))
             return
-        if self.scheduler.held(place, self._deliver, place, number, request, future):
+        if self.scheduler.held(slot, self._deliver, slot, number, request, future):
             return
-        place.waiting[number] = future
-        self._recorder.delivered(place, number)
-        self.scheduler.act(place, _do_request, node, number, request)
+        slot.waiting[number] = future
+        self._recorder.delivered(slot, number)
+        self.scheduler.act(slot, _do_request, node, number, request)
 
-    def _send(self, place: NodeSlot, future: Future[Reply], reply: Reply) -> None:
-        leaves_ns = self.kernel.now_ns + place.disk.elapsed_ns
-        for time_ns in self._network.arrivals(place.name, CLIENT, leaves_ns):
+    def _send(self, slot: NodeSlot, future: Future[Reply], reply: Reply) -> None:
+        leaves_ns = self.kernel.now_ns + slot.disk.elapsed_ns
+        for time_ns in self._network.arrivals(slot.name, CLIENT, leaves_ns):
             self.kernel.at(time_ns, future.resolve, reply)
 
 

@@ -15,8 +15,8 @@ from reprise.cluster.worlds.reference.simulator.node_slot import NodeSlot
 class SimTree:
     """The files on the disk that is currently in a node's slot."""
 
-    def __init__(self, place: NodeSlot) -> None:
-        self._place = place
+    def __init__(self, slot: NodeSlot) -> None:
+        self._slot = slot
         self._kept: dict[str, dict[str, bytes | None]] = {}
         """Path -> saved files at and below it: content by path, None for a directory."""
 
@@ -29,7 +29,7 @@ class SimTree:
         return {path: len(content) for path, content in found.items() if content is not None}
 
     def flip(self, path: str, offset: int, bit: int) -> None:
-        self._place.disk.flip_bit(path, offset, bit)
+        self._slot.disk.flip_bit(path, offset, bit)
 
     def truncate(self, path: str, size: int) -> None:
         with self._without_faults() as disk, closing(disk.open(path)) as file:
@@ -60,7 +60,7 @@ class SimTree:
     @contextmanager
     def _without_faults(self) -> Iterator[SimDisk]:
         """Return the disk with faults and clock suspended."""
-        disk = self._place.disk
+        disk = self._slot.disk
         rules, disk.rules[:] = disk.rules.copy(), []
         elapsed_ns = disk.elapsed_ns
         try:

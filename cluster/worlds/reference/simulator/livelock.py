@@ -83,13 +83,13 @@ class LivelockGuard:
         self._left = min(left, self._allowed(0, self._waiting(), 0))
         lasting = max(LASTING_FROM - 1, self._allowed(now[0], now[2], LASTING_PER_NODE_S))
         if left < 0 or now[1] > lasting:
-            raise Livelock(now[0], self._words())
+            raise Livelock(now[0], self._message())
 
     def _allowed(self, time_ns: int, requests: int, per_second: int) -> int:
         per_second += EVENTS_PER_HEARTBEAT * self._heartbeats_hz
         return self._nodes * (per_second * time_ns // _SECOND_NS + EVENTS_PER_REQUEST * requests)
 
-    def _words(self) -> str:
+    def _message(self) -> str:
         messages = Counter(self._messages())
         most = ", ".join(f"{count:,} {text}" for text, count in messages.most_common(_SHOWN_MAX))
         return (

@@ -71,9 +71,9 @@ class ObservedWorld(SimWorld):
         costs = {"fsync_ns": self._options.fsync_ns, "write_ns": self._options.write_ns}
         return _ObservedDisk(self, node, **costs)
 
-    def make_outbox(self, place: NodeSlot) -> Outbox:
-        return _ObservedOutbox(super().make_outbox(place), self.watcher)
+    def make_outbox(self, slot: NodeSlot) -> Outbox:
+        return _ObservedOutbox(super().make_outbox(slot), self.watcher)
 
-    def open_node(self, local_ns: int, place: NodeSlot, config: NodeConfig) -> None:
-        self.configs[place.name] = config
-        super().open_node(local_ns, place, config)
+    def open_node(self, local_ns: int, slot: NodeSlot, config: NodeConfig) -> None:
+        self.configs[slot.name] = config
+        super().open_node(local_ns, slot, config)

@@ -24,12 +24,12 @@ class Recorder:
     def __init__(
         self,
         kernel: Kernel,
-        places: Mapping[str, NodeSlot],
+        slots: Mapping[str, NodeSlot],
         observers: Sequence[Callable[[Event], None]],
     ) -> None:
         self.trace: list[Event] = []
         self._kernel = kernel
-        self._places = places
+        self._slots = slots
         self._observers = observers
         self._highest_applied: dict[tuple[str, int], int] = {}
         self._mix = 0
@@ -37,9 +37,9 @@ class Recorder:
     def record(self, event: Event) -> None:
         """Set the event's time, store it, and pass it to the observers."""
         now_ns = self._kernel.now_ns
-        place = self._places.get(event.node)
-        if place is not None:
-            now_ns += place.disk.elapsed_ns
+        slot = self._slots.get(event.node)
+        if slot is not None:
+            now_ns += slot.disk.elapsed_ns
         _stamp(event, "at_ns", now_ns)
         if type(event) is Applied:
             key = (event.node, event.group)
@@ -54,16 +54,16 @@ class Recorder:
 
     def fault(self, action: str, target: str, amount: int = 0) -> Fault:
         """Record that the world did `action` to a node or to links; see `Fault`."""
-        node = target if target in self._places else ""
+        node = target if target in self._slots else ""
         fault = Fault(node=node, incarnation=0, action=action, target=target, amount=amount)
         self.record(fault)
         return fault
 
-    def delivered(self, place: NodeSlot, what: int) -> None:
+    def delivered(self, slot: NodeSlot, what: int) -> None:
         """Add the arrival of a message (`what`: its term) or request (its number) to the
         fingerprint only.
         """
-        self._mix = hash((self._mix, self._kernel.now_ns, place.number, what))
+        self._mix = hash((self._mix, self._kernel.now_ns, slot.number, what))
 
     def fingerprint(self) -> str:
         """Return a hash of all events and deliveries; equal runs have equal fingerprints."""

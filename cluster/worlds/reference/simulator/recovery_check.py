@@ -59,7 +59,7 @@ def check_recovery(
             disk=disk,
             parts=parts,
             outbox=_NoOutbox(),
-            strike=_fail_on_strike,
+            strike=_fail_if_fired,
             sink=None,
             orders=(),
             below=lambda _: 0,
@@ -80,9 +80,9 @@ def check_recovery(
 
 
 def _halted(halt: NodeHalted) -> RecoveryResult:
-    place = (halt.group, halt.index)
-    return RecoveryResult(refusal=f"it halted: {halt}", halted_at=place, halt=halt)
+    position = (halt.group, halt.index)
+    return RecoveryResult(refusal=f"it halted: {halt}", halted_at=position, halt=halt)
 
 
-def _fail_on_strike(order: CrashOrder) -> None:
+def _fail_if_fired(order: CrashOrder) -> None:
     raise AssertionError(f"{order.point} struck, but nothing was armed")

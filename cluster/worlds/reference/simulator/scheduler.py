@@ -42,51 +42,51 @@ class Scheduler:
         self._recorder = recorder
         self._lost = lost
 
-    def deliver(self, place: NodeSlot, group: int, message: Message) -> None:
+    def deliver(self, slot: NodeSlot, group: int, message: Message) -> None:
         """Deliver a message that arrives now."""
         cuts = self._network.cuts
-        if place.node is None:
+        if slot.node is None:
             return
-        if cuts and (message.sender, place.name) in cuts:
+        if cuts and (message.sender, slot.name) in cuts:
             self._network.dropped += 1
             return
-        if (place.paused or place.busy_until_ns > self._kernel.now_ns) and self.held(
-            place, self.deliver, place, group, message
+        if (slot.paused or slot.busy_until_ns > self._kernel.now_ns) and self.held(
+            slot, self.deliver, slot, group, message
         ):
             return
-        self._recorder.delivered(place, message.term)
-        replica = place.node.replicas.get(group)
+        self._recorder.delivered(slot, message.term)
+        replica = slot.node.replicas.get(group)
         if replica is not None:
             # Other groups have no work because of this message.
-            self.act(place, replica.take, message)
+            self.act(slot, replica.take, message)
 
-    def held(self, place: NodeSlot, action: Callable[..., None], *arguments: Any) -> bool:
+    def held(self, slot: NodeSlot, action: Callable[..., None], *arguments: Any) -> bool:
         """Postpone an event if the node is paused or busy; return whether it was postponed."""
-        if place.paused:
-            place.held.append((action, arguments))
+        if slot.paused:
+            slot.held.append((action, arguments))
             return True
-        if place.busy_until_ns > self._kernel.now_ns:
-            self._kernel.at(place.busy_until_ns, action, *arguments)
+        if slot.busy_until_ns > self._kernel.now_ns:
+            self._kernel.at(slot.busy_until_ns, action, *arguments)
             return True
         return False
 
-    def act(self, place: NodeSlot, action: Callable[..., None], *arguments: Any) -> None:
+    def act(self, slot: NodeSlot, action: Callable[..., None], *arguments: Any) -> None:
         """Run `action` on the node now, add its disk time, and record its end if it ended."""
         now_ns = self._kernel.now_ns
-        local_ns = place.clock.local_ns(now_ns)
-        disk = place.disk
+        local_ns = slot.clock.local_ns(now_ns)
+        disk = slot.disk
         disk.elapsed_ns = 0
         try:
             action(local_ns, *arguments)
         except Crash as crash:
-            self.end(place, cause=crash.kind, exit_code=-9)
+            self.end(slot, cause=crash.kind, exit_code=-9)
         except NodeHalted as halt:
             disk.kill()
-            self.end(place, cause="halt", exit_code=halt.exit_code, message=halt.line)
+            self.end(slot, cause="halt", exit_code=halt.exit_code, message=halt.line)
         except REFUSALS as refusal:
             disk.kill()
             message = f"{type(refusal).__name__}: {refusal}"
-            self.end(place, cause="error", exit_code=1, message=message)
+            self.end(slot, cause="error", exit_code=1, message=message)
         except (BdbQuit, SystemExit):  # from Python 3.14 on, the debugger raises the latter
             raise DebuggerQuit("you have quit the debugger") from None
         except Exception as defect:
@@ -95,73 +95,73 @@ class Scheduler:
                 raise
             disk.kill()
             message = f"{type(defect).__name__}: {defect}".rstrip(": ") + f", in {function}"
-            self.end(place, cause="error", exit_code=EXIT_MISTAKE, message=message)
-        place.busy_until_ns = now_ns + disk.elapsed_ns
+            self.end(slot, cause="error", exit_code=EXIT_MISTAKE, message=message)
+        slot.busy_until_ns = now_ns + disk.elapsed_ns
         disk.elapsed_ns = 0
-        if place.node is not None:
-            deadline_ns = place.node.deadline_ns(local_ns)
-            if deadline_ns < place.wake_local_ns:
-                self._schedule_wake(place, deadline_ns)
+        if slot.node is not None:
+            deadline_ns = slot.node.deadline_ns(local_ns)
+            if deadline_ns < slot.wake_local_ns:
+                self._schedule_wake(slot, deadline_ns)
 
-    def end(self, place: NodeSlot, *, cause: str, exit_code: int, message: str = "") -> None:
+    def end(self, slot: NodeSlot, *, cause: str, exit_code: int, message: str = "") -> None:
         """End the node's process: drop its state, record the event, wake callers of `wait_exit`."""
-        node, place.node = place.node, None
+        node, slot.node = slot.node, None
         if node is not None:
             node.abandon()
-        place.forget_wakes()
-        place.paused = False
-        place.held.clear()
-        self._lost(place)
+        slot.forget_wakes()
+        slot.paused = False
+        slot.held.clear()
+        self._lost(slot)
         self._recorder.record(
             Stopped(
-                node=place.name,
-                incarnation=place.incarnation,
+                node=slot.name,
+                incarnation=slot.incarnation,
                 cause=cause,
                 exit_code=exit_code,
                 message=message,
             )
         )
-        place.exit_code = exit_code
-        exits, place.exits = place.exits, []
+        slot.exit_code = exit_code
+        exits, slot.exits = slot.exits, []
         for future in exits:
             future.resolve(exit_code)
 
-    def resume(self, place: NodeSlot) -> None:
+    def resume(self, slot: NodeSlot) -> None:
         """Let a paused node continue, and deliver in order what arrived meanwhile."""
-        place.paused = False
-        held, place.held = place.held, []
+        slot.paused = False
+        held, slot.held = slot.held, []
         for action, arguments in held:
             self._kernel.at(self._kernel.now_ns, action, *arguments)
 
-    def clock_changed(self, place: NodeSlot) -> None:
+    def clock_changed(self, slot: NodeSlot) -> None:
         """Schedule the node's wake again after a change of its clock."""
-        if place.node is not None:
-            place.forget_wakes()
-            local_ns = place.clock.local_ns(self._kernel.now_ns)
-            self._schedule_wake(place, place.node.deadline_ns(local_ns))
+        if slot.node is not None:
+            slot.forget_wakes()
+            local_ns = slot.clock.local_ns(self._kernel.now_ns)
+            self._schedule_wake(slot, slot.node.deadline_ns(local_ns))
 
-    def _schedule_wake(self, place: NodeSlot, deadline_ns: int) -> None:
+    def _schedule_wake(self, slot: NodeSlot, deadline_ns: int) -> None:
         """Wake the node at its own time `deadline_ns`, which is earlier than any scheduled wake."""
         now_ns = self._kernel.now_ns
-        wake_at_ns = max(place.clock.world_ns(deadline_ns), place.busy_until_ns, now_ns)
-        place.wake_local_ns = deadline_ns
-        if place.wake_at_ns < 0 or wake_at_ns < place.wake_at_ns:
-            place.wake_at_ns = wake_at_ns
-            self._kernel.at(wake_at_ns, self._wake, place, place.incarnation, wake_at_ns)
+        wake_at_ns = max(slot.clock.world_ns(deadline_ns), slot.busy_until_ns, now_ns)
+        slot.wake_local_ns = deadline_ns
+        if slot.wake_at_ns < 0 or wake_at_ns < slot.wake_at_ns:
+            slot.wake_at_ns = wake_at_ns
+            self._kernel.at(wake_at_ns, self._wake, slot, slot.incarnation, wake_at_ns)
 
-    def _wake(self, place: NodeSlot, incarnation: int, wake_at_ns: int) -> None:
-        node = place.node
-        if node is None or incarnation != place.incarnation or wake_at_ns != place.wake_at_ns:
+    def _wake(self, slot: NodeSlot, incarnation: int, wake_at_ns: int) -> None:
+        node = slot.node
+        if node is None or incarnation != slot.incarnation or wake_at_ns != slot.wake_at_ns:
             return
-        if self.held(place, self._wake, place, incarnation, wake_at_ns):
+        if self.held(slot, self._wake, slot, incarnation, wake_at_ns):
             return
-        place.forget_wakes()
-        local_ns = place.clock.local_ns(self._kernel.now_ns)
+        slot.forget_wakes()
+        local_ns = slot.clock.local_ns(self._kernel.now_ns)
         deadline_ns = node.deadline_ns(local_ns)
         if deadline_ns > local_ns:
-            self._schedule_wake(place, deadline_ns)
+            self._schedule_wake(slot, deadline_ns)
             return
-        self.act(place, _do_wake, node)
+        self.act(slot, _do_wake, node)
 
 
 def _do_wake(local_ns: int, node: Node) -> None:

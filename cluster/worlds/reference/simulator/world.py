@@ -177,10 +177,10 @@ class SimWorld:
     def make_disk(self, node: str) -> SimDisk:
         return SimDisk(fsync_ns=self._options.fsync_ns, write_ns=self._options.write_ns)
 
-    def make_outbox(self, place: NodeSlot) -> Outbox:
+    def make_outbox(self, slot: NodeSlot) -> Outbox:
         """Return the outbox for the next incarnation of a node."""
         return _Outbox(
-            place,
+            slot,
             slots=self._slots,
             kernel=self.kernel,
             network=self.network,
@@ -188,19 +188,19 @@ class SimWorld:
             clients=self._clients,
         )
 
-    def open_node(self, local_ns: int, place: NodeSlot, config: NodeConfig) -> None:
+    def open_node(self, local_ns: int, slot: NodeSlot, config: NodeConfig) -> None:
         """Open a node for its next incarnation."""
-        place.node = Node.open(
+        slot.node = Node.open(
             config,
-            disk=place.disk,
+            disk=slot.disk,
             parts=self._parts,
-            outbox=self.make_outbox(place),
-            strike=lambda order: self._strike(place, order),
+            outbox=self.make_outbox(slot),
+            strike=lambda order: self._fire(slot, order),
             sink=self._recorder.record,
-            orders=place.take_orders(),
-            below=self.tape.stream(f"election/{place.name}").below,
+            orders=slot.take_orders(),
+            below=self.tape.stream(f"election/{slot.name}").below,
             now_ns=local_ns,
-            wall_ns=lambda: place.wall.read_ns(self.kernel.now_ns + place.disk.elapsed_ns),
+            wall_ns=lambda: slot.wall.read_ns(self.kernel.now_ns + slot.disk.elapsed_ns),
             kek=(lambda: self._options.kek) if self._options.kek else None,
         )
 
@@ -430,7 +430,7 @@ class SimWorld:
         zeros = self.tape.stream(f"disk.zeros/{slot.name}").below if self._options.zeros else None
         slot.disk.power_loss(below, zeros)
 
-    def _strike(self, slot: NodeSlot, order: CrashOrder) -> None:
+    def _fire(self, slot: NodeSlot, order: CrashOrder) -> None:
         if order.action == "stall":
             slot.disk.elapsed_ns += order.stall_ns
             return
