@@ -1,7 +1,8 @@
-"""Reads the crashes in a program's output: the root of each chain of errors, and its place. Pure.
+"""Parses the backtraces in the output of a program under test. Pure.
 
+For each crash it finds the error at the root of the chain, and its `place`: the function in which
+it arose, which `cluster.frames` chooses. Both go into the signature by which findings are grouped.
 It knows the backtraces of Python, Go, Rust, Java, Node and the sanitizers, and C's ``assert``.
-`cluster.frames` says which frame is the place.
 """
 
 from __future__ import annotations
@@ -61,7 +62,7 @@ and exit handlers can still log after a crash, so only more lines show that the 
 
 
 class Crash(NamedTuple):
-    """The `error` at the root, verbatim, and the function in which it arose, if that is known."""
+    """The `error` at the root, verbatim, and as `place` the function that raised it, if known."""
 
     error: str
     place: str

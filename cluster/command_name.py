@@ -1,4 +1,5 @@
-"""What users type to run the command line: for commands in output, errors and stored runs.
+"""The command by which users call Reprise, such as ``./reprise``, for the commands that it suggests
+in output, errors and stored runs.
 
 Stored commands begin with `REPRISE`, however the program was called, so that equal runs have equal
 results; see `stored_command` for the exception. What is printed begins with `CALLED`, and works in

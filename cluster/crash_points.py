@@ -1,4 +1,5 @@
-"""The crash points of the reference cluster, each with a phrase that says where it is.
+"""The catalogue of crash points in the reference cluster, Reprise's own Raft store. A crash point
+is a named position in a node's code at which a test can kill it; each has a phrase for reports.
 
 A name begins with the path that passes it: every entry, a registration, data keys (`KEY_POINTS`),
 versions (`VERSION_POINTS`), a local snapshot, the installation of a received one, or a change of

@@ -1,4 +1,4 @@
-"""Durations as users write them on the command line, in plans and in compose files."""
+"""Parses durations as users write them on the command line, in plans and in compose files."""
 
 import math
 

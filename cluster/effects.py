@@ -1,4 +1,8 @@
-"""`Effects`: what the faults of a run could do to one node of a system, as its world has seen."""
+"""`Effects` holds the evidence that the faults of a run have reached one node of a system under
+test: when it was down, which peers it tried to reach, and what its disk saw. Data only.
+
+Checkers read it, because a run whose faults had no effect must not pass.
+"""
 
 import msgspec
 

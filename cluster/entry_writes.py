@@ -1,4 +1,5 @@
-"""Counts what reaches the disk of a node while it applies each log entry. Pure.
+"""Counts the writes and syncs that reach the disk of a reference node while it applies each Raft
+log entry. Pure.
 
 A node only marks where an entry begins and ends; the disk counts. The simulated disk does so during
 the run, and a mounted disk has the same marks in its ledger.

@@ -1,6 +1,8 @@
-"""Tells whose code a frame of a backtrace is, and names its function. Pure.
+"""Classifies the frames of a backtrace as code of the user, of a package or of the language, and
+chooses the function that a crash is attributed to. Pure.
 
-A name has nothing that an edit elsewhere changes: no file, line, hash or number of a closure.
+That name is part of the signature by which crashes are grouped. So it has nothing that an edit
+elsewhere changes: no file, line, hash or number of a closure.
 """
 
 from __future__ import annotations

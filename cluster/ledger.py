@@ -1,4 +1,5 @@
-"""Records of a disk's ledger: every change, sync and mark, in order. Data only.
+"""The records of a disk's *ledger*: the ordered list of every change and sync that a node has made,
+and of the crash points that it has passed (*marks*). Data only.
 
 Two disks keep a ledger: `cluster.reference.storage.ledger.RecordingDisk`, around any disk within
 one process, and the mounted disk (`cluster.worlds.disks.mounted`), for any program. Checkers read

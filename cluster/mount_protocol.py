@@ -1,6 +1,8 @@
-"""What a program can say to the mounted disk (`cluster.worlds.disks.mounted`), and ask it.
+"""The side channel between a node of the reference cluster and the FUSE disk that simulates its
+power losses (`cluster.worlds.disks.mounted`).
 
-Extended attributes mark a crash point and cut the power; a hidden file lists un-synced data.
+By setting extended attributes, the node marks a crash point or cuts the power. A hidden file lists
+its un-synced data.
 """
 
 import msgspec

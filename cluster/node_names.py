@@ -1,4 +1,5 @@
-"""The names of nodes, which tell their service.
+"""The names of nodes, and the service to which each belongs. A *service* is a group of nodes that
+run the same program, such as the database beside an application.
 
 The nodes of the reference cluster and a system's own nodes are ``n1``, ``n2`` ... Those of a
 further service ``etcd`` are ``etcd-1``, ``etcd-2`` ... So histories, traces and messages name the
@@ -20,7 +21,7 @@ _named: dict[str, str] = {}
 
 
 def name_services(groups: Mapping[str, Iterable[str]]) -> None:
-    """Say which nodes each service has, in place of what was said before."""
+    """Register which nodes each service has. That replaces what was registered before."""
     global _named  # noqa: PLW0603 - replaced in one step, because threads read it
     _named = {node: service for service, nodes in groups.items() for node in nodes}
 

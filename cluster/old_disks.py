@@ -1,4 +1,6 @@
-"""The words for a node that starts on an older copy of its disk, or on an empty one."""
+"""Constants for two faults: a node restarts on an older copy of its disk, or on an empty one. A
+system declares whether such a node must refuse to start, or must catch up.
+"""
 
 from typing import Final
 

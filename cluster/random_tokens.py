@@ -1,4 +1,5 @@
-"""Recognises random tokens in a message, such as the id of a session. Pure.
+"""Removes random tokens, such as the id of a session, from an error message, so that the same bug
+has the same signature in each run. Pure.
 
 Words and the names that are made of them have few pairs of letters that English lacks, and seldom
 change their case. A short token may look like a word; it then stays, since two words that became

@@ -1,4 +1,4 @@
-"""What passes between the harness and a node in any world. Data only.
+"""The requests that the harness sends to a node, and their replies, in any world. Data only.
 
 Every call of a node, of the reference cluster or of a system, ends in a `Reply`. `Request` and
 `CrashOrder` are what `World` sends to a node that can be inspected and crashed at named points;

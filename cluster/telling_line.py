@@ -1,11 +1,12 @@
-"""The line in which a program tells why it has failed, and that line as part of a signature. Pure.
+"""Finds the *error line* in the output of a program that has failed: the line that says why. It
+also reduces that line to a part of the *signature* by which findings are grouped into bugs. Pure.
 
-The last line seldom tells it: a backtrace, a help text or a farewell follows the error. And one
+The last line seldom says why: a backtrace, a help text or a farewell follows the error. And one
 error seldom reads the same twice, because it has times, offsets and ids in it.
 
-Both functions know the forms of languages and log libraries, and guess from English words. Where
-they must guess, they keep too much: one bug with two causes costs a look, but two bugs with one
-cause hide each other.
+Both steps know the forms of languages and log libraries, and guess from English words. Where they
+must guess, they keep too much: one bug with two signatures costs a look, but two bugs with one
+signature hide each other.
 """
 
 from __future__ import annotations
@@ -172,7 +173,7 @@ def rough_line(line: str, crash: Crash | None) -> str:
 
 
 def is_error(line: str) -> bool:
-    """Return whether a telling line is more than the last thing that a program has said."""
+    """Return whether an error line names an error, and is not just the program's last output."""
     return _line(line).weight >= _Weight.ERROR
 
 

@@ -251,7 +251,7 @@ class Armed(_Fact, frozen=True, tag="armed"):
 
 
 class HitPoint(_Fact, frozen=True, tag="hit"):
-    """An armed crash point struck.
+    """An armed crash point fired.
 
     `action`: kill, power, stall. `index` and `opcode` are those of the entry being processed (or 0,
     -1).

@@ -1,9 +1,9 @@
-"""Where Reprise keeps what it can make again."""
+"""Locates the user's cache folder, in which Reprise keeps what it can download or build again."""
 
 import os
 from pathlib import Path
 
 
 def cache_folder() -> Path:
-    """Return this user's folder for that; it may not exist yet."""
+    """Return Reprise's folder in this user's cache; it may not exist yet."""
     return Path(os.environ.get("XDG_CACHE_HOME") or "~/.cache").expanduser() / "reprise"

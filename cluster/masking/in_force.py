@@ -1,6 +1,8 @@
-"""The masks of the run under way, for all code that reads what a program or a client has said.
+"""The process-wide registry of the current run's *masks*, which replace passwords and other secrets
+with stars. All code that reads the output of a program or a client passes it through `masked`.
 
-They belong to the process: output is read in many threads, by functions that know no run.
+The masks belong to the process, because output is read in many threads, by functions that know no
+run.
 """
 
 from __future__ import annotations

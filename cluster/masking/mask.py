@@ -1,4 +1,6 @@
-"""`Mask` finds secrets in text and bytes, however they are spelt, and puts stars there. Pure."""
+"""`Mask` finds known secrets in text and bytes, also in escaped or encoded forms, and replaces them
+with stars. So stored runs hold no passwords. Pure.
+"""
 
 from __future__ import annotations
 

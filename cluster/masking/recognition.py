@@ -1,4 +1,6 @@
-"""Tells passwords from harmless values, by their names and their forms. Pure."""
+"""Guesses which variables, arguments and files hold passwords, by their names and their forms.
+These values are then masked in stored runs. Pure.
+"""
 
 from __future__ import annotations
 

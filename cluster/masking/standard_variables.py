@@ -1,4 +1,6 @@
-"""The variables that shells, tools and CI runners set, and that hold no secret. Pure."""
+"""The environment variables that shells, tools and CI runners set, and that hold no secret. Their
+values need not be masked in stored runs. Pure.
+"""
 
 from __future__ import annotations
 

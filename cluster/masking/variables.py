@@ -1,4 +1,5 @@
-"""Decides which values of a shell, or of a file of variables, are masked.
+"""Decides which values of environment variables, from the shell or from a file such as ``.env``,
+count as secrets and are replaced with stars in a stored run.
 
 Most of these variables have nothing to do with the program. Stars for a value that its output has
 anyway would hide nothing, and would make the causes of a run depend on the shell.

@@ -1,4 +1,5 @@
-"""Finds the passwords that are written in files and options, and puts a stand-in there. Pure.
+"""Finds the passwords that are written in the user's files and options, and replaces them with a
+stand-in in the copies that a run stores. Pure.
 
 Stars would not do: a masked copy must still be valid YAML or source code. If the server and its
 client both get the stand-in, the copy of a program also still runs.
@@ -80,7 +81,7 @@ def passwords_written_in(texts: Mapping[str, str]) -> list[str]:
 
 
 def count_passwords(text: str, file: str) -> int:
-    """Return at how many places the `text` of a `file` may have a password."""
+    """Return how many possible passwords the `text` of a `file` has."""
     return len(_occurrences(text, file))
 
 

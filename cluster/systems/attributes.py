@@ -1,4 +1,6 @@
-"""The values that the attributes of a system may have, in Python and in TOML."""
+"""Validates the user's description of a system under test: the values that its attributes may have,
+in Python and in TOML.
+"""
 
 from __future__ import annotations
 

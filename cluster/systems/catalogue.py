@@ -1,5 +1,5 @@
-"""The list of systems: those that ship, registered like those of installed packages by entry
-points.
+"""The registry of systems that can be tested by name: those that ship with Reprise, and those that
+installed packages register by entry points.
 """
 
 from importlib.metadata import EntryPoint, entry_points

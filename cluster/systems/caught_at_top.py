@@ -1,4 +1,5 @@
-"""Marks the tracebacks that a Python script has caught at its top level, and survived. Pure.
+"""Marks the tracebacks in a node's log that its Python script has caught at its top level, and
+survived, so that they are not reported as crashes. Pure.
 
 In a log, such a traceback looks like a crash. It was none if the source has a handler for it, and
 the script has gone on to report an outage. Neither is enough alone: threads also report an outage

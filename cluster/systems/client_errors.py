@@ -1,7 +1,8 @@
-"""Whether an exception of a client says why its operation has no result. Pure.
+"""Decides whether an exception of a client is an expected effect of faults: a lost connection, a
+timeout or a server that is away. Pure.
 
-Any other exception may come from a reply that the client could not decode.
-`harness.checkers.run.client_doubts` asks whether a fault explains it.
+Any other exception may come from a reply that the client could not decode, which would be a bug of
+the system. `harness.checkers.run.client_doubts` asks whether a fault explains it.
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""Which methods a client has. A subclass takes an inherited one away by setting it to None."""
+"""Lists the methods of a user's client, which decide the workloads that it can run. A subclass
+takes an inherited method away by setting it to None.
+"""
 
 from inspect import getattr_static
 

@@ -1,4 +1,5 @@
-"""A database that ships, as a service of an application: ``services = {"db": "postgresql"}``.
+"""Runs one of the built-in databases beside the user's application, as a service that the
+application needs: ``services = {"db": "postgresql"}``. The database itself is not under test.
 
 Options and a size may follow its name: ``"etcd nodes=1 snapshot_count=100"``.
 """

@@ -1,4 +1,7 @@
-"""`HttpClient`: JSON over HTTP, with the outcomes that a history needs."""
+"""`HttpClient` helps users to write the client of a system that speaks JSON over HTTP.
+
+It never retries, and it separates definite failures from unknown outcomes, as a history needs.
+"""
 
 from __future__ import annotations
 
@@ -54,7 +57,7 @@ class HttpClient:
         """The system's timeouts end an operation; `timeout_s` frees the thread that still waits."""
         import httpx  # noqa: PLC0415 - slow to import
 
-        self._incarnation_of_node = getattr(node, "_life", None)
+        self._incarnation_of_node = getattr(node, "_incarnation_token", None)
         self._not_sent = (httpx.ConnectError, httpx.ConnectTimeout)
         self._http = httpx.Client(
             base_url=httpx.URL(scheme="http", host=node.address, port=port or node.port),

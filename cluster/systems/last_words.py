@@ -1,4 +1,6 @@
-"""Whether an outage can be why a program has ended, as far as the end of its log tells. Pure."""
+"""Decides from the end of a program's log whether it has exited because of an outage, such as a
+lost connection to its database, or because of a bug of its own. Pure.
+"""
 
 from __future__ import annotations
 

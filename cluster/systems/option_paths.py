@@ -1,4 +1,6 @@
-"""Paths in the options of a system, whose text may be one path, a list, or a command line."""
+"""Resolves the relative paths in the options of a system against the folder of the user's file, and
+makes them relative again. The text of an option may be one path, a list, or a command line.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""The placeholders in the commands of a system in TOML, such as ``{port}``.
+"""Fills in the placeholders, such as ``{port}``, in the commands of a system that is described in
+TOML.
 
 ``{nodes}`` and ``{peers}`` list ``address:port`` of all nodes and of the others. After a colon they
 take another port, or the text for each node and, after ``|``, what separates them::

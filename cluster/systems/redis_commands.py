@@ -1,4 +1,6 @@
-"""A client for a server that has only some commands of Redis; see docs/shipped-systems.md."""
+"""Builds a client for a server that speaks the protocol of Redis, but has only some of its
+commands. The client gets only the methods that these commands allow; see docs/shipped-systems.md.
+"""
 
 from __future__ import annotations
 

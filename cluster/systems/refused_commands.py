@@ -1,4 +1,7 @@
-"""An error of clients that the command line must know without loading any client."""
+"""The error that a client raises when a server lacks a command which the user has declared.
+
+It has a module of its own, so that the command line can catch it without loading any client.
+"""
 
 
 class CommandRefused(Exception):

@@ -1,4 +1,6 @@
-"""The words with which the server of each protocol refuses a login."""
+"""A pattern for the error messages with which each kind of database refuses a login. So a run can
+report a wrong password as a mistake of the setup.
+"""
 
 import re
 from typing import Final

@@ -1,4 +1,5 @@
-"""Replies that report success, arrived whole, and hold what nobody wrote. Each makes a run invalid.
+"""Detects *bad replies*: those that report success and arrived whole, but hold data that no client
+wrote. Each is a bug of the system under test, and makes the run invalid.
 
 A client decodes such a reply inside `decoding`. Where a protocol or a library decodes any value,
 `check_result` compares its type with what the workloads write.

@@ -1,4 +1,6 @@
-"""Collects the secrets that a program may get from the shell and from files of variables."""
+"""Collects the passwords and tokens that a program under test may get from the shell, from files
+such as ``.env`` and from its description. A run masks them in all that it stores.
+"""
 
 from __future__ import annotations
 

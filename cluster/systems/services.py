@@ -1,4 +1,8 @@
-"""The services of a system: its own nodes, and those of `System.services`."""
+"""Queries about the services of a system under test: their nodes, clients and leaders.
+
+A *service* is a group of nodes that run one program. A system has its *own* nodes, and may have
+further services in `System.services`, such as the database of an application.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""`Shipped` is the base of the databases that ship: it says where a run checks more than the vendor
-promises.
+"""`Shipped` is the base class of the databases for which Reprise has a built-in description, such
+as etcd and PostgreSQL. It says where a run checks more than the vendor promises.
 """
 
 from __future__ import annotations

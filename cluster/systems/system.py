@@ -38,7 +38,7 @@ class Node:
     never loses anything: configuration files belong there (`write`).
     """
 
-    _life: Callable[[], object] | None = None
+    _incarnation_token: Callable[[], object] | None = None
     """For `HttpClient`: a value that changes with each crash; None while the node is down."""
 
     def __init__(

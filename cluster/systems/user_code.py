@@ -1,4 +1,6 @@
-"""Tell the code of a user's files from that of Reprise and of libraries."""
+"""Decides whether a stack frame runs code from the user's files, or code of Reprise or of a
+library. So an error can be attributed to the user's client or hook.
+"""
 
 from importlib.machinery import SourceFileLoader
 from types import FrameType

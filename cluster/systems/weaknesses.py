@@ -1,7 +1,8 @@
-"""The documented weaknesses of the databases that ship; see examples/systems/README.md.
+"""The documented weaknesses of the built-in databases: known ways in which they fail, each with the
+explanation that a matching finding gets. See examples/systems/README.md.
 
-Only a program's own line identifies a weakness. Wrong data may always have another reason, and the
-words say so.
+Only a line in the program's own log identifies a weakness. Wrong data may always have another
+reason, and the explanations say so.
 """
 
 from typing import Final

@@ -1,7 +1,8 @@
-"""The messages and disk calls of simulated nodes: the file ``activity.msgpack`` of a run. Pure.
+"""The format of ``activity.msgpack``: the network messages and disk calls of simulated nodes, which
+the report shows around a finding. Pure.
 
-Nobody knows the time of a finding while the run goes on, so all are recorded. They are compressed
-in blocks, of which a page unpacks the few that it shows.
+The time of a finding is not known while the run goes on, so all are recorded. They are compressed
+in blocks, of which a report unpacks the few that it shows.
 """
 
 from __future__ import annotations

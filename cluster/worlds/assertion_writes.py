@@ -1,4 +1,5 @@
-"""The writes of programs to their file of assertions, as the worlds record them.
+"""The format in which a run records the assertions of programs under test. A program that uses an
+SDK of Antithesis writes them to a file.
 
 Each write is recorded while it is made, by the mounted disk or by the simulator. Polling a plain
 file would miss what another process erases at once, and Go's SDK gives up on a pipe, which it

@@ -1,4 +1,9 @@
-"""What the worlds and ``reprise control`` agree on about the control container."""
+"""Constants about the *control container*: the Docker container in which Reprise itself runs when
+the machine lacks Linux, root or FUSE.
+
+``reprise control`` sets these environment variables there, and the worlds read them to find their
+files as the Docker engine sees them.
+"""
 
 STATE = "/var/cache/reprise"
 """A volume of Docker that outlasts the container. The engine sees what is mounted in it."""

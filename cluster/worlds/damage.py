@@ -1,7 +1,7 @@
-"""Damage to files of a stopped node: selects what to damage, for all worlds. Touches no disk
-itself.
+"""Faults that damage the files of a stopped node: flipped bits, truncated files, stale copies and
+wiped folders. This module selects what to damage, for all worlds, and touches no disk itself.
 
-A `DamageTarget` is a node's data directory as its world provides it (`sim.files`, `host.files`).
+A `DamageTarget` is a node's data directory as its world provides it (`SimTree`, `DirectoryTree`).
 Damage hits stable storage: unsynced data is written first, and no later power loss undoes the
 damage. Choices are drawn from the damage's own seed, so that a replay hits the same bits of the
 same files.

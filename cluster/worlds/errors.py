@@ -1,4 +1,6 @@
-"""Errors of a world itself, as opposed to faults of its nodes."""
+"""The errors of the test environment (the *world* in which nodes run), as opposed to bugs of the
+system under test: a missing tool, a node that cannot be started, a wrong description.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,7 @@
-"""The program of a `cluster.worlds.linux.guard.Guard`: it waits for the end of its input, and then
-undoes what killed runs have left on this machine.
+"""The *guard*: a small process that cleans up after a Reprise process that was killed.
+
+It waits for the end of its input, which comes when its parent ends, and then undoes what killed
+runs have left on this machine. `cluster.worlds.linux.guard.Guard` starts it.
 """
 
 import sys

@@ -1,4 +1,4 @@
-"""Cut the middle out of the long logs of a run that passed."""
+"""Cuts the middle out of the long node logs of a run that passed, to save space in the store."""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""The lines of a log that tell why a program ended or did not start.
+"""Picks the lines of a node's log that show why its program ended or did not start, for error
+messages.
 
 The last lines alone seldom do: Java, Go and Rust name the error before a long stack trace, and a
 wrong flag is named before a long help text.

@@ -1,4 +1,6 @@
-"""The end of a program's log, masked, and the error in it."""
+"""Reads the end of a program's log with its secrets masked, and finds the line that states the
+error.
+"""
 
 import os
 from pathlib import Path

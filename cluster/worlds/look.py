@@ -1,4 +1,8 @@
-"""What a world shows of the user's own nodes when work is overdue, or clients are not served."""
+"""A snapshot of the user's running nodes, for finding out why they are stuck: their processes,
+their TCP connections and, in a simulation, their stacks.
+
+A world takes such a *look* when acknowledged work is overdue, or clients are not served.
+"""
 
 from __future__ import annotations
 
@@ -49,7 +53,7 @@ class Look(msgspec.Struct, frozen=True, kw_only=True):
 
 @runtime_checkable
 class Looks(Protocol):
-    """A further member of worlds for systems."""
+    """The method of a world that can take a `Look`."""
 
     async def look(self) -> None:
         """Show the user's own nodes to the harness. They notice nothing of it."""

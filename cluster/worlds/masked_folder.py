@@ -1,4 +1,5 @@
-"""Masks the logs and disks in the folder of a run, when its nodes have ended.
+"""Overwrites passwords and other secrets with stars in the logs and disks of a stored run, once its
+nodes have ended.
 
 Secrets are overwritten in place, so the offsets in ``node.times`` and in a program's files stay
 right. As a program, this module does so for a harness that was killed.
@@ -84,7 +85,9 @@ class RunSecrets:
 
 @contextmanager
 def masking(folder: Path, secrets: Secrets, patterns: Sequence[str]) -> Iterator[RunSecrets]:
-    """Mask what the block reads and raises, and after it these `patterns` in `folder`."""
+    """Mask what the block reads and raises, and after it the files in `folder` that match
+    `patterns`.
+    """
     with closing(RunSecrets(folder, is_guarded=bool(patterns), patterns=patterns)) as known:
         known.add(secrets)
         try:
@@ -95,7 +98,7 @@ def masking(folder: Path, secrets: Secrets, patterns: Sequence[str]) -> Iterator
 
 
 def mask_folder(run: Path, secrets: Secrets, patterns: Sequence[str] = OF_A_RUN) -> None:
-    """Mask what programs have written at these `patterns` in the folder `run`."""
+    """Mask what programs have written to the files in the folder `run` that match `patterns`."""
     if not any(secrets):
         return
     of_text = secrets.mask()

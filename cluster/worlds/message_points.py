@@ -1,7 +1,9 @@
-"""Messages as crash points: how they are told apart, and when a node has reached one. Pure.
+"""Uses the network messages of an unknown protocol as crash points: tells kinds of message apart,
+and notices when a node sends the chosen one. Pure.
 
-A message is what a node sends at once to another node or to a client. It is known by its receiver
-and its words, and an answer also by the words of its request.
+A message is what a node sends at once to another node or to a client. It is identified by its
+receiver and by the readable words in its bytes, such as ``commit``; an answer also by the words of
+its request.
 """
 
 import re
@@ -129,7 +131,7 @@ class MessageWatch:
 
     def __init__(self, point: MessagePoint | None = None, number: int = 1) -> None:
         self.sample: list[Message] = []
-        self.struck = ""
+        self.crashed_node = ""
         """The node that has reached the point."""
         self.lets_it_arrive = point is None or point.after
         self._point = point
@@ -138,7 +140,7 @@ class MessageWatch:
         self._requests: dict[_Connection, bytes] = {}
         """What the nodes were asked and have not answered."""
         self._asked: dict[_Connection, int] = {}
-        """The places in the sample of their own requests that have no answer yet."""
+        """The indexes in the sample of their own requests that have no answer yet."""
 
     def receives(self, link: tuple[str, str], ports: tuple[int, int], data: bytes) -> None:
         """Note a message to a watched node. `link` and `ports` begin with the sender."""
@@ -158,7 +160,7 @@ class MessageWatch:
         with the sender.
         """
         node, receiver = link
-        if self.struck or node == receiver:
+        if self.crashed_node or node == receiver:
             return False
         message = self._read((link, ports), data)
         if len(self.sample) < SAMPLE_MAX:
@@ -167,8 +169,8 @@ class MessageWatch:
         if self._point is not None and self._point.matches(message):
             self._matches[node] += 1
             if self._matches[node] == self._number:
-                self.struck = node
-        return bool(self.struck)
+                self.crashed_node = node
+        return bool(self.crashed_node)
 
     def _read(self, connection: _Connection, data: bytes) -> Message:
         (_, receiver), ports = connection

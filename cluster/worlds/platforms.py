@@ -1,4 +1,6 @@
-"""What operating system, processor and kernel settings allow, and the words of their refusals."""
+"""Checks whether this operating system, processor and kernel can run real nodes or the simulator,
+and builds the error messages if they cannot.
+"""
 
 from __future__ import annotations
 

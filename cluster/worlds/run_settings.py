@@ -1,4 +1,8 @@
-"""`RunSettings`: what the plan of a run tells the nemeses, which get only the world."""
+"""`RunSettings` are the timeouts and options of one run that the nemeses need.
+
+A nemesis gets only the world, the object that runs the nodes, so the world carries them. An
+*episode* is a short script of faults and waits, and a *calm* is a wait with all faults undone.
+"""
 
 import msgspec
 
@@ -6,10 +10,10 @@ from reprise.cluster.worlds.world import World
 
 
 class RunSettings(msgspec.Struct, frozen=True, kw_only=True):
-    """A system's world gets its settings when the load begins: some depend on the first start."""
+    """The settings. A world gets them when the load begins: some depend on the first start."""
 
     is_drawn: bool = False
-    """Whether a search has drawn the faults, so that they need not all strike."""
+    """Whether a search has drawn the faults, so that they need not all fire."""
     standstill_ns: int = 0
     """How long acknowledged work may stand still before the run is stuck."""
     recovery_ns: int = 0

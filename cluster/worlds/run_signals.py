@@ -1,4 +1,9 @@
-"""`RunSignals`: what faults and checkers tell the generators of a run while it goes on."""
+"""`RunSignals` is the mutable state through which nemeses and checkers steer the generators while a
+run goes on.
+
+For example, the load thins out while a nemesis waits for a failover, and no further faults come
+once the history is invalid.
+"""
 
 from collections.abc import Awaitable, Callable, Sized
 from typing import Protocol, TypeVar

@@ -1,4 +1,6 @@
-"""What the time of a system's run went into, for advice about the budget. Pure."""
+"""Measures how the time of a run divides into activities, such as starts, load and waits for
+failovers. A search that runs out of its budget uses that to advise what to shorten. Pure.
+"""
 
 from collections import Counter
 from collections.abc import Callable, Iterator, Mapping
@@ -23,7 +25,7 @@ _REMEDIES: Final = {
 
 
 class TimeSpent:
-    """A run does one thing at a time, and begins with its load.
+    """The time of each activity. A run does one thing at a time, and begins with its load.
 
     A simulation gives no clock: its seconds cost no budget, and to read them changes the run.
     """

@@ -1,4 +1,6 @@
-"""Waits for a program or a lock. Each has a limit, and a name for the user."""
+"""Runs a helper program or takes a file lock with a timeout, and tells the user what a long wait is
+for.
+"""
 
 from __future__ import annotations
 

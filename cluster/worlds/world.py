@@ -1,4 +1,6 @@
-"""The `World` protocol: runs nodes and injects faults. The harness uses worlds only through it.
+"""The `World` protocol: a *world* starts the nodes of a cluster and injects faults. The harness
+uses worlds only through this protocol, and through the optional ones here for further kinds of
+fault.
 
 `sim`, `local`, `docker` and `ssh` implement it and pass one contract test suite (`tests/contract`).
 A world also provides time and concurrency, so that one interpreter and one set of clients serve
@@ -175,8 +177,9 @@ MomentStrike = Literal["kill", "power", "hold", "cut", "stall"]
 
 
 class Moment(msgspec.Struct, frozen=True):
-    """The `number`-th time that a node has sent to a peer that it reaches, has received from one,
-    has synced or begins to, and what strikes it `then`; see `nemesis.timed`.
+    """A point in a node's work at which a fault fires: the `number`-th time that it has sent to a
+    peer that it reaches, has received from one, has synced or begins to. `then` is the fault; see
+    `nemesis.timed`.
 
     With `message`, only such sends count, also those to clients, and the node crashes `then`.
     """
@@ -257,7 +260,7 @@ class ClientFaults(Protocol):
 
 
 class World(Timeline, LinkFaults, ClientFaults, Protocol):
-    """A place where a cluster runs. All methods return when their action is complete.
+    """The environment in which a cluster runs. All methods return when their action is complete.
 
     Acting on a node in the wrong state (such as killing a dead one) does nothing. `heal`, `resume`
     and `down` undo all changes of links, clocks and disks.
@@ -316,7 +319,7 @@ class World(Timeline, LinkFaults, ClientFaults, Protocol):
         """
 
     async def disarm(self, node: str) -> None:
-        """Remove every order of the node that has not struck."""
+        """Remove every order of the node that has not fired."""
 
     async def wait_exit(self, node: str, timeout_ns: int) -> int | None:
         """Wait until the node's process has ended; return its exit code (78: halted, -9: killed).
@@ -448,8 +451,8 @@ class Moments(Protocol):
         """
 
     async def strike_at(self, nodes: Sequence[str], moment: Moment, timeout_ns: int) -> str:
-        """Strike the first of `nodes` that reaches `moment`, and return it; ``""``: none did in
-        time.
+        """Fire the fault at the first of `nodes` that reaches `moment`, and return that node;
+        ``""``: none did in time.
         """
 
 

@@ -276,7 +276,7 @@ def test_a_program_is_killed_at_an_operation(
             host.start([sys.executable, "-c", APPENDER], ended=lambda code, _: ends.append(code))
             assert await host.wait(60) == -9
             assert ends == [-9]
-            assert [struck.crash for struck in host.struck] == [crash]
+            assert [fired.crash for fired in host.fired_crashes] == [crash]
             assert {path.name: path.read_text() for path in host.data.iterdir()} == files
             assert host.log.read_text().count("acknowledged") == acknowledged
 

@@ -30,7 +30,7 @@ class Script:
 
     def create(self, name):
         self.files[name] = ROOT + 1 + len(self.operations)
-        return self.add("create", name, place=(ROOT, name), mode=0o644)
+        return self.add("create", name, entry=(ROOT, name), mode=0o644)
 
     def write(self, name, offset, data):
         return self.add("write", name, data, offset=offset)
@@ -40,10 +40,10 @@ class Script:
 
     def rename(self, old, new):
         self.files[new] = self.files.pop(old)
-        return self.add("rename", new, place=(ROOT, new), old_place=(ROOT, old), source=old)
+        return self.add("rename", new, entry=(ROOT, new), old_entry=(ROOT, old), source=old)
 
     def unlink(self, name):
-        index = self.add("unlink", name, place=(ROOT, name))
+        index = self.add("unlink", name, entry=(ROOT, name))
         del self.files[name]
         return index
 

@@ -1,4 +1,4 @@
-"""A compose file as a system, see docs/compose.md.
+"""Turns a Docker Compose file into a system under test, see docs/compose.md.
 
 ==============  ============================================================================
 `deployment`    what a file means: a container for each node, with its image, mounts and names

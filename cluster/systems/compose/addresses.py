@@ -1,4 +1,6 @@
-"""The fixed addresses of a resolved compose file, and the subnet that its run gets. Pure."""
+"""Reads the fixed IP addresses in a compose file, and chooses the subnet and the addresses of its
+run. Pure.
+"""
 
 from __future__ import annotations
 

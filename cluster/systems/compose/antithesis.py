@@ -1,4 +1,5 @@
-"""The test commands that a deployment has for Antithesis, and what they change in it. Pure.
+"""Validates the *test commands* that a compose project has for Antithesis, and adds them to its
+`Deployment`. They are executables in its containers, which Reprise runs as the workload. Pure.
 
 A *template* is a folder of commands in `FOLDER`; folders of one name in several containers are one
 template. The beginning of a command's name is its kind.

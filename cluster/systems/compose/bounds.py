@@ -1,4 +1,6 @@
-"""Refuses a compose file that is too large to be read, before anything expands it. Pure."""
+"""Refuses a compose file whose YAML is too large or too deeply nested, before anything expands its
+anchors. Pure.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""Makes the `System` of a deployment: each group of containers is a described service."""
+"""Builds the `System` class with which Reprise tests a compose project.
+
+It starts from the `Deployment`, the parsed form of the compose file. Each group of like containers
+becomes one service, with a client and a ready check as if it were described in TOML.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""What a compose file means, after the settings of its images were merged in."""
+"""The data types for a parsed compose file. A `Deployment` has one `Container` for each node, with
+the settings of its image merged in.
+"""
 
 from __future__ import annotations
 
@@ -107,7 +109,7 @@ class Taken(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
 
 class Deployment(msgspec.Struct, frozen=True, kw_only=True):
-    """A whole file."""
+    """A whole compose file."""
 
     containers: dict[str, Container]
     """By the names of the nodes; each comes after those on which it depends."""

@@ -1,4 +1,5 @@
-"""Asks Compose to resolve a file, and Docker for its images. Failures raise ValueError.
+"""Calls Docker Compose to resolve a compose file, and Docker to build, pull and inspect its images.
+Failures raise ValueError.
 
 Compose never starts or builds anything, so it cannot touch the user's project or its images' names.
 """

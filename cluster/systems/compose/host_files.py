@@ -1,7 +1,8 @@
-"""The user's files in a folder that is built or mounted, without what Reprise has stored there.
+"""Lists the user's files in a folder that a compose file builds from or mounts, without the runs
+that Reprise has stored there.
 
-A store may have any name, and may share its folder with a package ``store`` of the user. So its
-parts are told by the layout of `harness.store`.
+The folder of stored runs (the *store*) may have any name, and may be shared with a package
+``store`` of the user. So its parts are recognised by the layout of `harness.store`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""A name for what an image contains.
+"""A hash of what a Docker image contains, by which a later run sees whether it has the same image.
 
 Its id does not do: Docker's two image stores give one image different ids, and the containerd store
 gives a new id to a build that came from the cache.

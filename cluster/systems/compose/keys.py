@@ -1,4 +1,6 @@
-"""Which keys of a resolved compose file are honoured, passed over with a note, or refused. Pure."""
+"""Decides which keys of a compose file Reprise honours, which it ignores with a note, and which it
+refuses. The file has been resolved by Compose. Pure.
+"""
 
 from __future__ import annotations
 

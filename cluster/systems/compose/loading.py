@@ -1,4 +1,5 @@
-"""Reads each compose file once in a process, and remembers the answers of Compose and Docker.
+"""Loads a compose file into a `Deployment`, once in each process, and caches the answers of Compose
+and Docker.
 
 Compose 1 needs a second to start, and images that are unpacked need no Docker.
 """

@@ -1,4 +1,6 @@
-"""Finds the login of a container in its variables, its command and the files mounted into it."""
+"""Finds the user, password and database with which a client can log in to a database container of a
+compose file. It looks at the container's variables, its command and the files mounted into it.
+"""
 
 from __future__ import annotations
 

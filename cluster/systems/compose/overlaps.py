@@ -1,4 +1,5 @@
-"""Lets nodes see each other's writes where one mounts a part of what another mounts. Pure.
+"""Handles overlapping mounts in a compose file, where one container mounts a part of what another
+mounts: these nodes must see each other's writes. Pure.
 
 A part that a node may write stays on that node's disk, so that its power loss reaches it: a
 database with ``./data`` keeps its files although the application mounts the whole project.

@@ -1,4 +1,6 @@
-"""Decides which values from the surroundings of a compose file a run stores, and which it masks."""
+"""Decides which of the values that a compose file takes from outside (the shell, ``.env``, each
+``env_file`` and secret files) a stored run may keep, and which it must mask.
+"""
 
 from __future__ import annotations
 

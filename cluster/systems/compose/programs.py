@@ -1,4 +1,6 @@
-"""Tells which program a container runs, and whether that looks like a database. Pure."""
+"""Guesses which program a container of a compose file runs, and whether that is a database with a
+known protocol. So like containers can be grouped, and errors can suggest a protocol. Pure.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +36,7 @@ _SERVERS: Final = {
     "etcd": "etcd",
     "zookeeper": "zookeeper zkserver",
 }
-"""Protocol -> words in the names of its servers. Where a stack has several, an earlier one is more
+"""Protocol -> words in the names of its servers. Of several in a compose project, the first is more
 likely to hold its data.
 """
 _TOOLS: Final = frozenset(
@@ -116,7 +118,7 @@ def is_database(container: Container) -> bool:
 
 
 def likely_database(containers: Mapping[str, Container]) -> str:
-    """Return the node that most likely holds the data of a stack; ``""`` if none looks so."""
+    """Return the node that most likely holds a compose project's data; ``""`` if none does."""
 
     def rank(node: str) -> tuple[bool, int]:
         protocol = likely_protocol(containers[node])

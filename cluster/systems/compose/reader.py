@@ -1,4 +1,5 @@
-"""Makes the `Deployment` of a file that Compose has resolved, by Docker's rules. Pure.
+"""Converts a compose file, as Compose has resolved it, into a `Deployment`: one container for each
+node, with its command, variables, ports and mounts by Docker's rules. Pure.
 
 Compose 1 leaves short forms as they were written, later versions expand them.
 """

@@ -1,4 +1,6 @@
-"""What ``docker build`` is given for a ``build``: its options and its Dockerfile. Pure."""
+"""Translates the ``build`` section of a compose service into what ``docker build`` is given: its
+options, and its Dockerfile (the *recipe*) with other base images. Pure.
+"""
 
 from __future__ import annotations
 

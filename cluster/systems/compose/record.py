@@ -1,4 +1,6 @@
-"""What a stored run remembers of its deployment, and how a later one differs."""
+"""Stores with a run what its compose project took from outside its files: the values of variables
+and the identity of images. A replay restores these values, and reports what differs.
+"""
 
 from __future__ import annotations
 
@@ -92,8 +94,8 @@ def stand_ins(record: DeploymentRecord, system: Path) -> dict[Path, str]:
 
 
 def restore(record: DeploymentRecord, system: Path) -> Differences:
-    """Give this process the variables of a run, unless it has its own; return what differs from
-    the run. Raises ValueError, also for an image that is missing, and OSError.
+    """Give this process the variables of a stored run, unless it has its own; return what differs
+    from that run. Raises ValueError, also for an image that is missing, and OSError.
     """
     file = compose_file(record, system)
     if not file.is_file() or file.suffix in (".py", ".toml"):

@@ -1,4 +1,6 @@
-"""The keys of ``x-reprise``, and which nodes are one service. Pure; mistakes raise ValueError."""
+"""Validates and reads ``x-reprise``, the section of a compose file with Reprise's own settings, and
+groups the containers into services and stores. Pure; mistakes raise ValueError.
+"""
 
 from __future__ import annotations
 

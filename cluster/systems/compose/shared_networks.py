@@ -1,4 +1,6 @@
-"""What a network fault means for nodes that share a network by ``network_mode``. Pure."""
+"""Adjusts network faults for containers that share a network by ``network_mode``, such as a
+sidecar: a fault hits all of them, and none comes between them. Pure.
+"""
 
 from __future__ import annotations
 

@@ -40,7 +40,8 @@ _ESCAPES = {"n": "\n", "r": "\r", "t": "\t", "$": "$$"}
 
 
 class Surroundings:
-    """Those of the compose file at `path`. Files that are missing or damaged count as empty.
+    """The variables and files around the compose file at `path`. Files that are missing or damaged
+    count as empty. Raises ValueError for files that are too large.
 
     Raises ValueError for files that are too large.
     """

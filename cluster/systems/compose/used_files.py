@@ -1,4 +1,6 @@
-"""Which of the user's files a compose file needs, and which of them a run must not copy."""
+"""Lists the user's files that a compose file needs, so that a stored run can keep copies for its
+replay. Of those that may hold secrets, it keeps only a hash.
+"""
 
 from __future__ import annotations
 

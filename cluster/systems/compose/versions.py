@@ -1,4 +1,5 @@
-"""Gives the answers of all versions of Compose the same ``x-reprise`` and the same services.
+"""Evens out the output of different versions of Docker Compose, so that a resolved file has the
+same services and the same ``x-reprise`` (Reprise's own settings) with each.
 
 Compose 1 drops ``x-reprise`` at the top and from each service that it merges, and it keeps the
 services of all profiles. Every version makes text of a number that comes from a variable.

@@ -1,4 +1,6 @@
-"""The protocols of NATS and RabbitMQ."""
+"""Built-in clients, ready checks and logins for a NATS or RabbitMQ server that the user has
+configured, and for which a TOML or compose file names that `Protocol`.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""The protocols of etcd and ZooKeeper."""
+"""Built-in clients, ready checks and logins for an etcd or ZooKeeper server that the user has
+configured, and for which a TOML or compose file names that `Protocol`.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""The protocol of MongoDB, for a single server or a replica set."""
+"""The built-in client, ready check and login for a MongoDB server or replica set that the user has
+configured, and for which a TOML or compose file names that `Protocol`.
+"""
 
 from __future__ import annotations
 

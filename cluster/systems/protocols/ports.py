@@ -1,4 +1,6 @@
-"""Finds the port on which a server is told to listen. Pure."""
+"""Finds the port of a database server that the user has configured, in its command line and its
+environment variables. Pure.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""`Protocol` applies what a shipped system knows to a server that somebody else has configured."""
+"""`Protocol` is the base of the adapters that let Reprise test a server which the user has
+configured, such as a container in a compose file.
+
+A protocol reuses the client, the ready check and the search for the leader of a *shipped* system:
+one of the databases for which Reprise has a built-in description.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""The protocol of Redis and Valkey."""
+"""The built-in client, ready check and login for a server that speaks the protocol of Redis or
+Valkey, and for which a TOML or compose file names that `Protocol`.
+"""
 
 from __future__ import annotations
 

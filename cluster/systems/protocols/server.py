@@ -1,4 +1,6 @@
-"""`Server`: what a TOML or compose file tells about the program behind a protocol. Pure."""
+"""`Server` holds how the user's TOML or compose file starts a database: its command, variables and
+image. The built-in clients read their port and their login from it. Pure.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""The protocols of PostgreSQL, and of MariaDB and MySQL."""
+"""Built-in clients, ready checks and logins for a PostgreSQL, MariaDB or MySQL server that the user
+has configured, and for which a TOML or compose file names that `Protocol`.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,8 @@
-"""Notices whether a node on this machine writes files beside its disk.
+"""Notices whether a node on this machine writes files outside its data disk, where no simulated
+power loss reaches them.
 
-That decides no verdict, since such a file may be a log. It only makes the disk control longer.
+That decides no verdict, since such a file may be a log. It only makes the *disk control* longer:
+the short run that puts a node's earlier files back, and expects the data to be gone then.
 """
 
 from __future__ import annotations

@@ -1,7 +1,9 @@
-"""What a container has changed of its image, where its node's disk does not reach. Pure.
+"""Compares what a container has changed in its own file system, outside the node's disk, at two
+times of a run. Pure.
 
-No recording sees these files. A crash state gets them as they were when the load began, which is
-right only if nothing that counts has changed since.
+The recording of a run's file operations does not see these files. So a *crash state*, the files
+that a crash could have left, gets them as they were when the load began. That is right only if
+nothing that counts has changed since.
 """
 
 from __future__ import annotations
@@ -13,7 +15,9 @@ from reprise.cluster.worlds.disks.file_roles import SAMPLE_BYTES, is_diagnostic,
 
 
 class Changes(msgspec.Struct, frozen=True):
-    """Each path is that in the container, without the leading slash."""
+    """The changed and the removed files. Each path is that in the container, without the leading
+    slash.
+    """
 
     files: Image
     removed: list[str]

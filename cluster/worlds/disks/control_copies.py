@@ -1,4 +1,9 @@
-"""The copies of one node's disk and folder that the disk control goes back to. Methods block."""
+"""Saves and restores one node's disk and folder for the *disk control*. Methods block.
+
+The disk control is a short run that puts the disks back to their state before the load. The data
+must then be gone. Otherwise the program keeps it where simulated power losses do not reach, and a
+pass would mean nothing.
+"""
 
 from __future__ import annotations
 
@@ -14,16 +19,20 @@ from reprise.cluster.worlds.linux.sparse_files import copy_file
 
 
 class Copies(Protocol):
-    """What the copies of a node offer on any host. Its program must be paused or stopped."""
+    """The saved copies of a node's files, on any host. Its program must be paused or stopped."""
 
     def keep(self) -> None:
         """Copy the disk and the folder, before the load."""
 
     def put_disk_back(self) -> list[str]:
-        """Take the load from the disk. Return the files that it has changed in the folder."""
+        """Restore the disk as it was before the load. Return the files that the load has changed in
+        the folder.
+        """
 
     def put_folder_back(self, changed: Sequence[str]) -> None:
-        """Give the disk the load again, and take it from these files of the folder instead."""
+        """Restore the disk as it was after the load, and these files of the folder as they were
+        before it.
+        """
 
 
 class ControlCopies:

@@ -1,5 +1,5 @@
-"""Damage to disks of real nodes whose data directories are on this machine; see
-`cluster.worlds.damage`.
+"""Applies file damage, such as flipped bits or a stale copy, to the data directories of stopped
+nodes on this machine. `cluster.worlds.damage` selects what is damaged.
 """
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-"""`DirectoryTree`: a real directory as the `DamageTarget` that `cluster.worlds.damage` changes.
+"""`DirectoryTree` lets faults damage the files in a real directory: it flips bits, truncates,
+removes, saves and restores. It is the `DamageTarget` that `cluster.worlds.damage` changes.
 
 It works on any directory that the harness can write, also of other databases. Every change is
 fsynced. If the directory has an undo log (`cluster.reference.storage.undo_file`), that is removed

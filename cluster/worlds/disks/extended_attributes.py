@@ -1,4 +1,6 @@
-"""Reads and writes the extended attributes that programs give to their files."""
+"""Reads and writes the extended attributes (xattrs) that programs under test give to their files,
+so that recorded and rebuilt disks keep them.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +12,9 @@ Extended = tuple[tuple[str, bytes], ...]
 
 
 def extended_of(file: str | int) -> Extended:
-    """Return those of a file or folder. The others belong to the kernel and to this machine."""
+    """Return the extended attributes that programs give to a file or folder. The others belong to
+    the kernel and to this machine.
+    """
     with suppress(OSError):  # its file system has none, or it may not be read
         names = sorted(name for name in os.listxattr(file) if name.startswith("user."))
         return tuple((name, os.getxattr(file, name)) for name in names)
@@ -18,6 +22,6 @@ def extended_of(file: str | int) -> Extended:
 
 
 def give_extended(file: str | int, extended: Extended) -> None:
-    """Give them to a file or folder that may be written."""
+    """Set extended attributes on a file or folder that may be written."""
     for name, value in extended:
         os.setxattr(file, name, value)

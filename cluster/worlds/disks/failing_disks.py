@@ -1,4 +1,6 @@
-"""Finds the faults of mounted disks that made no call fail, from the disks' counts of errors."""
+"""Finds the injected disk faults that had no effect: those during which no write or sync of the
+node failed. It compares the disk's count of errors at the beginning and the end of each fault.
+"""
 
 from collections.abc import Collection
 from typing import Final

@@ -1,4 +1,9 @@
-"""The ioctls of files, on the disks of nodes. Pure."""
+"""Answers the ioctls that programs make on the files of a node's simulated or FUSE disk, as ext4
+would. Pure.
+
+An ioctl that ext4 supports and our disks do not is noted as a *difference*, because a failure of
+the program could then be the fault of the disk.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +27,7 @@ _OF_EXT4 = {
 
 
 def control(command: int, given: bytes, differences: dict[str, None]) -> bytes:
-    """Return what an ioctl tells. Raises OSError, and adds to `differences` if ext4 would not."""
+    """Return an ioctl's answer. Raises OSError, and adds to `differences` if ext4 would not."""
     if command == _GET_FLAGS:
         return _FLAGS.pack(_EXTENTS)
     if command == _GET_EXTENDED:

@@ -1,4 +1,9 @@
-"""Kinds of file: shell patterns for names that differ only in what a program generates. Pure."""
+"""Groups the files of a program into *kinds*, so that a fault can aim at a kind of file in any run.
+Pure.
+
+A kind is a shell pattern for names that differ only in what the program generates: ``wal-*.log``
+stands for ``wal-0017.log``.
+"""
 
 import re
 from fnmatch import fnmatchcase

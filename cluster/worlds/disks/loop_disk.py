@@ -1,4 +1,5 @@
-"""`LoopDisk`: a real file system with power loss, to compare our model with.
+"""`LoopDisk` is a real ext4 or xfs file system that can lose power. Tests compare it with our model
+of power losses, the FUSE disk `PowerDisk`.
 
 An image in memory is formatted with ext4 or xfs and mounted through a loop device. Both file
 systems have an ioctl that shuts them down at once without writing their log back (their own crash

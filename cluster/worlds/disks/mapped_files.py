@@ -1,5 +1,5 @@
-"""Finds what guests have written to files through shared memory, by comparing the files with
-copies.
+"""Finds what a traced program (a *guest*) has written to a file through mmap, by comparing the file
+with a copy. Such writes make no system call, so the model of the disk would miss them.
 
 Not every kernel can tell which pages were written, so each sync compares all data in its range.
 That is a memcmp; only what has changed is read and recorded.

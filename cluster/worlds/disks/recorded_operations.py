@@ -1,4 +1,8 @@
-"""What a recording holds. Data only."""
+"""The data types of a *recording*: the ordered list of the file operations that a program has made
+in one run, such as writes, syncs and renames. Data only.
+
+`cluster.worlds.disks.crash_images` builds from it the disks that a crash could have left.
+"""
 
 from __future__ import annotations
 
@@ -48,7 +52,7 @@ Place = tuple[int, str]
 
 
 class Stack(msgspec.Struct, frozen=True):
-    """Who has made a call; the innermost call comes first."""
+    """The stack of the code that has made a call; the innermost call comes first."""
 
     native: tuple[tuple[str, int], ...] = ()
     """Program files, each with a position in it."""
@@ -71,9 +75,9 @@ class Operation(msgspec.Struct, frozen=True, gc=False):
     """The name at that moment; of a rename the new one."""
     source: str = ""
     """The old name of a rename, or where a symbolic link leads."""
-    place: Place = (0, "")
+    entry: Place = (0, "")
     """The name that comes or goes."""
-    old_place: Place = (0, "")
+    old_entry: Place = (0, "")
     offset: int = 0
     length: int = 0
     data_at: int = HOLE
@@ -102,7 +106,7 @@ class Operation(msgspec.Struct, frozen=True, gc=False):
     """CLOCK_MONOTONIC before its caller went on."""
     modified_ns: int = 0
     folder_modified_ns: int = 0
-    """The modification times that it gives to `file` and to the folder of `place`; 0: unknown."""
+    """The modification times that it gives to `file` and to the folder of `entry`; 0: unknown."""
 
     @property
     def frees_pages(self) -> bool:
@@ -147,7 +151,9 @@ NO_FAULT: Final = Fault()
 
 
 class Recording(msgspec.Struct, kw_only=True):
-    """One run. The operations before `start` make the files that it found, which are durable."""
+    """The file operations of one run. Those before `start` make the files that it found, which are
+    durable.
+    """
 
     operations: list[Operation]
     start: int

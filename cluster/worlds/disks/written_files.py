@@ -1,6 +1,8 @@
-"""Finds the files that a node has open for writing outside its disk and its folder.
+"""Finds the files that a node has open for writing outside its disk and its folder, and whether
+they change during a run.
 
-A recording has none of them, so its crash states would meet them as the end of the run left them.
+The recording of a run's file operations has none of them. So a restart on the disks of an earlier
+moment (a *crash state*) would meet them as the end of the run left them.
 `cluster.worlds.disks.file_roles` says which of these files a start can do without.
 """
 

@@ -1,4 +1,5 @@
-"""The files of images, exported from Docker once for each image id::
+"""A cache of unpacked container images, so that nodes can run without Docker. The files of each
+image id are exported from Docker once::
 
     CACHE/images/<id>/root/        the files, with their owners
                       image.json   an `Image`, written last; locked by those who use the image

@@ -1,4 +1,6 @@
-"""Finds test commands among the files that containers will have."""
+"""Finds the *test commands* in the images and mounts of a compose project: executables that were
+written for Antithesis, and that Reprise can run as the workload.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Finds on this machine the files that a container gets from its image and from the host."""
+"""Finds on this machine the file behind a path of a container: in its unpacked image, or in a bind
+mount from the host.
+"""
 
 from __future__ import annotations
 

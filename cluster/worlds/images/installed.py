@@ -1,4 +1,8 @@
-"""Tells the installed programs of an image from the places where they may keep data. Pure."""
+"""Decides which parts of a container image are installed programs, and which may hold data. Pure.
+
+When a container runs without Docker, the programs are mounted from a cache, and only the rest is
+copied to the node's disk, where a power loss reaches it.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""Fills the disk of a node from its image, and says what is mounted into it.
+"""Builds the root file system of a container that runs without Docker: fills the node's disk from
+the image, and lists what is mounted into it.
 
 Each file has on the disk the path that it has in the container, and so has each volume. Nothing of
 the host is mounted: a node gets a copy. Methods raise OSError.

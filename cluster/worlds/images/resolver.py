@@ -1,4 +1,5 @@
-"""The DNS server that each container has at Docker's address.
+"""A small DNS server for containers that run without Docker's network. It listens at the address of
+Docker's own, and resolves the names of the compose project.
 
 nginx, HAProxy and others never read /etc/hosts for their upstreams. This server knows the names of
 the project, and forwards nothing.

@@ -1,4 +1,4 @@
-"""Calls and constants of Linux for tracing, namespaces and mounts, which no Python has."""
+"""Bindings and constants of Linux for ptrace, namespaces and mounts, which Python lacks."""
 
 from __future__ import annotations
 

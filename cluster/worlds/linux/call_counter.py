@@ -1,4 +1,5 @@
-"""Counts certain system calls in processes that somebody else has started.
+"""Counts certain system calls, such as syncfs, in processes that Reprise has not started itself,
+such as those of a Docker container.
 
 No seccomp filter can be given to these afterwards. So root counts at the kernel's tracepoints.
 """

@@ -1,4 +1,5 @@
-"""Makes a node's disk the root folder of this process, and becomes the user of its image.
+"""Enters a container without Docker: makes its mounts, makes the node's disk the root folder of
+this process, and becomes the user of the image.
 
 `cluster.worlds.hosts.namespaces.first` loads this file without packages, and once the root folder
 has changed nothing more can be imported. Functions raise OSError.

@@ -1,4 +1,5 @@
-"""A seccomp filter that holds the calls on files which Linux passes to no FUSE file system.
+"""Installs a seccomp filter in a program under test that holds the calls which Linux passes to no
+FUSE file system, such as syncfs. The disk that simulates power losses would miss them.
 
 Another process then answers them, see `cluster.worlds.disks.mounted.unseen_calls`.
 `cluster.worlds.hosts.namespaces.first` loads this file without packages.

@@ -1,4 +1,5 @@
-"""What hosts write to the log of a command that has left processes behind.
+"""The warnings that are written to a node's log when its command, or that of a hook, has ended and
+left processes running in the background.
 
 `cluster.worlds.hosts.namespaces.first` loads this file without packages.
 """

@@ -1,4 +1,4 @@
-"""Limits of processor, memory and open files.
+"""Applies resource faults to the processes of a node: limits of processor, memory and open files.
 
 Processor and memory are limited by control groups, version 1 or 2; open files by prlimit(2), for
 one process until it exits. The size of a disk is limited by `cluster.worlds.disks.mounted`.

@@ -1,4 +1,5 @@
-"""Note the files and folders that the processes of one program open, however briefly.
+"""Notes the files and folders that the processes of one program open, however briefly. So a stored
+run knows which of the user's files it depends on.
 
 Root marks the program's own mounts for fanotify, which the program cannot notice. Linux refuses
 that to other users. For them a seccomp filter holds each call that opens for reading until its path

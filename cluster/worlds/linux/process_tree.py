@@ -1,4 +1,5 @@
-"""The processes of one program, and which of them may be killed alone.
+"""Reads the process tree of a node's program, and selects the child processes that a fault may kill
+alone, as the kernel does when memory runs out.
 
 Those are the processes that a main process has started, directly or not. A main process has only
 wrappers above it. Nothing starts a wrapper or a pipe of logs again, and they need too little memory
@@ -48,7 +49,7 @@ def victims_among(processes: Sequence[ProcessFacts]) -> list[ProcessFacts]:
 
 
 def renumbered(before: Sequence[int], living: Sequence[int]) -> list[int]:
-    """Return the ids of `living` processes in the places that they had `before`. Pure.
+    """Return the ids of `living` processes at the positions that they had `before`. Pure.
 
     A new one takes the first place that is free. Otherwise each kill would shift the numbers, and
     some child would never get its turn.

@@ -122,6 +122,6 @@ def missing_programs(names: Sequence[str]) -> list[str]:
 
 
 def not_installed(program: str) -> str:
-    """Return the words for a missing program, with the remedy."""
+    """Return the message for a missing program, with the remedy."""
     remedy = f"apt-get install -y {PACKAGES[program]}" if program in PACKAGES else "install it"
     return f"{program} is missing ({remedy})"

@@ -1,4 +1,5 @@
-"""A journal of each run's changes of this host. `repair` undoes those of dead runs.
+"""A journal of the changes that each run makes to this machine, such as packet rules and mounts.
+`repair` undoes those that killed runs have left.
 
 Each run has one file with its process id, the start time of that process (ids are reused), and its
 open changes. A change is recorded before it is made and removed after it is undone, so the files

@@ -1,4 +1,6 @@
-"""Reads in /proc for which sockets the threads of a process wait. The process notices nothing."""
+"""Reads in /proc for which sockets the threads of a process wait, so that a report can say why a
+node is stuck. The process notices nothing.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""`LinkPlan` says which tool makes which part of the faults of links, and at which node. Pure.
+"""`LinkPlan` decides which tool of Linux injects which part of a network fault between real nodes,
+and at which node. Pure.
 
 * nft, at the receiver: cuts and plain loss (`links`).
 * tc, at the sender: bandwidth, and with netem all that holds packets back (`links_rates`).

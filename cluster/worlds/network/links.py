@@ -48,7 +48,7 @@ class Matrix(msgspec.Struct, frozen=True, kw_only=True):
     loss: dict[Link, float] = {}
     mac_addresses: dict[str, str] = {}
     """Of the nodes for which they are known."""
-    place: Literal["anywhere", "node", "clients"] = "anywhere"
+    position: Literal["anywhere", "node", "clients"] = "anywhere"
     """Where the table is. Anywhere it knows only the packets between the nodes' `addresses`."""
     node: str = ""
     """The node at which it is."""
@@ -60,13 +60,13 @@ class Matrix(msgspec.Struct, frozen=True, kw_only=True):
             cut=tuple(link for link in self.cut if link[1] == node),
             shut=(node,) if node in self.shut else (),
             loss={link: share for link, share in self.loss.items() if link[1] == node},
-            place="node",
+            position="node",
             node=node,
         )
 
     def at_clients(self) -> Matrix:
         """Return the part that a table in the network namespace of the clients drops."""
-        return msgspec.structs.replace(self, cut=(), loss={}, place="clients")
+        return msgspec.structs.replace(self, cut=(), loss={}, position="clients")
 
     def is_empty(self) -> bool:
         """Return whether nothing is dropped, and so nothing counted."""
@@ -96,9 +96,9 @@ class Drops(msgspec.Struct, frozen=True, kw_only=True):
 def render(matrix: Matrix, table: str, family: Family) -> str:
     """Return the script for ``nft -f -`` that replaces `table` by the rules of `matrix`."""
     links, shut = _link_chains(matrix), _shut_chains(matrix)
-    if matrix.place == "node":
+    if matrix.position == "node":
         hooks = _at_node(matrix)
-    elif matrix.place == "clients":
+    elif matrix.position == "clients":
         hooks = {"input": _by_sender(matrix, shut)}
     else:
         hooks = dict.fromkeys(_HOOKS[family], _by_addresses(matrix))

@@ -1,4 +1,5 @@
-"""Loads the ruleset of `links` into the kernel as one nft table, and sums its counters.
+"""Loads the nftables rules that cut links between nodes (rendered by `links`) into the kernel as
+one table, and sums its counters of dropped packets.
 
 Replacing the table resets its counters, so they are read before. Packets dropped between reading
 and replacing are not counted.

@@ -1,4 +1,5 @@
-"""A packet queue in the network namespace of each node, for the packets that arrive there.
+"""Injects delay, duplication and reordering with one `PacketQueue` (a netfilter queue and its
+daemon) in the network namespace of each node, for the packets that arrive there.
 
 The bridge gets no rules. Those of Docker's would be in the machine's own tables, and any bridge
 would need br_netfilter, which changes what the firewall does on all others.

@@ -1,4 +1,5 @@
-"""Cuts and plain loss, made by an nft table in the network namespace of each node.
+"""Injects partitions and plain packet loss with an nftables table in the network namespace of each
+node.
 
 The machine's own tables are never read or changed: an nft may crash on sets that a newer one has
 made (Kubernetes issue 136786). Nor is the bridge filtered, which the kernel of WSL 2 cannot do.

@@ -1,4 +1,5 @@
-"""Delayed, lost, duplicated and reordered packets, where netem cannot make them (`link_plan`).
+"""Delays, drops, duplicates and reorders packets between nodes in a daemon behind a netfilter
+queue, where netem cannot do that (see `link_plan`).
 
 A chain in the mangle table of iptables, and one in that of ip6tables, hand the packets of bad links
 to a daemon. Each is replaced in one transaction, and other packets never leave the kernel.

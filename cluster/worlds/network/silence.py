@@ -1,4 +1,5 @@
-"""Keeps a node without power silent towards the other nodes, although its kernel goes on.
+"""Makes a simulated power loss look real to the other nodes: they get no FIN, reset or other packet
+from the node until it starts again, although its kernel keeps running.
 
 The rules are in the node's own network namespace. So they know nothing of partitions and their
 healing, and they end with the run whatever happens to the harness. Clients are left alone: they are
@@ -68,7 +69,9 @@ def _rules(peers: Sequence[str], mac_addresses: Sequence[str]) -> str:
 
 
 class Silence:
-    """That of the node in `namespace` towards the addresses `peers`. Methods block for some ms."""
+    """The silence of the node in `namespace` towards the addresses `peers`. Methods block for some
+    ms.
+    """
 
     def __init__(
         self, namespace: str, peers: Sequence[str], mac_addresses: Sequence[str] = ()

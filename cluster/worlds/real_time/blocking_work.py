@@ -1,4 +1,6 @@
-"""Lets code that is no coroutine use hosts, with the limits that a run has after Ctrl-C."""
+"""Runs blocking code in a thread, and lets it call the coroutines of hosts in the event loop. After
+Ctrl-C it has the same time limits as a run.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""Records the faults that take time to apply or to undo, such as 100 ms for a partition.
+"""Records in the trace the faults that take real time to apply or to undo, such as 100 ms for a
+partition.
 
 Checkers excuse what a fault may have caused, so `Fault.at_ns` spans all the time in which any part
 of it was in force. Pages show when all of it was, see `cluster.trace.effective_ns`.

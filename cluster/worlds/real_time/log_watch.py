@@ -1,4 +1,5 @@
-"""Notes when the logs of real nodes grow; see `cluster.worlds.log_times`.
+"""Notes at which times the logs of real nodes grow, so that the report can merge them by time; see
+`cluster.worlds.log_times`.
 
 Every world appends a node's output to ``nodes/NAME/node.log`` on this machine, so the length of
 that file tells the time also for containers and other hosts, late by the time of the transport.

@@ -1,4 +1,6 @@
-"""Which faults a world can make for any program."""
+"""Lists the kinds of fault that a world (``sim``, ``local``, ``docker`` or ``ssh``) can inject into
+a system under test. A scenario that needs another is refused before anything starts.
+"""
 
 import platform
 from collections.abc import Collection

@@ -1,4 +1,5 @@
-"""Saves a backup of a system and restores it into wiped nodes, by the system's own hooks.
+"""The backup and restore that a nemesis can ask for: saves a backup of the system under test and
+restores it into wiped nodes, by the *hooks* (methods) that the user has written for that.
 
 Each node gets a copy of the backup in its own folder, since its commands may see no other.
 """

@@ -1,4 +1,6 @@
-"""Call methods of a user's system or client, which may be coroutines or block."""
+"""Calls a method of the user's system or client from the event loop. A coroutine is awaited; a
+method that blocks runs in a `CallThread`.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""The file to which client programs write their assertions, in the worlds with real time."""
+"""Provides the file to which client programs write their assertions (with an SDK of Antithesis),
+and reads it afterwards. It is for runs in real time; the simulator has its own.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Connects the workload to the clients of a system, and finds out which methods these have."""
+"""Makes the connections through which the workload calls the user's client, and finds out which
+methods that client has. The methods decide which workloads can run.
+"""
 
 from __future__ import annotations
 
@@ -33,7 +35,7 @@ class NodeClients:
     def connect(self, node: str) -> SystemConnection:
         """See `World`. Calls the methods of the system's client."""
         slot = self._slots[node]
-        slot.node._life = slot.life  # noqa: SLF001 - it is not for users
+        slot.node._incarnation_token = slot.incarnation_token  # noqa: SLF001 - it is not for users
         connection = SystemConnection(
             self._system,
             slot.node,

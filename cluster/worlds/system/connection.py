@@ -1,4 +1,5 @@
-"""`SystemConnection` calls the methods of a user's client and classifies how each call ended.
+"""`SystemConnection` calls the methods of a user's client, and classifies each call for the history
+as ok, failed or of unknown outcome.
 
 A return is ``ok``. `Fail`, and an exception while the client is made, are definite failures.
 Everything else is unknown: the client is dropped, and the next call makes a new one, because a late

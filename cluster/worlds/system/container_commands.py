@@ -1,4 +1,7 @@
-"""Runs test commands in the containers of nodes, and waits until they may begin."""
+"""Runs *test commands* in the containers of nodes, and waits until they may begin.
+
+Test commands are executables that a compose project has for Antithesis. They serve as its workload.
+"""
 
 from __future__ import annotations
 
@@ -32,7 +35,7 @@ class CommandEnd(NamedTuple):
     """An exit code and the last line of the output; or None and why the command was cut short."""
 
     exit_code: int | None
-    words: str
+    message: str
 
 
 class ContainerCommands:
@@ -113,7 +116,7 @@ async def _execute(slot: NodeSlot, path: str, output: Path) -> CommandEnd:
 
 def _keep_output(output: Path, path: str, end: CommandEnd) -> None:
     """Move the `output` of one command to the `LOG` of its node."""
-    how = end.words if end.exit_code is None else f"exit code {end.exit_code}"
+    how = end.message if end.exit_code is None else f"exit code {end.exit_code}"
     with output.with_name(LOG).open("ab") as log, output.open("rb") as own:
         log.write(f"== {path}: {how}\n".encode(errors="replace"))
         if end.exit_code != 0 or log.tell() < LOG_BYTES_MAX:

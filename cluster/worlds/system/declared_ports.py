@@ -1,6 +1,8 @@
-"""The ports that a container declares: each must answer after the faults as well as it did before.
+"""Checks the liveness of a container by probing the TCP ports that it declares: after the faults,
+each must answer as well as it did before.
 
-One that never opens proves nothing: a worker often has the image of a web server, and so its port.
+A port that never opens proves nothing: a worker often has the image of a web server, and so its
+port.
 """
 
 from __future__ import annotations

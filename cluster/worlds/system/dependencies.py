@@ -1,4 +1,6 @@
-"""The first start of containers: each waits for those on which it depends, as under Compose."""
+"""Starts the containers of a compose file for the first time in a run. Each waits for those in its
+``depends_on``, as under Compose.
+"""
 
 from __future__ import annotations
 

@@ -77,7 +77,7 @@ class NodeDisks:
             await asyncio.to_thread(slot.host.arm, crash)
             if (
                 crash is None and slot.running and slot.host.killed_by
-            ):  # it struck in the last moment
+            ):  # it fired in the last moment
                 await slot.host.wait(STRIKE_TIMEOUT_S)
 
     def crashed_at(self, node: str) -> str:
@@ -85,7 +85,7 @@ class NodeDisks:
         killed_by = self._slots[node].host.killed_by
         if killed_by is None:
             return ""
-        met = getattr(killed_by, "strike", killed_by.crash)  # other hosts do not tell the file
+        met = getattr(killed_by, "held", killed_by.crash)  # other hosts do not tell the file
         return f"{met.operation} of {met.path}"
 
     async def ask_for_differences(self) -> None:

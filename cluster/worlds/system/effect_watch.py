@@ -1,4 +1,8 @@
-"""Collects the `Effects` of a run's faults from disks, network and processes."""
+"""Measures whether the faults of a run had any effect, from the disks, the network and the
+processes of its nodes.
+
+The result is one `Effects` for each node. A run whose faults had no effect is unknown, not valid.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""The standard error of a client program, in bounded memory."""
+"""Reads the standard error of a client program, appends it to a log, and keeps its end in bounded
+memory for error messages.
+"""
 
 from __future__ import annotations
 

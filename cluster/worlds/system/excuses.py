@@ -1,7 +1,9 @@
-"""For how long an outage excuses the exit of a process that has run through it. Pure.
+"""Decides whether an earlier outage still explains why a process has exited by itself. Pure.
 
-A process may notice an outage late. But one that has served again has got over it, unless its last
-words tell of something that the outage can have left behind: a dead connection or a dead child.
+An application may exit because a node that it needs was down, and such an exit is *excused*: it is
+no finding. A process may notice an outage late. But one that has served again has recovered, unless
+its last output names something that the outage can have left behind: a dead connection or a dead
+child.
 """
 
 from __future__ import annotations

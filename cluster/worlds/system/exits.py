@@ -1,4 +1,5 @@
-"""Records how each process of a system ends: by a fault, as a finished job, or by an error.
+"""Records in the trace how each process of a system under test ends: by a fault, as a finished job,
+or by an error.
 
 A node that ends by itself is started again, as an init system would do.
 """

@@ -1,4 +1,5 @@
-"""Calls the hooks of a system, each with a limit and by its name.
+"""Calls the *hooks* of a system under test: the methods that the user has written, such as
+``ready`` or ``setup``. Each call has a timeout, and an error names the hook.
 
 Every call of a system's or client's code goes through this module, in all worlds.
 """

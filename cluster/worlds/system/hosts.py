@@ -1,4 +1,8 @@
-"""What `SystemWorld` needs of the places where its nodes run."""
+"""The interfaces between `SystemWorld` and the hosts on which the nodes of a system under test run.
+
+A *host* starts one node's program, and injects the faults of its processes, disk and clock. Linux
+namespaces, Docker, SSH and the simulator each implement these interfaces.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +20,7 @@ from reprise.cluster.worlds.world import DiskCrash, DiskFault, Limits
 
 
 class SystemHost(Protocol):
-    """The place of one node, with a disk that can lose power."""
+    """The host of one node, with a disk that can lose power."""
 
     name: str
     address: str
@@ -152,7 +156,7 @@ class HostOnThisMachine(Protocol):
 
 
 class SystemHosts(Protocol):
-    """The places of all nodes, and their network."""
+    """The hosts of all nodes, and their network."""
 
     hosts: Mapping[str, Any]
 
@@ -170,7 +174,7 @@ class SystemHosts(Protocol):
         """Return the first line that a version command prints where `service` runs, or ``""``."""
 
     async def open(self) -> None:
-        """Make the places. Raises WorldFailed and WorldMissing."""
+        """Make the hosts. Raises WorldFailed and WorldMissing."""
 
     def close(self) -> None:
         """Undo everything; may be called at any time, and twice."""

@@ -1,4 +1,4 @@
-"""Reads the end of a node's log, to tell why its process has ended."""
+"""Reads the end of a node's log after its process has exited, to find the error that ended it."""
 
 from __future__ import annotations
 

@@ -1,5 +1,5 @@
-"""Who leads a service, as the service itself tells it, and since when: for the report, and for
-faults that aim at the leader or wait for a new one.
+"""Tracks which node of a service is the leader, and since when, by asking the system's own hook
+``leader``. The report shows that, and faults use it to aim at the leader or to wait for a new one.
 """
 
 from __future__ import annotations

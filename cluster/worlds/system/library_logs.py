@@ -1,4 +1,6 @@
-"""Keeps what the libraries of clients log out of the terminal."""
+"""Redirects what the Python libraries of clients log during a run into a file, so that it stays out
+of the terminal.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Limits the memory, the processor time and the open files of a system's nodes."""
+"""Injects resource faults: limits the memory, the processor time and the open files of the nodes of
+a system under test, and records that in the trace.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Find the lines of a log that match patterns, whatever its size, colours and encoding."""
+"""Searches the log of a node for error lines that match patterns, whatever its size, colours and
+encoding. The matches become events of the trace, which checkers report.
+"""
 
 from __future__ import annotations
 

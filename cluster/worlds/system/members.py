@@ -1,4 +1,5 @@
-"""Removes a node of a system from its cluster and adds it again, by the system's own hooks.
+"""Membership changes for a system under test: removes a node from its cluster and adds it again, by
+the *hooks* (methods) that the user has written for that.
 
 A call of a hook that fails may still have taken effect. So each is repeated until it succeeds,
 whatever faults come meanwhile, and a disk is wiped only once the cluster has let go of its node.

@@ -1,4 +1,7 @@
-"""Crashes a node of a system at one of its messages, which the hosts hold back meanwhile."""
+"""Crashes a node of a system under test just before or after it sends a chosen network message.
+
+The *message gate* of the hosts inspects the node's packets, and holds them back until it is dead.
+"""
 
 from __future__ import annotations
 
@@ -45,11 +48,13 @@ class CrashesAtMessages:
         on_fire = partial(asyncio.get_running_loop().call_soon_threadsafe, reached.set)
         with gate.watching(nodes, watch, on_fire):
             if await is_set_within(reached, timeout_ns / 1e9):
-                await self.crash_at(watch.struck, moment)
-                return watch.struck
-        if watch.struck:  # in the last moment; its connections are broken, so it must not go on
-            await self.crash_at(watch.struck, moment)
-        return watch.struck
+                await self.crash_at(watch.crashed_node, moment)
+                return watch.crashed_node
+        if (
+            watch.crashed_node
+        ):  # in the last moment; its connections are broken, so it must not go on
+            await self.crash_at(watch.crashed_node, moment)
+        return watch.crashed_node
 
     async def crash_at(self, node: str, moment: Moment) -> None:
         """Crash a node that has reached its `moment`."""

@@ -1,4 +1,6 @@
-"""Partitions and bad links between the nodes of a system, and between nodes and clients."""
+"""Injects network faults into a system under test: partitions and bad links between its nodes, and
+between nodes and clients.
+"""
 
 from __future__ import annotations
 

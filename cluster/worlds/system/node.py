@@ -1,4 +1,8 @@
-"""One node of a system under test: its state across incarnations, and what is kept of it."""
+"""The state that a run keeps for one node of a system under test, and the trace events that are
+made from its log.
+
+A `NodeSlot` outlasts restarts. An `Incarnation` is one process of the node, from start to exit.
+"""
 
 from __future__ import annotations
 
@@ -151,8 +155,8 @@ class NodeSlot:
         self.incarnations.append(Incarnation(number, self.log_end(), began_ns=self.began_ns))
         return number
 
-    def life(self) -> object:
-        """See `Node._life`."""
+    def incarnation_token(self) -> object:
+        """Return a value that changes with each crash; None while the node is down."""
         if not self.running or self.intent or self.host.killed_by is not None:
             return None
         newest = self.incarnations[-1]
@@ -172,7 +176,7 @@ class NodeSlot:
         killed_by = self.host.killed_by
         if killed_by is None:
             return ""
-        met = getattr(killed_by, "strike", killed_by.crash)  # other hosts do not tell the file
+        met = getattr(killed_by, "held", killed_by.crash)  # other hosts do not tell the file
         when = "just after" if killed_by.crash.after else "just before"
         when = "in the middle of" if killed_by.crash.torn else when
         return f"{when} the {met.operation} of {legible(met.path) or 'the data folder'}"

@@ -1,4 +1,7 @@
-"""The table of a system's nodes, which all parts of its world share."""
+"""The table of the nodes of a system under test, which all parts of `SystemWorld` share.
+
+A node's *slot* holds what outlasts its restarts: its service, its host and its processes so far.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Asks ``ss`` for the TCP connections of nodes in real time, and compares their two ends."""
+"""Lists the TCP connections between nodes with ``ss``, and compares their two ends, in runs in real
+time. So a report can say that a stuck node waits on a connection which its peer no longer has.
+"""
 
 from __future__ import annotations
 

@@ -104,7 +104,7 @@ class Outages:
         return True
 
     async def _await_return(self, slot: NodeSlot, rules: ExitRules, began_ns: int) -> None:
-        node, life = slot.node.name, slot.life()
+        node, incarnation_token = slot.node.name, slot.incarnation_token()
 
         def is_calm() -> bool:
             # A node that has lost a process may seem ready, and only then restart the others.
@@ -112,10 +112,14 @@ class Outages:
             return is_whole and not rules.is_disturbed(node, self._trace.events)
 
         while not self._progress.is_closing:
-            # The next fault may strike while the ready check is under way.
+            # The next fault may fire while the ready check is under way.
             if is_calm() and not await readiness.not_ready(self._system, [slot]) and is_calm():
                 self._away.remove(node)
-                outage = Outage(began_ns, time.monotonic_ns(), has_killed=slot.life() != life)
+                outage = Outage(
+                    began_ns,
+                    time.monotonic_ns(),
+                    has_killed=slot.incarnation_token() != incarnation_token,
+                )
                 self._outages[node].append(outage)
                 users = [user for user, needed in rules.needs.items() if node in needed]
                 await self._mark_logs(users, outage.noticed_ns)

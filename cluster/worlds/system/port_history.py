@@ -1,4 +1,8 @@
-"""Tells the ports on which a container serves from those that are open only in its setup. Pure."""
+"""Decides which TCP ports of a container must answer again after the faults. Pure.
+
+It follows when each port was open and how it answered. A port that is open only during the
+container's own setup, as for a temporary server, is not demanded.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Records the unsynced writes that the nodes of a system lose when their power is cut."""
+"""Records in the trace which unsynced writes the nodes of a system under test lose when their power
+is cut.
+"""
 
 from __future__ import annotations
 

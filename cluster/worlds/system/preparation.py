@@ -1,4 +1,6 @@
-"""What happens to the nodes of a system before their first start."""
+"""Prepares the nodes of a system under test before their first start: makes their state and their
+folders, checks that the program is installed, and calls the user's hook ``prepare``.
+"""
 
 from __future__ import annotations
 

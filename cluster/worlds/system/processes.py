@@ -1,4 +1,6 @@
-"""Faults of the processes of a system's nodes: kill, clean stop, power loss and pause."""
+"""Injects process faults into the nodes of a system under test: kill, clean stop, power loss,
+pause, and the kill of a child process.
+"""
 
 from __future__ import annotations
 

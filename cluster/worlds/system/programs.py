@@ -1,4 +1,6 @@
-"""Find the programs of systems on this machine, and their versions."""
+"""Builds the command that starts a node of a system under test, finds its program on this machine,
+and asks that for its version.
+"""
 
 from __future__ import annotations
 

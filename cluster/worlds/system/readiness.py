@@ -1,4 +1,6 @@
-"""Ask the nodes of a system whether they serve, and wait for them after a start."""
+"""Checks whether the nodes of a system under test are ready to serve, by the user's hook ``ready``
+or a container's health check, and waits for that after a start.
+"""
 
 from __future__ import annotations
 

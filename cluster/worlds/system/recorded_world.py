@@ -1,4 +1,9 @@
-"""A world that records its disks, and all else that a later start of its nodes needs."""
+"""`RecordedWorld` is a `SystemWorld` that records every file operation of its nodes, and all else
+that a later start of them needs.
+
+From such a *recording*, Reprise builds the disks that a crash at any moment could have left, and
+tests the recovery from each (`resumed_world`).
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Calls a system's hook ``repair`` for a node that refuses to start for an accepted cause."""
+"""Calls the user's hook ``repair`` for a node that refuses to start after a crash, as an operator
+would. That happens only if the user has accepted this refusal as a known cause.
+"""
 
 from __future__ import annotations
 

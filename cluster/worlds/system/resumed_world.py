@@ -1,4 +1,8 @@
-"""A world whose nodes are all down at first, as a crash in an earlier run has left them."""
+"""`ResumedWorld` tests the recovery from a crash without repeating the load that came before it.
+
+Its nodes are all down at first, on the disks that a crash at one moment of an earlier, recorded run
+could have left (a `CrashedCluster`). It continues the time and the trace of that run.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Reads the script that a traceback of a node names."""
+"""Reads the source of the Python script that a traceback in a node's log names. The source shows
+whether the script has caught that exception.
+"""
 
 from __future__ import annotations
 

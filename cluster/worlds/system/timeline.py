@@ -1,4 +1,6 @@
-"""The clock and the event loop of a system's run."""
+"""The clock and the event loop of a run of a system under test, with a cleanup that is called
+however the run ends.
+"""
 
 from __future__ import annotations
 

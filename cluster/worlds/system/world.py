@@ -108,7 +108,7 @@ class SystemWorld:
         name: str = "local",
         first_versions: Sequence[str] = (),
     ) -> None:
-        """`folder` is the run's; `hosts` are the places of the nodes, not opened yet.
+        """`folder` is the run's; `hosts` are those of the nodes, not opened yet.
 
         `name` is that of the world: local, docker, ssh or sim. `first_versions` are the versions
         with which the nodes start; by default the oldest.
@@ -548,7 +548,7 @@ class SystemWorld:
         return self._trace.in_order()
 
     def places(self, service: str = OWN) -> list[Node]:
-        """Return the nodes of a service as its methods get them; only after `up`."""
+        """Return the nodes of a service as its hooks get them; only after `up`."""
         return [slot.node for slot in self.slots.of_service(service)]
 
     async def look(self) -> None:

@@ -72,14 +72,14 @@ def disk_with(snapshots_ms, *, mapped=False, cut=""):
     def made(kind, file, path, at_ms, **fields):
         return disks.Operation(kind, file, path, at_ns=at_ms * MS, **fields)
 
-    operations = [made("create", 2, "log", -2, place=(1, "log")), made("sync", 0, "", -1)]
+    operations = [made("create", 2, "log", -2, entry=(1, "log")), made("sync", 0, "", -1)]
     for number in range(79):
         byte = {"offset": number, "length": 1, "data_at": 0, "mapped": mapped}
         operations.append(made("write", 2, "log", 50 * number + 5, **byte))
         operations.append(made("fsync", 2, "log", 50 * number + 15))
     for at_ms in snapshots_ms:
         name = f"snap{at_ms}"
-        operations.append(made("create", at_ms, name, at_ms, place=(1, name)))
+        operations.append(made("create", at_ms, name, at_ms, entry=(1, name)))
         operations.append(made("write", at_ms, name, at_ms + 1, length=1, data_at=0))
     operations.sort(key=lambda operation: operation.at_ns)
     recording = disks.Recording(operations=operations, start=2, data="", stacks=[])

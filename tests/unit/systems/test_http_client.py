@@ -23,7 +23,8 @@ def reply(status, body="", headers=""):
 
 def client_of(server, life=None):
     return HttpClient(
-        SimpleNamespace(address="127.0.0.1", port=server.getsockname()[1], _life=life), timeout_s=5
+        SimpleNamespace(address="127.0.0.1", port=server.getsockname()[1], _incarnation_token=life),
+        timeout_s=5,
     )
 
 

@@ -1,4 +1,5 @@
-"""The disks that a crash could have left, at any moment of a recording.
+"""Builds the disks that a crash could have left at any moment of a *recording*, the list of a
+program's file operations. The files of one such disk are an *image*.
 
 What is durable is decided by the rules of the mounted disk (`cluster.worlds.disks.mounted`).
 

@@ -1,7 +1,8 @@
-"""Joins the recording of a second run to that of the run that was killed before it. Pure.
+"""Joins two recordings of file operations: that of a run up to a kill, and that of the second run
+which started on the files that the kill left. Pure.
 
-A kill stores nothing. So what the first run has left un-synced can still be lost in the second,
-although that has read it.
+A kill makes nothing durable. So a power loss in the second run can still take what the first has
+left un-synced, although the second has read it.
 """
 
 from __future__ import annotations
@@ -29,15 +30,15 @@ def after_kill(first: ReplayedDisk, point: int, second: ReplayedDisk) -> Replaye
     def number(file: int) -> int:
         return same.get(file, file and file + _APART)
 
-    def place(old: Place) -> Place:
+    def entry(old: Place) -> Place:
         return number(old[0]), old[1]
 
     def moved(operation: Operation) -> Operation:
         return replace(
             operation,
             file=number(operation.file),
-            place=place(operation.place),
-            old_place=place(operation.old_place),
+            entry=entry(operation.entry),
+            old_entry=entry(operation.old_entry),
             data_at=HOLE if operation.data_at == HOLE else operation.data_at + _APART,
             stack=operation.stack + stacks,
         )

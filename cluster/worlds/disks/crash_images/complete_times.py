@@ -1,8 +1,11 @@
-"""The times at which the recordings of a cluster have all that was written to mapped files. Pure.
+"""Finds the times at which the recorded file operations of a cluster include all that its programs
+had written to memory-mapped files. Pure.
 
-Only at such a time is the state of a kill known. A round of `writeback` brings each page that was
-changed before it began. So if no disk gets a page until the round's end, nothing was missing from
-the last page on, up to the beginning of that round.
+A kill keeps such writes, but the FUSE disk sees them only when the kernel writes the pages back. So
+only at these times are the files known that a kill would leave. The harness forces writebacks in
+*rounds* (`writeback`), and a round brings each page that was changed before it began. So if no disk
+gets a page until the round's end, nothing was missing from the last page on, up to the beginning of
+that round.
 """
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-"""The bytes of a file, in pages. Pure.
+"""The bytes of a file in memory, as copy-on-write pages. Pure. The disks that crashes could leave
+are built from these, many of them for each recorded run.
 
 A copy shares its pages, a hole takes no room, and a digest costs only what has changed since the
 last one.

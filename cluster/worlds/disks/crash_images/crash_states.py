@@ -1,4 +1,6 @@
-"""The crash states of a recording, in the order in which they are tried. Pure.
+"""Enumerates the *crash states* of a program's recorded file operations, in the order in which they
+are tried. Pure. A crash state is a point in the recording, with the unsynced operations that are
+lost there: none for a kill, some or all for a power loss.
 
 `basic_states` must all be tried for a pass; `further_states` use what is left of the budget.
 """

@@ -1,4 +1,6 @@
-"""Writes an image to a real folder, reads one from a folder, and compares the two."""
+"""Writes an *image*, the files that a crash could have left, to a real folder, so that the program
+can recover from it. It also reads an image from a folder, and compares the two.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""The image that a crash leaves if it loses certain operations. Pure.
+"""Computes the files (the *image*) that a crash leaves if it loses certain unsynced operations of a
+recorded run, by the rules of ext4. Pure.
 
 No operation is lost alone if the disk cannot do that:
 

@@ -1,6 +1,8 @@
-"""The disk after the first operations of a recording, with what is not durable then. Pure.
+"""Replays the first n recorded file operations of a program in memory. The result is its disk at
+that moment, with the operations that a power loss could still take. Pure.
 
-It tells `Syncs` of each operation, as `Volume` does for real files.
+It passes each operation to `Syncs`, the rules of what a sync stores, as the FUSE disk's `Volume`
+does for real files.
 """
 
 from __future__ import annotations
@@ -140,7 +142,7 @@ class ReplayedDisk:
         if operation.modified_ns:
             self.modified_ns[file] = operation.modified_ns
         if operation.folder_modified_ns:
-            self.modified_ns[operation.place[0]] = operation.folder_modified_ns
+            self.modified_ns[operation.entry[0]] = operation.folder_modified_ns
         if kind == "output":
             self.output += self.printed(operation)
         elif kind == "sync":
@@ -176,7 +178,7 @@ class ReplayedDisk:
             self.flushes.setdefault(file, []).append(self.point)
 
     def _add_name(self, operation: Operation) -> None:
-        file, (folder, name) = operation.file, operation.place
+        file, (folder, name) = operation.file, operation.entry
         if operation.kind == "link":
             self._syncs.journal.touched(file)
         else:
@@ -194,14 +196,14 @@ class ReplayedDisk:
         self._changed_by[self.names.newest] = self.point
 
     def _remove_name(self, operation: Operation) -> None:
-        file, (folder, name) = operation.file, operation.place
+        file, (folder, name) = operation.file, operation.entry
         self._syncs.journal.touched(file)
         if operation.kind == "rename":
             other = self.folders[folder].get(name)
             replaced = None if other is None else self.names.link(folder, name, other)
-            del self.folders[operation.old_place[0]][operation.old_place[1]]
+            del self.folders[operation.old_entry[0]][operation.old_entry[1]]
             self.folders[folder][name] = file
-            self.names.moved(operation.old_place, operation.place, file, replaced)
+            self.names.moved(operation.old_entry, operation.entry, file, replaced)
             if replaced is not None and self._syncs.renamed_over_another(file):
                 self.flushes.setdefault(file, []).append(self.point)
         else:
@@ -211,7 +213,7 @@ class ReplayedDisk:
 
     def _exchange(self, operation: Operation) -> None:
         """Make two changes that survive together. Unlike a rename, it lets ext4 flush nothing."""
-        file, old, new = operation.file, operation.old_place, operation.place
+        file, old, new = operation.file, operation.old_entry, operation.entry
         other = self.folders[new[0]][new[1]]
         self._links[other] += 1  # the first change takes its name, and the second gives it one
         for moved, source, target, replaced in (

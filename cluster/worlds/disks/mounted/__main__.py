@@ -1,4 +1,5 @@
-"""The daemon of one mounted disk.
+"""The daemon of one *mounted disk*: a FUSE file system that simulates power losses and disk faults
+for the program of a node.
 
 ``python -m reprise.cluster.worlds.disks.mounted --source DIR --mount DIR --control SOCKET`` prints
 ``ready`` once the mount works. It exits at the end of standard input, on SIGTERM, or when the disk

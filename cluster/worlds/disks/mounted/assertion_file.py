@@ -1,7 +1,8 @@
-"""The hidden file of a mounted disk to which programs write their assertions.
+"""Adds a hidden file to the FUSE disk of a node, to which programs write their assertions (with an
+SDK of Antithesis).
 
-It is always there and empty, like /dev/null, and each write goes into a record with its time. It is
-no part of the volume, so faults, armed crashes and the ledger do not know it.
+It is always there and empty, like /dev/null, and each write is recorded with its time. It is not
+among the disk's real files, so faults, armed crashes and the ledger of writes do not know it.
 """
 
 from __future__ import annotations

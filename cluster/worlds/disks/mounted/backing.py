@@ -1,4 +1,5 @@
-"""The real files of a mounted disk, and the rollback after a power loss.
+"""The real files behind the FUSE disk that simulates power losses, and their rollback to the
+durable state after a power loss.
 
 ::
 

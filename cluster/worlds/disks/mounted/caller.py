@@ -1,4 +1,5 @@
-"""Which bytes a thread wants synced. FUSE does not say, but ``/proc`` shows its system call.
+"""Finds out which bytes a thread wants synced when the FUSE disk gets its request for a sync. FUSE
+does not say, but ``/proc`` shows the thread's system call.
 
 The kernel sends the same request for fdatasync, for msync of a range, and after a write with
 O_DSYNC. If the call cannot be read, the whole file counts as synced.

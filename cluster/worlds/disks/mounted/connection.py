@@ -1,4 +1,5 @@
-"""The connection to the kernel: mounts the disk, and passes its requests on, one at a time.
+"""The FUSE disk's connection to the kernel: mounts the file system, and reads the kernel's
+requests, one at a time.
 
 No library of FUSE is used. Those that take paths give each hard link an inode of its own, and know
 no file without a name.

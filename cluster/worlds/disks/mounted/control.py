@@ -1,4 +1,5 @@
-"""The daemon's control thread, which carries out requests of the harness.
+"""The control thread in the daemon of a FUSE disk. It carries out the requests of the harness:
+power losses, disk faults, armed crashes and queries.
 
 It ends the daemon when the harness exits. Standard input is a pipe from the harness, which the
 kernel closes in any case when the harness exits.

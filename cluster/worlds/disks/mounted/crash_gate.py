@@ -1,4 +1,5 @@
-"""Holds a program at its n-th operation on the disk, so that the harness can kill it there.
+"""Crash points at file operations: the FUSE disk holds a program at its n-th matching operation, so
+that the harness can kill it exactly there.
 
 The operation does not return before the harness releases it, and then fails with EIO: the program
 must be dead by then. Meanwhile the disk serves nobody else.
@@ -49,7 +50,7 @@ class CrashGate:
 
     @property
     def awaits_end_of_sync(self) -> bool:
-        """Whether the armed crash strikes after a sync."""
+        """Whether the armed crash fires after a sync."""
         crash = self._crash
         return crash is not None and crash.after and crash.operation.startswith("fsync")
 

@@ -1,4 +1,5 @@
-"""Notices that the daemon of a disk is stopped or deadlocked, and ends the disk and its run.
+"""A watchdog in the harness for the daemon of a FUSE disk: notices that the daemon is stopped or
+deadlocked, and ends the disk and its run.
 
 Whatever touches such a disk waits in the kernel, the harness too. So a thread that never touches it
 asks the daemon for its status again and again.

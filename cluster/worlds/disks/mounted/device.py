@@ -1,4 +1,5 @@
-"""Faults of the device, by prefix or pattern of the path, and its size limit. Pure.
+"""The faults that can be injected into a node's FUSE disk, by prefix or pattern of the path, and
+its size limit. Pure.
 
 ``eio``    every fsync of a file or directory fails, and what it should have stored is lost
 ``full``   every write that needs new blocks fails with ENOSPC; as on ext4, an overwrite does not

@@ -1,8 +1,9 @@
-"""Which files a program has written in its first start and never synced. Pure.
+"""Tracks which files a program has written on its FUSE disk during its first start, and never
+synced. Pure; files and directories are inode numbers.
 
-Two kinds of un-synced data are not the program's to lose: what a hook of its description has
-made, and what Linux has written back by itself. Both are stored when the first start ends. Files
-and directories are inode numbers.
+A simulated power loss should take only what the program itself has failed to sync. So two kinds of
+un-synced data become durable when the first start ends: what a *hook* (a setup command in the
+user's description of the system) has made, and what Linux would have written back by itself.
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""`Handle`: a file that is open on a `Volume`."""
+"""`Handle` is a file that a program has open on the FUSE disk that simulates power losses
+(`Volume`): the descriptor of the real file, its inode and its flags.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""Keeps a thread from returning from its fsync, while other threads go on using the disk.
+"""Implements the fault of a slow fsync on the FUSE disk: keeps a thread from returning from its
+fsync, while other threads go on using the disk.
 
 As long as FUSE waits for the answer to an fsync, the kernel locks the file against writes. So a
 slow fsync that answered late could never overlap a write, as every real one does. Instead it is

@@ -1,8 +1,10 @@
-"""Holds back the changes on a recording disk with mapped files, until `writeback` has made a round.
+"""Delays a program's changes on a FUSE disk that records its operations, until the kernel has
+written back the pages of memory-mapped files.
 
-So what a program has written to a mapping is recorded before its next change of a file, and a kill
-can be built for the moment between the two. The disk serves all other requests meanwhile, since the
-pages come as requests too.
+The harness forces such a writeback in *rounds* (`writeback`). So what a program has written to a
+mapping is recorded before its next change of a file, and the files that a kill between the two
+would leave can be rebuilt. The disk serves all other requests meanwhile, since the pages come as
+requests too.
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""Whether a thread that writes to a mounted disk belongs to a hook, or to the node's program.
+"""Decides whether a thread that writes to a node's FUSE disk belongs to the program under test, or
+to a *hook*: a setup command in the user's description of the system. Only the program is blamed for
+data that it has not synced.
 
 The program runs in a PID namespace below that of the harness. So do the commands of hooks, which
 therefore get `HOOK_VARIABLE`.

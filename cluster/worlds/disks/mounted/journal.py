@@ -1,4 +1,5 @@
-"""Which sync commits the journal of ext4. Pure; a file is its inode number.
+"""Models which sync commits the journal of ext4, for the disks that simulate power losses. Pure; a
+file is its inode number.
 
 A commit stores all names and all lengths that were set before it began. A sync of a directory
 always commits; a sync of a file only if the journal has a change of that file, and fdatasync only

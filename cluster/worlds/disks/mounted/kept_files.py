@@ -1,7 +1,9 @@
-"""The files of a disk that have lost a name, but must stay: the removal is not durable yet, or a
-program still has them open. `Backing` says where they are.
+"""Keeps the removed or replaced files of a disk that simulates power losses: the removal is not
+durable yet, so a power loss may bring them back, or a program still has them open. `Backing` says
+where they are.
 
-A path cannot lead to such a file, so its user gives it a *last name*, which no directory shows.
+A path cannot lead to such a file, so its user gives it a *last name*: a stand-in for a path, which
+no directory shows.
 """
 
 from __future__ import annotations

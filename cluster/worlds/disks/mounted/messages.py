@@ -1,4 +1,5 @@
-"""Requests and replies between harness and daemon of a mounted disk: JSON, one message a line.
+"""The requests and replies between the harness and the daemon of a *mounted disk*, the FUSE file
+system that simulates power losses and disk faults. They are JSON, one message a line.
 
 What programs on the mount can send to the daemon is in `cluster.mount_protocol`.
 """

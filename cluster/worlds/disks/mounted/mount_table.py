@@ -1,4 +1,5 @@
-"""Finds the mounted disks of this machine, and removes those whose daemon is dead or stuck.
+"""Finds Reprise's FUSE disks in the mount table of this machine, and unmounts those whose daemon is
+dead or stuck.
 
 Nothing here waits for a disk. A call to a stuck one would not return, not even after Ctrl-C.
 """

@@ -1,7 +1,9 @@
-"""The files that the kernel knows, each as one *node*, and their paths. Pure.
+"""The table of FUSE node ids: maps the files that the kernel knows to their paths on the disk.
+Pure. A *node* here is a file, and no member of a cluster.
 
-All hard links of a file have one node, so they share their pages, attributes and locks. A node
-outlasts its last name until the kernel forgets it, and has a *last name* meanwhile.
+All hard links of a file have one node, so they share their pages, attributes and locks. After its
+last name is removed, a node lasts until the kernel forgets it. Meanwhile a stand-in serves as its
+path, which is called its *last name*.
 """
 
 from __future__ import annotations
@@ -56,7 +58,7 @@ class Nodes:
         return name if directory == ROOT else f"{self.path(directory)}/{name}"
 
     def found(self, entry: Place, inode: int) -> int:
-        """Record that the kernel is told of a name; return its node."""
+        """Record that the kernel has learnt of a name; return its node."""
         node = self._by_inode.get(inode) or self.new()
         self.looked_up(node, inode)
         if self._by_entry.get(entry) != node:
@@ -75,7 +77,7 @@ class Nodes:
         return node
 
     def looked_up(self, node: int, inode: int) -> None:
-        """Record that the kernel is told of a node."""
+        """Record that the kernel has learnt of a node."""
         known = self._nodes[node]
         known.inode, self._by_inode[inode] = inode, node
         known.lookups += 1

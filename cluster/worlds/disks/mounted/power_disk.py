@@ -1,4 +1,5 @@
-"""`PowerDisk`: the harness's side of a disk that can lose power.
+"""`PowerDisk` is the harness's handle for a FUSE disk that can lose power, and so drop what a
+program has not synced.
 
 It starts the daemon and sends it requests. The daemon unmounts the disk and exits when its harness
 does. If the daemon was killed, its mount stays ("transport endpoint is not connected"); the next
@@ -265,8 +266,8 @@ class PowerDisk:
         self._request(Record("", [], []))
 
     def arm(self, crash: DiskCrash | None) -> int:
-        """Hold the program at an operation, see `next_strike`; None: disarm. Return the number of
-        strikes so far, with one that is not reported yet.
+        """Hold the program at an operation, see `next_strike`; None: disarm. Return how many
+        crashes have fired so far, with one that is not reported yet.
         """
         return int(self._request(Arm(crash)))
 

@@ -1,4 +1,6 @@
-"""The requests and replies of FUSE, as in ``linux/fuse.h``."""
+"""The wire format of FUSE's requests and replies, as in ``linux/fuse.h``. The disk that simulates
+power losses speaks this protocol itself.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""A `Volume` that can stream all that happens on it, for the crash states of a cluster.
+"""A `Volume` (the file system of a node's FUSE disk) that can record all its operations in a file.
+From these records, Reprise later builds the disks that a crash of the cluster could have left.
 
 Each operation gets its time before the program gets its answer. So whatever follows from an
 operation, on any node or in the history, has a later time.
@@ -241,15 +242,15 @@ class RecordedVolume(Volume):
 
     def _note_move(self, kind: Kind, source: str, path: str) -> None:
         inode = self.attributes(path).st_ino
-        self._note_name(kind, inode, path, source=source, old_place=self._place(source))
+        self._note_name(kind, inode, path, source=source, old_entry=self._entry_of(source))
 
     def _note_name(self, kind: Kind, inode: int, path: str, **fields: Any) -> None:
         folder_ns = self.attributes(path.rpartition("/")[0]).st_mtime_ns
-        place = self._place(path)
+        entry = self._entry_of(path)
         self._paths = {}
-        self._note(kind, inode, path, place=place, folder_modified_ns=folder_ns, **fields)
+        self._note(kind, inode, path, entry=entry, folder_modified_ns=folder_ns, **fields)
 
-    def _place(self, path: str) -> Place:
+    def _entry_of(self, path: str) -> Place:
         folder, name = self._directory_and_name(path)
         return self._numbers[folder], name
 

@@ -1,4 +1,5 @@
-"""The ledger of a mounted disk: all changes, syncs and marks of programs, in order. Pure.
+"""Keeps the *ledger* of a node's FUSE disk: the ordered list of all changes, syncs and crash-point
+marks of its programs, which checkers and nemeses read. Pure.
 
 Records are those of `cluster.ledger`; writes also hold the written data. A rename between
 directories is one record. These operations are added:

@@ -1,4 +1,5 @@
-"""Decodes each request of the kernel, calls one of the `Operations`, and replies.
+"""Dispatches the kernel's FUSE requests for the disk that simulates power losses: decodes each,
+calls one of the `Operations`, and replies.
 
 The kernel does the rest by itself: locks, the checks of rights, and copy_file_range. It caches
 names and attributes for `CACHE_S` at most, and drops the pages of a file at each open, so programs

@@ -1,4 +1,5 @@
-"""The space that fallocate has reserved, which a full disk cannot take away. Pure.
+"""Tracks the space that programs have reserved with fallocate on a node's disk. Writes there must
+succeed even under the fault of a full disk. Pure.
 
 It is a hole in the real file: on ext4 the first write to either changes the file's blocks.
 """

@@ -1,6 +1,5 @@
-"""A short name for the control socket, because the kernel accepts at most 107 bytes.
-
-Used to bind and to connect.
+"""Gives the control socket of a FUSE disk's daemon a short path to bind and to connect, because the
+kernel accepts at most 107 bytes for a Unix socket.
 """
 
 from __future__ import annotations

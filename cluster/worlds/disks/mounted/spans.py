@@ -1,4 +1,5 @@
-"""What a sync or a power loss leaves of a file's un-synced writes, as ranges of bytes. Pure.
+"""Computes what a sync or a simulated power loss leaves of a file's un-synced writes, as ranges of
+bytes (*spans*). Pure.
 
 The cost depends on what was written, not on the size of the file. A *tear* draws what survives a
 power loss: `any_sectors` is the worst case of `cluster.power_loss`, and `in_order` and

@@ -1,4 +1,6 @@
-"""Reads and restores ranges of a real file, and keeps its holes as holes."""
+"""Saves and restores ranges of a real file, and keeps its holes as holes. With that, the FUSE disk
+undoes un-synced writes at a simulated power loss.
+"""
 
 from __future__ import annotations
 

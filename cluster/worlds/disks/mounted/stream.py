@@ -1,4 +1,5 @@
-"""The file into which a mounted disk streams its operations, and the `Recording` that it holds.
+"""The file into which a node's FUSE disk streams its operations while a run is recorded, and the
+reader that turns it into a `Recording`. The disks that a crash could have left are built from that.
 
 It lasts for one run and is never stored, so its format may change.
 """

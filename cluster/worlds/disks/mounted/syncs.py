@@ -1,4 +1,5 @@
-"""What a sync stores: what was un-synced when it began, and nothing before it has ended.
+"""The rules of what an fsync makes durable on the disks that simulate power losses: what was
+un-synced when it began, and nothing before it has ended.
 
 Pure; files and directories are inode numbers. Under the rules of ext4 a sync may also commit the
 `Journal`, and so store names and lengths, also those of files that ext4 has flushed by itself.

@@ -1,4 +1,6 @@
-"""Lets a sync take effect at its end, but as of its beginning. Pure; a file is its inode number.
+"""Orders the syncs of a file against the writes that overlap them, on the disks that simulate power
+losses. A sync takes effect at its end, but covers only what came before its beginning. Pure; a file
+is its inode number.
 
 While a sync of a file runs, the steps of that file are applied to `UnsyncedBytes` and also noted.
 When the sync ends, they are applied again from the state before them, with the sync in its place.
@@ -16,7 +18,9 @@ _STEPS_MAX = 1 << 14
 
 
 class Step:
-    """A change of the un-synced bytes of `file`. One that `waits` has its place, but no effect."""
+    """A change of the un-synced bytes of `file`. One that `waits` has its position in the order,
+    but no effect yet.
+    """
 
     __slots__ = ("action", "file", "waits")
 
@@ -45,12 +49,12 @@ class Timeline:
             self.finish(self._steps[file])
 
     def later(self, file: int, action: Callable[[], object]) -> Step:
-        """Keep the present place for `action`, until `finish` or `cancel`."""
+        """Reserve the present position for `action`, until `finish` or `cancel`."""
         self._add(step := Step(file, action, waits=True))
         return step
 
     def finish(self, steps: Iterable[Step]) -> None:
-        """Carry out those of `steps` that still wait, each in its place."""
+        """Carry out those of `steps` that still wait, each at its position."""
         files: dict[int, None] = {}
         for step in steps:
             if step.waits:
@@ -64,7 +68,7 @@ class Timeline:
         self._content.written_back = written_back  # it was counted the first time
 
     def cancel(self, steps: list[Step]) -> None:
-        """Give up the places of `steps`."""
+        """Give up the positions of `steps`."""
         for step in steps:
             step.action = None if step.waits else step.action
         self.finish(steps)

@@ -1,7 +1,9 @@
-"""Answers the calls of a program that Linux does not pass to its mounted disk.
+"""Answers the system calls of a program that Linux does not pass on to a FUSE file system, such as
+the disk that simulates power losses.
 
-`sync` and `syncfs` would store nothing, so a thread of the harness carries them out. Linux refuses
-the others by itself, and the disk is only told of that. `held_calls` has the program's side.
+A seccomp filter in the program holds these calls (`held_calls`). `sync` and `syncfs` would store
+nothing, so a thread of the harness carries them out. Linux refuses the others by itself, and the
+disk only notes that as a difference from ext4.
 """
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-"""The bytes of files that are not durable: what un-synced writes replaced, oldest first.
+"""The undo log of a disk that simulates power losses: for each file, the bytes that un-synced
+writes have replaced, oldest first.
 
 Pure; a file is its inode number. `spans` decides what survives.
 

@@ -1,4 +1,5 @@
-"""The un-synced changes of directories, and which of them survive a power loss.
+"""Tracks the un-synced changes of directories (creations, renames and removals) on a disk that
+simulates power losses, and decides which of them survive one.
 
 Pure; directories and files are inode numbers. The rules are those of `cluster.power_loss`,
 and two for what that model does not have:

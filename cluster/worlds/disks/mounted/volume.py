@@ -1,4 +1,5 @@
-"""The operations of a file system on a disk that can lose power, without FUSE.
+"""`Volume` is the core of a disk that simulates power losses: the operations of a file system,
+without FUSE. Both the FUSE daemon and the deterministic simulator use it.
 
 Every operation changes the real files at once and is recorded until a sync makes it durable. Paths
 are relative to the mount point (``""``: its root). Operations raise OSError with the errno for the

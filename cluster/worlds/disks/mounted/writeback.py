@@ -1,4 +1,5 @@
-"""Lets the kernel pass changed pages of mapped files to the disks of a cluster while they record.
+"""Forces the kernel to write changed pages of memory-mapped files to the FUSE disks of a cluster,
+while these record their operations.
 
 A kill keeps what a program has written to a mapping, but a disk sees that only when the kernel
 writes it back. So a thread of the harness asks for that in *rounds*, each over all disks at once.

@@ -4,7 +4,6 @@ The program runs on real files, under ptrace. `cluster.worlds.disks.crash_images
 that a crash could have left from the record.
 
 ===============  ===================================================================================
-`operations`     pure: what a recording holds
 `tracer`         follows threads and children, and stops them at system calls
 `calls`          what each system call means for the recording
 `write_calls`    the arguments of the calls that write; `allocation`: the modes of fallocate

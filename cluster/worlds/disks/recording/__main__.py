@@ -1,4 +1,5 @@
-"""Records processes that were started elsewhere, one after the other.
+"""A process that records the file operations of programs which were started elsewhere, one after
+the other, by attaching to them with ptrace.
 
 ``python -m reprise.cluster.worlds.disks.recording FOLDER DATA TRACEBACKS`` reads the id of a
 process from each line of standard input, and prints an empty line once it traces that; it follows

@@ -1,4 +1,6 @@
-"""Which files and ports a program uses. Unlike `calls`, this records no operations."""
+"""Watches with ptrace which files a program reads, looks for or lists, and which ports it uses.
+Unlike `calls`, this records no operations from which disks could be rebuilt.
+"""
 
 from __future__ import annotations
 
@@ -33,9 +35,9 @@ def entry_at(path: str) -> str:
 
 
 class Accesses:
-    """The handlers for one run of a program whose own folder is `own_folder`. Paths lead through no
-    links. The program's listings of folders lack those of the files `undone` that exist, and have
-    those that do not.
+    """The handlers of system calls for one run of a program whose own folder is `own_folder`. Paths
+    lead through no links. The program's listings of folders lack those of the files `undone` that
+    exist, and have those that do not.
     """
 
     def __init__(self, own_folder: str, undone: Collection[str] = ()) -> None:

@@ -1,4 +1,6 @@
-"""The modes of fallocate that ext4 has and a file system in memory lacks."""
+"""Emulates the modes of fallocate that ext4 has and a file system in memory lacks, for a program
+whose file operations are recorded in a folder there.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""What each system call of a program means for its recording."""
+"""Turns the system calls of a program under ptrace into a *recording*: the ordered list of its
+writes, syncs, changes of names and outputs. The disks that a crash could have left are built from
+that list.
+"""
 
 from __future__ import annotations
 

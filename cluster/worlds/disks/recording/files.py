@@ -1,4 +1,6 @@
-"""The files below the recorded folder, and the operations on them so far."""
+"""Keeps the state of a *recording* while a traced program runs: the files below the recorded
+folder, and the list of the program's operations on them so far.
+"""
 
 from __future__ import annotations
 
@@ -110,7 +112,7 @@ class Files:
             kind = "mkdir" if file.is_folder else "symlink" if stat.S_ISLNK(mode) else "create"
         file.entry, self._names[entry] = entry, file
         source = os.readlink(path) if kind == "symlink" else ""
-        self.add(kind, file, place=entry, mode=stat.S_IMODE(mode), source=source, **more)
+        self.add(kind, file, entry=entry, mode=stat.S_IMODE(mode), source=source, **more)
         return file
 
     def unnamed(self, link: str, folder: File) -> None:
@@ -132,7 +134,7 @@ class Files:
             first.entry, second.entry = other, entry
             self._names |= {other: first, entry: second}
             self.add(
-                "exchange", first, place=other, old_place=entry, source=self._path(entry), **more
+                "exchange", first, entry=other, old_entry=entry, source=self._path(entry), **more
             )
 
     def renamed(self, old: Place, new: Place, **more: Any) -> None:
@@ -141,13 +143,13 @@ class Files:
         if file is not None and self._names.get(new) is not file:
             source = self._path(old)
             file.entry, self._names[new] = new, self._names.pop(old)
-            self.add("rename", file, place=new, old_place=old, source=source, **more)
+            self.add("rename", file, entry=new, old_entry=old, source=source, **more)
 
     def removed(self, entry: Place, **more: Any) -> None:
         """Add the removal of a name."""
         if (file := self._names.pop(entry, None)) is not None:
             file.entry = entry
-            self.add("rmdir" if file.is_folder else "unlink", file, place=entry, **more)
+            self.add("rmdir" if file.is_folder else "unlink", file, entry=entry, **more)
             if os.fstat(file.descriptor).st_nlink:
                 file.entry = next((at for at, named in self._names.items() if named is file), entry)
 

@@ -1,4 +1,6 @@
-"""Notices acknowledgements that were held back on their way from a program to the terminal.
+"""Notices when the output of a recorded program reaches the terminal late, because a *filter* in a
+pipeline, such as ``grep``, has held it back. A line of output counts as an acknowledgement, so its
+order among the file operations matters.
 
 After a write to a pipe the tracer lets the readers go first, so a filter prints each line before
 the next operation on the disk. That fails if the program or the filter buffers lines, or sleeps.

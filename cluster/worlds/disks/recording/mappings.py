@@ -1,4 +1,6 @@
-"""Writes through shared memory. They make no system call, so files are compared with copies."""
+"""Records what a traced program writes to files through mmap. Such writes make no system call, so
+the mapped files are compared with copies.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""The return addresses of a stopped thread, found by libdw of elfutils if this machine has it."""
+"""Unwinds the stack of a thread that ptrace has stopped, with libdw of elfutils if this machine has
+it. So a report can say which code has made a file operation.
+"""
 
 from __future__ import annotations
 

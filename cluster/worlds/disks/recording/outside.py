@@ -1,4 +1,6 @@
-"""Records a program that somebody else starts, such as a node, from a process of its own."""
+"""Records the file operations of a program that other code starts, such as a node. A separate
+process attaches to it with ptrace.
+"""
 
 from __future__ import annotations
 

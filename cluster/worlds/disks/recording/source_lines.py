@@ -1,4 +1,6 @@
-"""Turns a recorded stack into lines of source, with ``addr2line`` for compiled code."""
+"""Turns the recorded stack of a file operation into files and lines of source, for reports. It uses
+``addr2line`` for compiled code.
+"""
 
 from __future__ import annotations
 

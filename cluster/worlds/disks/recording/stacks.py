@@ -1,4 +1,6 @@
-"""Who has made a call: the stack of a stopped thread, in compiled code and in Python."""
+"""Captures which code has made each recorded file operation: the stack of the thread that ptrace
+has stopped, in compiled code and in Python.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""Follows a program with its threads and children, and stops them at system calls (x86-64).
+"""The ptrace loop that records a program's file operations: follows its threads and children, and
+stops them at system calls (x86-64).
 
 Threads run freely between their calls. A call that is recorded runs alone from its entry to its
 return, so the order of the record is the order on the disk.

@@ -1,4 +1,6 @@
-"""The arguments of the calls that write: where to, how much, and how to write less."""
+"""Decodes the arguments of the system calls that write, for the recorder of a traced program: where
+to, and how much. It can also shorten a write, as a disk that fills up would.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""The base of the node image: the official Python image, or one made on this machine.
+"""Finds the base of the Docker image in which nodes run: the official Python image, or one made on
+this machine.
 
 The official image is pulled from the registry. If that fails, mmdebstrap makes a small Debian with
 Python from the package sources of this machine, once: the image's name has a hash of its content.

@@ -1,4 +1,5 @@
-"""Labels of containers and networks, and removal of those that dead harnesses left.
+"""Labels the Docker containers and networks of a run, and removes those that a killed Reprise
+process (a *harness*) has left behind.
 
 Others are never touched. Everything that a run creates has a label that identifies its harness:
 boot id of the machine, process namespace, process id, and start time of the process, because ids

@@ -1,4 +1,4 @@
-"""Run a short command in a container of its own, and read what it prints."""
+"""Runs a short command in a temporary Docker container, and returns what it prints."""
 
 from __future__ import annotations
 

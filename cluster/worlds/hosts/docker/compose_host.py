@@ -1,4 +1,4 @@
-"""`ComposeHost`: a host whose program is the container of a compose file.
+"""`ComposeHost` runs one container of the user's compose file as a node, in the world ``docker``.
 
 The container is started again after each end, so its files outlast a restart. Docker keeps them,
 and only volumes are on the node's disk. No volume of Docker is made: each is a folder of that disk.

@@ -1,4 +1,5 @@
-"""The paths under which Docker's engine finds the files that a run mounts into containers.
+"""Translates paths of this process into those under which Docker's engine finds the same files, for
+bind mounts. They differ only if Reprise itself runs in a container, the *control container*.
 
 They are our own, except in the control container. The engine sees neither that container's files
 nor the disks that are mounted in it, so these are mounted again in a volume that shares its mounts.
@@ -21,7 +22,7 @@ from reprise.cluster.worlds.linux.repair_journal import Change, ChangeLog, chang
 
 
 class EnginePaths:
-    """Those of one run. Its methods raise WorldFailed."""
+    """The paths of one run. Its methods raise WorldFailed."""
 
     def __init__(self) -> None:
         self._volume = os.environ.get(VOLUME, "")

@@ -1,4 +1,6 @@
-"""A further command in a running container, as ``docker exec`` starts it."""
+"""Runs an additional command, such as a health check or a test command, in the running container of
+a node, as ``docker exec`` does.
+"""
 
 from __future__ import annotations
 

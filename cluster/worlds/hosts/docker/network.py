@@ -1,4 +1,6 @@
-"""The private network of a run: one bridge with fixed IPv4 addresses, in a free subnet."""
+"""Creates the private Docker network of a run: one bridge with fixed IPv4 addresses, in a free
+subnet.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""`ResumedContainerHosts`: containers that continue an earlier run, at its addresses and paths.
+"""Docker containers for a run that starts on the disks which a crash in an earlier run could have
+left. The nodes get the addresses and paths that they had in that run.
 
 Stores keep the addresses of their members on disk, and several states need the same ones at once.
 Docker gives a subnet to only one network. So these containers get no network from Docker, and are

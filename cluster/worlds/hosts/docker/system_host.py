@@ -1,4 +1,5 @@
-"""`ContainerHost`: a host that starts each program in a new container.
+"""`ContainerHost` is the host of one node of a system under test in the world ``docker``. It starts
+each of the node's programs in a new container.
 
 A node's folder has the same short path in the container as here, and its disk is mounted in it.
 """
@@ -42,7 +43,7 @@ _SHARED_MEMORY = "1g"
 
 
 class Place(NamedTuple):
-    """Where the containers of a node are made."""
+    """What is needed to create the containers of one node."""
 
     client: DockerClient
     run: str

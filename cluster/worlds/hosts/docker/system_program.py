@@ -1,4 +1,5 @@
-"""A program of a system in a container of its own, which ends with it.
+"""Runs one program of a system under test in a Docker container of its own, which ends with it:
+start, signals, output and exit code.
 
 The container uses the network of another one, so that a host stays reachable while its program is
 down: connections are refused then, as by a machine that is up.

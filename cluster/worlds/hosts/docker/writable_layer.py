@@ -1,4 +1,6 @@
-"""Reads what a container has changed outside its mounts, and gives that to a new container."""
+"""Reads the files that a container has changed outside its mounts (Docker's writable layer), and
+copies them into a new container. So a restart on a rebuilt disk finds these files too.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,7 @@ _REMOVED = 2
 
 
 def changes_of(container: Container, pid: int, mounted: Sequence[str]) -> Changes:
-    """Return those of a running `container`, without the places at which something is `mounted`."""
+    """Return the changes of a running `container`, without the paths that are `mounted`."""
     with waiting_for_docker("list the changed files of a container"):
         kinds = {str(change["Path"]): change["Kind"] for change in container.diff() or ()}
 

@@ -1,4 +1,5 @@
-"""The first process of a program's PID namespace. Run by `process` as a script, without packages.
+"""The init process (PID 1) for a node's program in the world ``local``. The module `process` runs
+this file as a script, without packages.
 
 The first line of standard input is an `Order`, by `marshal` in hexadecimal digits. The script then
 makes the namespaces and starts the program in them. Its two processes:

@@ -1,4 +1,6 @@
-"""`IsolatedHost`: a host in namespaces of this machine."""
+"""`IsolatedHost` is the host of one node in the world ``local``: it runs the node's programs in
+Linux namespaces of this machine, with their own processes, mounts and host name.
+"""
 
 from __future__ import annotations
 

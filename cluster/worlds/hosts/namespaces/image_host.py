@@ -1,4 +1,6 @@
-"""`ImageHost`: a host in namespaces whose programs are those of a container image."""
+"""`ImageHost` runs a container of a compose file without Docker, in Linux namespaces of this
+machine. The node's disk gets the files of the image, and becomes the root folder of its programs.
+"""
 
 from __future__ import annotations
 

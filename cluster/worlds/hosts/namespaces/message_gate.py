@@ -1,4 +1,6 @@
-"""Shows the messages of real nodes to a `MessageWatch`, and holds a node at its crash point.
+"""Crashes a node at one of its network messages, in the world ``local``. The *gate* shows each
+packet of the node to a `MessageWatch`, and holds the packets once that has found the chosen
+message.
 
 Rules in the node's network namespace hand its packets to a netfilter queue. They pass at once
 while nobody has bound that queue, so the rules stay, and end with the namespace. Packets that

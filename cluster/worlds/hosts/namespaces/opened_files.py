@@ -1,4 +1,8 @@
-"""Collect what the programs of one run open; see `cluster.worlds.linux.open_watch`."""
+"""Collects the paths of the files that the programs of one run have opened, so that the stored run
+knows which of the user's files it depends on.
+
+The hosts append the paths to one file in memory; `cluster.worlds.linux.open_watch` finds them.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Makes the `Order` for a program: who runs it, with which environment, and what it sees."""
+"""Builds the `Order` with which a node's program is started in Linux namespaces: its command, user,
+environment and mounts. The init process of the namespaces (`first`) carries it out.
+"""
 
 from __future__ import annotations
 

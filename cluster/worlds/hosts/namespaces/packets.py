@@ -1,4 +1,7 @@
-"""Reads IPv4 packets of TCP and UDP, and turns one of TCP into a reset. Pure."""
+"""Parses IPv4 packets of TCP and UDP, and turns a TCP packet into a reset. Pure.
+
+`message_gate` uses it to crash a node at a chosen network message.
+"""
 
 import socket
 import struct

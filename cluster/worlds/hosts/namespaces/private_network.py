@@ -1,4 +1,8 @@
-"""What hosts in namespaces and resumed containers both do in a network of their own."""
+"""Moves the harness into the private network namespace of a run, and serves the DNS names of
+containers there.
+
+The hosts of the world ``local`` use this, and so do Docker containers that continue an earlier run.
+"""
 
 from __future__ import annotations
 

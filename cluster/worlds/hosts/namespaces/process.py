@@ -1,4 +1,4 @@
-"""A program in namespaces of its own: start, signals, exit code.
+"""Runs a node's program in Linux namespaces of its own: start, signals, exit code.
 
 Each program has its own PID, mount, host name and IPC namespace (`first` makes them) and the
 network namespace of its host. It ends with the harness.

@@ -1,4 +1,7 @@
-"""The wall clock of a host's program, with all its processes: `wall_clock` changes each of them."""
+"""Injects clock faults into a running program: keeps the offset and the drift of a node's wall
+clock, and applies them to each of its processes, also to new ones. `wall_clock` patches a single
+process.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""`ProgramHost`: one host with a disk that can lose power, and the program that runs on it.
+"""`ProgramHost` is the base class of the hosts on this machine. A *host* runs the program of one
+node on a disk that can lose power, and injects its faults: kills, pauses, power losses, disk
+errors, limits and wrong clocks.
 
 Where the program runs is up to the class: in namespaces of this machine (`host`) or in a
 container (`cluster.worlds.hosts.docker.system_hosts`).
@@ -74,7 +76,7 @@ class Struck(msgspec.Struct, frozen=True):
 
     at_ns: int
     crash: DiskCrash
-    strike: Strike
+    held: Strike
 
 
 class ProgramHost(ABC):
@@ -102,7 +104,7 @@ class ProgramHost(ABC):
         self.recorded_folder: RecordedFolder | None = None
         self.files: NodeFiles | None = None
         """Those of its container, if it is a node of a compose file."""
-        self.struck: list[Struck] = []
+        self.fired_crashes: list[Struck] = []
         """The armed crashes that have killed a program here."""
         self.killed_by: Struck | None = None
         """The one of them that ended the last program; None: it ended in another way."""
@@ -419,7 +421,7 @@ class ProgramHost(ABC):
     def arm(self, crash: DiskCrash | None) -> None:
         """Kill the program at an operation on its disk, once; None: disarm.
 
-        The operation is held until all processes are dead, and `struck` then has an entry. The
+        The operation is held until all processes are dead; it is then in `fired_crashes`. The
         crash stays armed over ends and starts of the program. One that has just met its operation
         is carried out first, or the program would live to see that operation fail.
         """
@@ -554,15 +556,15 @@ class ProgramHost(ABC):
 
     def _await_crashes(self) -> None:
         """Kill the program whenever an armed crash holds it. This thread does not use the disk."""
-        while (strike := self.disk.next_strike()) is not None:
+        while (held := self.disk.next_strike()) is not None:
             with self._starting:
                 program, crash = self._program, self._armed
             if program is not None and crash is not None:
                 if crash.power:
                     self._fall_silent()
                 program.signal_all(signal.SIGKILL)
-                self.killed_by = Struck(time.monotonic_ns(), crash, strike)
-                self.struck.append(self.killed_by)
+                self.killed_by = Struck(time.monotonic_ns(), crash, held)
+                self.fired_crashes.append(self.killed_by)
             self.disk.release()
             with self._crash_done:
                 self._fired_count += 1

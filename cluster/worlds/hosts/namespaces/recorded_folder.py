@@ -1,7 +1,8 @@
-"""`RecordedFolder`: the folder of a node as a second mounted disk, which can be recorded.
+"""Mounts the folder of a node as a second FUSE disk, so that its file operations can be recorded.
 
-Programs keep their configuration there, or a second data folder, and a crash state needs these as
-they were at its moment. This disk never loses power, like the plain folder of any other run.
+Beside its data disk, each node has a folder in which programs keep their configuration, or further
+data. To rebuild the state after a crash at some moment, Reprise needs these files as they were
+then. This disk never loses power, like the plain folder of any other run.
 """
 
 from __future__ import annotations

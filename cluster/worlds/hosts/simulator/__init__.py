@@ -42,7 +42,7 @@ Beside those in docs/simulation.md, these differences from Linux remain:
 `asynchronous_io` requests that are submitted, and wait for the disk in place of their thread
 `bytecode`       keeps what Python compiles from installed files
 `closes`         which files a node has closed
-`moments`        faults that strike right after a system call; `world` has their side in the runner
+`moments`        faults that fire right after a system call; `world` has their side in the runner
 `fixed_world`    what guests see of folders and devices; `proc_files` and `socket_table`: /proc
 `moved_folders`  shows folders where they were in the run that is replayed
 `facts`          clocks, randomness and the kernel's name; see also `cpu_clocks` and `file_status`

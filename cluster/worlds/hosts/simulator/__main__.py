@@ -1,5 +1,6 @@
-"""A server whose runner starts one program and finishes: shows whether this machine
-can simulate.
+"""A self-test of the deterministic simulator: shows whether this machine can run it.
+
+It starts a simulation server whose test only runs ``sleep 60`` on one node, in simulated time.
 """
 
 from __future__ import annotations

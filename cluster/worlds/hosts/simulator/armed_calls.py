@@ -1,8 +1,9 @@
-"""Shows the harness a thread that stands at the call at which its node is about to be crashed, or
-whole nodes that may be stuck.
+"""Lets the harness read the stacks of simulated programs, for the report of a failing run.
 
-The supervisor starts no tool itself, because a new process would change the ids of later guests.
-It sends an `ArmedCall` or a `Look`, and all guests stand still until the harness answers.
+That happens when a thread stands at the system call at which its node is about to be crashed (an
+`ArmedCall`), and when whole nodes may be stuck (a `Look`). The simulator's supervisor starts no
+tool itself, because a new process would change the ids of later *guests* (the programs that it
+traces). It sends a message to the harness outside, and all guests stand still until that answers.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Records the writes of guests to their files of assertions, at no cost in simulated time."""
+"""Records the assertions that programs report in the deterministic simulator.
+
+A program that uses an SDK of Antithesis writes its assertions to a file. The simulator intercepts
+each such write of a *guest* (a program that it traces), at no cost in simulated time.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +26,7 @@ def file_of(node: str) -> str:
 
 
 class AssertionFiles:
-    """The runner calls `expect`, `newest` and `note`."""
+    """The recorded writes. The process that runs the test calls `expect`, `newest` and `note`."""
 
     def __init__(self, clock: Sequence[int]) -> None:
         self._clock = clock

@@ -1,4 +1,5 @@
-"""Linux's asynchronous I/O on files: io_setup(2), io_submit(2) and io_getevents(2).
+"""Simulates Linux's asynchronous file I/O for the programs in the deterministic simulator:
+io_setup(2), io_submit(2) and io_getevents(2).
 
 A request is carried out when it is submitted, by the handler of the plain call, so the rules of the
 disk are the same. If that has to sync, the request waits for the device in place of the thread.
@@ -97,7 +98,7 @@ class _Request(Thread):
 
 
 class AsynchronousIO:
-    """The handlers. `handler_of` returns that of another call."""
+    """The handlers of these system calls. `handler_of` returns that of another call."""
 
     def __init__(
         self, scheduler: Scheduler, waits: Waits, handler_of: Callable[[str], Handler]

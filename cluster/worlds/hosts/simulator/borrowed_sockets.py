@@ -1,4 +1,8 @@
-"""The sockets of guests as Python's sockets."""
+"""Wraps a socket of a simulated program in a Python socket, so that the simulator can query it.
+
+The descriptor is *borrowed*: it is a copy of that of the traced program (the *guest*), and is valid
+only while its thread is stopped.
+"""
 
 from __future__ import annotations
 

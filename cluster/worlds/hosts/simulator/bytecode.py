@@ -1,4 +1,5 @@
-"""A place for the bytecode that Python guests compile from installed files.
+"""Keeps the bytecode that Python programs in the deterministic simulator compile from installed
+files.
 
 Those files are read-only, so a node would compile them again at each restart. Here Python's own
 steps succeed instead: it makes ``__pycache__``, writes a temporary file and renames that. None of

@@ -1,5 +1,5 @@
-"""The system calls of a simulation as text, one a line, and the first that differs between two
-runs.
+"""Logs the system calls of a simulation as text, like strace, and finds the first call that differs
+between two logs. That shows why a seed does not repeat.
 
 A line has the seconds since the load began (before that, since the ``start``), node, thread, call
 and result. Bytes are shown by their beginning and a checksum.

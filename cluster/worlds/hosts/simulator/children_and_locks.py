@@ -1,7 +1,9 @@
-"""Waits that no poll can end: for children, and for locks of files.
+"""Simulates the blocking system calls that wait for a child process or for a file lock.
 
-The kernel tries the call without blocking. If that finds nothing, the thread makes the call again
-and is parked before it, where a signal can end it as on Linux.
+The deterministic simulator runs one thread at a time, so no call may block in the kernel, and no
+poll can tell when these waits are over. So the kernel tries the call without blocking. If that
+finds nothing, the thread makes the call again and is *parked* (left stopped while others run)
+before it, where a signal can end it as on Linux.
 """
 
 from __future__ import annotations
@@ -31,7 +33,7 @@ _LOCK_RETRY_NS = MILLISECOND_NS
 
 
 class ChildrenAndLocks:
-    """The handlers."""
+    """The handlers of these system calls."""
 
     def __init__(self, scheduler: Scheduler, waits: Waits) -> None:
         self._scheduler, self._waits = scheduler, waits

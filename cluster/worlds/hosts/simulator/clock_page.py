@@ -1,9 +1,9 @@
-"""How guests read the simulated clock without a system call, and instructions that would read the
-real one.
+"""Gives the programs in the deterministic simulator (its *guests*) the simulated clock, without a
+system call for each reading.
 
-The functions of each guest's vDSO jump to code in a page that all guests share with the supervisor.
-``rdtsc`` is made to fault, because it reads real time; so is ``cpuid``, which offers ``rdrand``
-and tells the core. Both are answered here.
+The functions of each guest's vDSO jump to code in the *clock page*, which all guests share with the
+supervisor that traces them. ``rdtsc`` is made to fault, because it reads real time; so is
+``cpuid``, which offers ``rdrand`` and tells the core. Both are emulated here.
 """
 
 from __future__ import annotations
@@ -80,7 +80,7 @@ CODE = {
 
 
 class ClockPage:
-    """The shared pages. `clock` has the places of `scheduler`."""
+    """The shared pages. `scheduler` defines the indexes of the fields in `clock`."""
 
     def __init__(self) -> None:
         descriptor = os.open(_FILE, os.O_RDWR | os.O_CREAT)

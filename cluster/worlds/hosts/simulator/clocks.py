@@ -1,4 +1,8 @@
-"""The clocks of a simulated node, as offsets from the time of the world. Pure."""
+"""The monotonic clock and the wall clock of a node in the deterministic simulator. Pure.
+
+Both are offsets from the *time of the world*, the true simulated time. Clock faults change the rate
+of the first, or set the second wrong.
+"""
 
 from __future__ import annotations
 

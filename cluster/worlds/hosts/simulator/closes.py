@@ -1,6 +1,7 @@
-"""Finds out that a node has closed a file, although guests do not stop at `close`.
+"""Detects that a simulated node has closed a file. The simulator does not intercept `close`.
 
-It looks into /proc, and only for the few files whose close changes what a disk keeps.
+The disk model needs that because ext4 flushes a file at its close if it was truncated to nothing
+before. So this looks into /proc, and only for the few files whose close changes what a disk keeps.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""One end of a simulated TCP connection; `network` carries its packets."""
+"""The state of one end of a TCP connection in the deterministic simulator: its packets in flight,
+retransmissions and keep-alives.
+
+A *guest* is a program under test, and the *supervisor* is the process that traces all guests. The
+module `network` carries the packets from one end to the other.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,8 @@
-"""The processor time that guests are told they have used.
+"""The simulated processor time of programs in the deterministic simulator, for clocks such as
+CLOCK_PROCESS_CPUTIME_ID.
 
-Computing takes no time, and the real time would not repeat. So a thread uses some when it spins,
-and when it asks: a loop that waits for this clock must end.
+Computing takes no simulated time, and the real processor time would not repeat. So a thread is
+charged some when it spins, and when it reads this clock: a loop that waits for it must end.
 """
 
 from __future__ import annotations

@@ -1,7 +1,9 @@
-"""Finds out by single steps whether a stopped thread is in a loop that it cannot end by itself.
+"""Recognises a spin loop, by single-stepping a thread of the deterministic simulator under ptrace.
 
-That is so if a round leaves its registers and its memory as they were, but for counters: numbers in
-memory to which the loop only adds, and at which it never looks.
+The simulator runs one thread at a time, so a thread that spins until another acts must be preempted
+(`spins`). A loop cannot end by itself if a round leaves the thread's registers and memory as they
+were, but for *counters*: numbers in memory to which the loop only adds, and at which it never
+looks.
 """
 
 from __future__ import annotations
@@ -22,7 +24,7 @@ from reprise.cluster.worlds.linux.abi import read_file
 _PEEK_USER, _POKE_USER, _STEP, _GET_REGISTER_SET = 3, 6, 9, 0x4204
 """Requests of ptrace."""
 _WATCHED, _HIT, _CONTROL = (848 + 8 * number for number in (0, 6, 7))
-"""Places of the debug registers 0, 6 and 7 in ``struct user``."""
+"""Offsets of the debug registers 0, 6 and 7 in ``struct user``."""
 _ANY_USE_OF_4_BYTES = 0xF0001
 _VECTOR_REGISTERS, _VECTOR_BYTES = 0x202, 16384
 _X87_AND_SSE_REGISTERS = 2

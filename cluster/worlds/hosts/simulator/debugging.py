@@ -1,4 +1,5 @@
-"""Hands the processes of a node over to a debugger: asleep where they are, and no longer traced.
+"""Hands the processes of a simulated node over to a debugger, for ``replay --debug``: asleep where
+they are, and no longer traced by the simulator's supervisor.
 
 A process has one tracer, so the supervisor must detach. Before that it turns the call of each
 thread into a `pause` that never ends. SIGSTOP would be simpler, but py-spy fails on a process that

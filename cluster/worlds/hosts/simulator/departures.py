@@ -1,4 +1,8 @@
-"""Says what the simulator has refused or ignored, where Linux would have done it. Pure."""
+"""Formats the list of what the deterministic simulator did differently from Linux. Pure.
+
+A *departure* is a system call or option that a program asked for, and that the simulator refused or
+ignored. Error messages list them, since they may be why a node does not start.
+"""
 
 from __future__ import annotations
 
@@ -21,7 +25,9 @@ def listed(departures: Departures) -> str:
 
 
 def blame(refused: Departures, ignored: Departures) -> str:
-    """Return a sentence for a node that does not start, or a run without a verdict."""
+    """Return a sentence that lists the departures, for a node that does not start or a run without
+    a verdict.
+    """
     lists = {"refused": listed(refused), "ignored": listed(ignored)}
     done = " and ".join(f"{verb} {what}" for verb, what in lists.items() if what)
     return f"the simulator {done or 'refused and ignored nothing'}; compare with --world local"

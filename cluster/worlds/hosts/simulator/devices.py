@@ -1,6 +1,7 @@
-"""The network namespace of a node, with `lo` and `eth0`.
+"""Makes the network namespace of a node in the deterministic simulator, with `lo` and `eth0`.
 
-No packet leaves by `eth0`: it is there for programs that look for their address.
+No packet leaves by `eth0`, since the simulator carries all traffic itself. The device is there for
+programs that look for their own address.
 """
 
 from __future__ import annotations

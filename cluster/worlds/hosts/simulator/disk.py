@@ -1,7 +1,8 @@
-"""The disk of a simulated node: real files in memory, under the rules of the mounted disk
-(`Volume`).
+"""The disk of a node in the deterministic simulator, which loses unsynced data at a power loss.
 
-Guests read the files directly. The supervisor carries out whatever changes them.
+It has real files in memory, under the same model as the FUSE disk of real runs (`Volume`). The
+programs under test (*guests*) read the files directly. The *supervisor*, which traces them, carries
+out each call that changes a file, so the model sees it and can inject faults and armed crashes.
 """
 
 from __future__ import annotations
@@ -150,7 +151,7 @@ class _Syncing(NamedTuple):
 
 
 class Disk:
-    """One disk, mounted at `data`. The methods without a descriptor are orders of the runner."""
+    """One disk, mounted at `data`. The test calls the methods that take no descriptor."""
 
     def __init__(
         self,

@@ -1,6 +1,8 @@
-"""The system calls that would tell of the real machine: its clocks, randomness, kernel and use.
+"""Simulates the system calls that would reveal the real machine: its clocks, randomness, kernel and
+use of resources.
 
-Where a handler does nothing, the kernel refuses the arguments.
+The deterministic simulator answers them itself, so that a seed repeats a run exactly. Where a
+handler does nothing, the kernel refuses the arguments.
 """
 
 from __future__ import annotations
@@ -37,7 +39,7 @@ _STATUS_OF_IPC = (2, 13, 15, 18, 20)
 
 
 class Facts:
-    """The handlers."""
+    """The handlers of these system calls."""
 
     def __init__(self, clock: memoryview) -> None:
         self._clock = clock

@@ -1,7 +1,8 @@
-"""Opening a FIFO, which waits until its other end is opened.
+"""Simulates the open of a FIFO (named pipe), which blocks until its other end is opened.
 
-The kernel counts a thread that waits there as a reader or a writer. Ours are parked before their
-call, so the supervisor has the FIFO open in their place.
+The kernel counts a thread that waits there as a reader or a writer. But the deterministic simulator
+lets no thread block in the kernel: it *parks* (stops) the thread before its call. So the
+simulator's supervisor holds the FIFO open in that thread's place.
 """
 
 from __future__ import annotations
@@ -22,7 +23,7 @@ _STAND_IN = -2
 
 
 class Fifos:
-    """`names` tells it of each open, once a guest has made a FIFO."""
+    """The FIFOs of a simulation. `opens` is called for each open, once there is a FIFO."""
 
     def __init__(self, scheduler: Scheduler, waits: Waits) -> None:
         self.exist = False

@@ -1,6 +1,8 @@
-"""What guests learn about files: times, identities and free space that repeat.
+"""Makes the results of stat(2) and related calls repeatable in the deterministic simulator: file
+times, inode numbers and free space.
 
-Installed files are shown as they are. Reading a file does not change its time of access.
+*Guests* are the programs that the simulator traces. *Installed* files, those of the real machine,
+are shown as they are. Reading a file does not change its time of access.
 """
 
 from __future__ import annotations
@@ -49,7 +51,7 @@ class _Times(NamedTuple):
 
 
 class FileStatus:
-    """The handlers."""
+    """The handlers of these system calls."""
 
     def __init__(
         self, files: Files, world: FixedWorld, clock: memoryview, sockets: TcpSockets

@@ -1,5 +1,7 @@
-"""The system calls that change or sync the files of a disk. On other files the kernel
-makes them.
+"""Simulates the system calls that change or sync an open file on a node's disk.
+
+The deterministic simulator carries them out through its model of the disk, which tracks what a
+power loss would take. On files outside the disks, the kernel makes the calls.
 """
 
 from __future__ import annotations

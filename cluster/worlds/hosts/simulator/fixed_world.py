@@ -1,7 +1,9 @@
-"""The machine as guests see it: the same folders, devices and /proc in every run.
+"""Builds the file system that programs see in the deterministic simulator, with the same folders,
+devices and /proc in every run.
 
-The installed files are there, but cannot be changed. Temporary folders are empty, except for what a
-command or a system's file names in them. The run's folder is `RUN`.
+The programs are called *guests*. The files that are installed on the real machine are there, but
+read-only. Temporary folders are empty, except for what a command or a system's file names in them.
+The run's folder is `RUN`.
 """
 
 from __future__ import annotations

@@ -1,4 +1,8 @@
-"""Futexes. The kernel never has a waiter: they are parked here, in the order of their calls."""
+"""Simulates futex(2), on which the locks and condition variables of programs are built.
+
+The deterministic simulator runs one thread at a time, so the kernel never has a waiter. Waiting
+threads are *parked* (left stopped) here, in the order of their calls.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""The guests of a simulation: nodes, their programs, processes and threads."""
+"""The state that the deterministic simulator keeps for each node, program, process and thread.
+
+A *guest* is a program that runs under the simulator's ptrace. A `Thread` also gives the handlers of
+system calls access to its registers, memory and descriptors. The *runner* is the guest that runs
+the test itself, with its clients and nemeses.
+"""
 
 from __future__ import annotations
 
@@ -26,9 +31,9 @@ if TYPE_CHECKING:
     from reprise.cluster.worlds.images.node_files import NodeFiles
 
 RESULT, CALL, POINTER, FLAGS, STACK = 10, 15, 16, 18, 19
-"""Places of the registers rax, orig_rax, rip, eflags and rsp."""
+"""Indexes of the registers rax, orig_rax, rip, eflags and rsp."""
 ARGUMENTS = (14, 13, 12, 7, 9, 8)
-"""Places of the registers with the arguments of a system call."""
+"""Indexes of the registers with the arguments of a system call."""
 AT_CALL, AT_RETURN, TRAPPED, INTERRUPTED = 0x7057F, 0x857F, 0x57F, 0x137F
 """The status of a thread that is stopped before a call, after one, by SIGTRAP and by SIGSTOP."""
 Registers = ctypes.c_long * 27

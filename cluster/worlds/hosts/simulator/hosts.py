@@ -1,5 +1,8 @@
-"""The hosts of a simulation, for `SystemWorld` in the runner: each method is an order to the
-supervisor.
+"""The hosts that `SystemWorld` uses when a test runs in the deterministic simulator.
+
+This code runs in the *runner*: the process with the clients and nemeses, which is itself simulated.
+Each method is a remote call to the *supervisor*, the process that traces all programs and owns
+their disks, clocks and network.
 """
 
 from __future__ import annotations
@@ -44,8 +47,8 @@ _PATH_LENGTH = 4096
 
 
 class Remote:
-    """Stands for a part of the supervisor. Calls take no time, and no other thread
-    runs meanwhile.
+    """A proxy for a part of the supervisor. Calls take no simulated time, and no other thread runs
+    meanwhile.
     """
 
     def __init__(self, *path: str) -> None:
@@ -220,8 +223,8 @@ class _ImageHost(SimulatedHost):
 
 
 class SimulatedHosts:
-    """`cluster.worlds.system.hosts.SystemHosts`; the supervisor has made the places, and removes
-    them.
+    """Implements `cluster.worlds.system.hosts.SystemHosts`. The supervisor has made the hosts, and
+    removes them.
     """
 
     def __init__(

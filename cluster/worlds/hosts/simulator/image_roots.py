@@ -1,7 +1,9 @@
-"""The containers of simulated nodes, see `cluster.worlds.images`.
+"""Runs the containers of a compose file in the deterministic simulator: each node gets the files of
+its image as its root folder (`cluster.worlds.images`).
 
-The supervisor acts in a guest's place, but has other mounts and another root folder. So it
-translates each path. The kernel names a guest's open file by the node's disk and the path inside.
+The simulator's supervisor makes file calls on behalf of the programs that it traces (*guests*), but
+has other mounts and another root folder. So this module translates each path. The kernel names a
+guest's open file by the node's disk and the path inside.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
-"""Takes the real machine out of what guests receive on the sockets that the kernel carries.
+"""Removes real times from what programs in the deterministic simulator receive from the kernel, so
+that runs repeat.
 
-Netlink tells how old devices and addresses are, and a datagram may come with a timestamp.
+That concerns the sockets which the real kernel serves: netlink tells how old devices and addresses
+are, and a datagram may come with a timestamp.
 """
 
 from __future__ import annotations

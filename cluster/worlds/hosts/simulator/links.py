@@ -1,4 +1,5 @@
-"""How long packets travel between simulated nodes, and the faults of links. Pure.
+"""The model of the links between nodes in the deterministic simulator: how long packets travel, and
+partitions, loss, delay and limits of bandwidth. Pure.
 
 TCP hides loss, duplicates and reordering from programs: all that they see is bytes that come late.
 """

@@ -1,7 +1,9 @@
-"""The logs of a simulation. Its files are in memory, so the middle of a long log moves to a disk.
+"""Keeps the logs of simulated nodes from filling the memory, in which all files of a simulation
+are.
 
-A hole stays in its place. That happens at a write of a guest, and so at the same moment in every
-run. The beginning and the end stay, where the runner looks for the reason of a crash.
+The middle of a long log moves to a real disk, and leaves a hole. That happens at a write of a
+program, and so at the same moment in every run. The beginning and the end stay, where the test
+looks for the reason of a crash.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
-"""Receives that wait for more than what has arrived: MSG_WAITALL and recvmmsg.
+"""Simulates the receives that wait for more than what has arrived: MSG_WAITALL and recvmmsg.
 
-The kernel would wait for a sender that cannot run, so they are made in parts.
+The deterministic simulator runs one thread at a time, so the kernel would wait for a sender that
+cannot run. Therefore these calls are made in parts.
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""Reads the msghdr of sendmsg and recvmsg in the memory of a guest."""
+"""Reads and fills the ``struct msghdr`` of sendmsg and recvmsg, with its buffers and control
+messages, in the memory of a program that the deterministic simulator traces.
+"""
 
 from __future__ import annotations
 
@@ -9,7 +11,7 @@ from struct import Struct
 from reprise.cluster.worlds.hosts.simulator.guests import PAIR, Thread
 
 NAME_LENGTH, CONTROL_LENGTH, SENT_LENGTH = 8, 40, 56
-"""Places in it; the last is that of the mmsghdr around it."""
+"""Offsets in it; the last is that of the mmsghdr around it."""
 ENTRY_SIZE, VECTOR_MAX = 64, 1024
 """Of the vectors of sendmmsg and recvmmsg."""
 SEGMENT = (IPPROTO_UDP, 103)

@@ -1,4 +1,8 @@
-"""Strikes a node right after one of its system calls; see `cluster.worlds.world.Moment`."""
+"""Fires a fault in the deterministic simulator right after a chosen system call of a node.
+
+A `Moment` is, for example, a node's third fsync or its send of a certain message. The node is then
+stalled, cut off, or stopped until the *runner* (the process with the nemeses) has killed it.
+"""
 
 from __future__ import annotations
 
@@ -15,8 +19,8 @@ from reprise.cluster.worlds.world import Moment
 
 
 class ArmedMoment:
-    """At most one moment. `report` returns a function that writes to a pipe of the runner, and
-    closes it. `at_crash` gets the thread that has just sent an armed message.
+    """The one moment that is armed, if any. `report` returns a function that writes to a pipe of
+    the runner, and closes it. `at_crash` gets the thread that has just sent an armed message.
     """
 
     def __init__(

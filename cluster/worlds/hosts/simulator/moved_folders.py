@@ -1,4 +1,5 @@
-"""Shows guests a folder where it was in the run that is replayed.
+"""Lets a replay in the deterministic simulator see each folder under the path that it had in the
+original run.
 
 Programs print their paths and sort by them, and the length of a path moves their addresses. So a
 copy of a project, of Reprise or of a virtual environment makes the same run only under the old
@@ -84,11 +85,11 @@ class MovedFolders:
 
     def command_as_then(self, command: Command) -> Command:
         """Return `command` with the old names of folders."""
-        words, environment = self._as_then([[*command.words], {**command.environment}])
+        arguments, environment = self._as_then([[*command.arguments], {**command.environment}])
         path = command.environment.get("PATH", "")
         if path.endswith("//"):  # `hosts` has filled it up to a fixed length
             environment["PATH"] = environment["PATH"].rstrip("/").ljust(len(path), "/")
-        return replace(command, words=words, environment=environment)
+        return replace(command, arguments=arguments, environment=environment)
 
     def _show(self, move: Move) -> None:
         try:

@@ -1,7 +1,9 @@
-"""The system calls that open files, and that change the names on a disk.
+"""Simulates the system calls that take a path: those that open, create, remove, rename or link
+files on a node's disk.
 
-The supervisor makes a change in the guest's place, so that the model of the disk sees it. Where a
-handler does nothing, the path leads to no disk, or the kernel refuses the call.
+The supervisor of the deterministic simulator makes each change on behalf of the traced program (the
+*guest*), so that the model of the disk knows what a power loss would take. Where a handler does
+nothing, the path leads to no disk, or the kernel refuses the call.
 """
 
 from __future__ import annotations
@@ -46,7 +48,9 @@ Place = tuple[Disk, str]
 
 
 class Names:
-    """The handlers. A call whose name ends with ``at`` has a folder before each path."""
+    """The handlers of these system calls. One whose name ends with ``at`` has a folder before each
+    path.
+    """
 
     def __init__(
         self,

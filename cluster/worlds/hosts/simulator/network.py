@@ -1,8 +1,9 @@
-"""Carries the bytes of TCP between guests, late and in order, and the datagrams of UDP.
+"""The network of the deterministic simulator: carries TCP bytes, late and in order, and UDP
+datagrams between the traced programs (*guests*).
 
-A guest's TCP socket is a Unix socket, connected to one of the supervisor. What the supervisor reads
-there travels as packets to the other end. A UDP socket is real: what it sends to another node is
-put into the network namespace of that node.
+A guest's TCP socket is really a Unix socket, connected to one of the supervisor that traces it.
+What the supervisor reads there travels as packets to the other end. A UDP socket is real: what it
+sends to another node is put into the network namespace of that node.
 """
 
 from __future__ import annotations
@@ -52,7 +53,7 @@ _ENDED = select.EPOLLRDHUP | select.EPOLLHUP
 
 
 class Network:
-    """All connections."""
+    """All TCP connections of a simulation, and the packets in flight."""
 
     def __init__(self, scheduler: Scheduler, links: Links, nodes: list[Node]) -> None:
         self.sockets = TcpSockets(scheduler.clock, self._unix_inodes)

@@ -1,7 +1,8 @@
-"""Which thread gets a signal.
+"""Decides which thread of a simulated process gets a pending signal, and interrupts its wait.
 
-The kernel keeps the signals of guests. But all their threads are stopped, so it wakes none, and
-gives a signal for a process to whichever goes on next. Linux prefers the first thread.
+The kernel keeps the signals of the programs that the deterministic simulator traces. But all their
+threads are stopped, so it wakes none, and gives a signal for a process to whichever goes on next.
+Linux would prefer the first thread, and so does this module.
 """
 
 from __future__ import annotations

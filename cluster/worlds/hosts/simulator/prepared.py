@@ -1,4 +1,5 @@
-"""Runs the commands that prepare nodes once for many seeds, and gives each seed their files.
+"""A cache for the deterministic simulator: runs the commands that prepare a node's files, such as
+``initdb``, once for many seeds, and gives each seed a copy of the files.
 
 A run must be the same whether it is the first of its process or not. So no seed uses files that it
 has made itself: a simulation of their own makes them, always with one seed. A command is skipped

@@ -1,6 +1,7 @@
-"""What guests read in /proc. The kernel's own files tell of the real machine, and would not repeat.
+"""The content of /proc for programs in the deterministic simulator (its *guests*).
 
-A file is real, or made here, or empty. A setting in /proc/sys is made here, or missing.
+The kernel's own files describe the real machine, and would not repeat. So a file is either the real
+one, or made here, or empty. A setting in /proc/sys is made here, or missing.
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""Where the processor time of a simulation goes."""
+"""Measures the real processor time that a simulation costs, divided into start-up, the supervisor
+that traces the programs, the clients and the nodes.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Makes guests: children that are traced from their first instruction."""
+"""Starts a program inside the deterministic simulator, as a *guest*: a child process that the
+simulator's supervisor traces with ptrace from its first instruction.
+"""
 
 from __future__ import annotations
 
@@ -26,7 +28,7 @@ _FILES_MAX = 16384
 class Command(msgspec.Struct, frozen=True):
     """What to start. `user` has the ids of a user and a group; None: root."""
 
-    words: Sequence[str]
+    arguments: Sequence[str]
     environment: Mapping[str, str]
     user: tuple[int, int] | None
     is_hook: bool = False
@@ -89,15 +91,15 @@ def _execute(node: Node, command: Command, *, everything: bool) -> NoReturn:
             signal.signal(number, signal.SIG_DFL)
         if command.user is not None:
             stand_for(*command.user)
-        program, environment = command.words[0], {**command.environment}
+        program, environment = command.arguments[0], {**command.environment}
         try:
             if node.root is not None:
                 os.fchmod(log, 0o666)  # any user may open /dev/stdout
                 program = node.root.enter(program, environment)
         finally:  # only a guest can report its failure
             become_guest(everything=everything)
-        os.execve(program, [*command.words], environment)  # noqa: S606
+        os.execve(program, [*command.arguments], environment)  # noqa: S606
     except OSError as error:
-        os.write(2, f"{command.words[0]}: {error}\n".encode())
+        os.write(2, f"{command.arguments[0]}: {error}\n".encode())
     finally:
         os._exit(127)

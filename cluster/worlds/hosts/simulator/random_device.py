@@ -1,4 +1,5 @@
-"""Lets ``std::random_device`` of GCC's C++ library draw from the seed.
+"""Makes ``std::random_device`` of GCC's C++ library draw from the seed, for programs in the
+deterministic simulator.
 
 It uses ``rdrand`` if ``cpuid`` offers that, and not every processor can make ``cpuid`` fault. So
 its function is replaced when the loader maps the library, like those of the vDSO.
@@ -38,7 +39,7 @@ class RandomDevice:
     def __init__(self, page: ClockPage, shared: Handler) -> None:
         self._jump, self._shared = page.jump_to("random_device"), shared
         self._offsets: dict[str, int] = {}
-        """Path of a library -> the place of the function."""
+        """Path of a library -> the offset of the function."""
 
     @handles("mmap", timed=False)
     def _map(self, thread: Thread, *arguments: int) -> None:

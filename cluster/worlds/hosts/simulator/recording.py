@@ -1,7 +1,9 @@
-"""Records what the page of a stored run shows: messages, disk calls, and the times of logs.
+"""Records the messages, disk calls and times of log lines in the deterministic simulator, for the
+HTML report of a stored run.
 
-It draws nothing and takes no simulated time. It writes its files after the run, because a new file
-would change the inode numbers that guests see. A run that is not stored has no recording.
+It draws no random number and takes no simulated time. It writes its files after the run, because a
+new file would change the inode numbers that the simulated programs see. A run that is not stored
+records nothing of this.
 """
 
 from __future__ import annotations
@@ -21,7 +23,7 @@ from reprise.cluster.worlds.log_times import LOG, TIMES, LogMarks
 
 
 class Recording:
-    """The recording of one simulation."""
+    """The messages, disk calls and times of logs of one simulation."""
 
     def __init__(self, clock: memoryview, nodes: Iterable[str]) -> None:
         self._clock = clock

@@ -1,4 +1,9 @@
-"""What guests ask for and do not get. Their node notes it, so that a message can say so."""
+"""Handles the system calls that the deterministic simulator refuses or ignores, because it cannot
+model them or they would reveal the real machine.
+
+Each is noted at the node of the calling program (the *guest*), so that an error message can list
+what the program asked for in vain.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +39,7 @@ _NO_LIMIT = (1 << 64) - 1
 
 
 class Refusals:
-    """The handlers. They take no time, so that a run is the same without a refused attempt."""
+    """The handlers. They take no simulated time, so a refused call does not change the run."""
 
     def __init__(self, disks: dict[int, Disk]) -> None:
         """`disks` are by the number of their device."""

@@ -1,4 +1,9 @@
-"""Which thread runs next, and when timers fire. Pure: the clock and the draws are passed in."""
+"""The scheduler of the deterministic simulator: draws which thread runs next, fires timers, and
+lets the simulated clock jump while all threads wait.
+
+Only one thread of all nodes runs at a time. A *parked* thread is one that waits in a simulated
+system call. Pure: the clock and the random draws are passed in.
+"""
 
 from __future__ import annotations
 
@@ -10,7 +15,7 @@ from reprise.cluster.worlds.hosts.simulator.clocks import EPOCH_NS, MILLISECOND_
 from reprise.cluster.worlds.hosts.simulator.guests import Node, Thread
 
 NOW, READINGS_LEFT, MONOTONIC, WALL = 0, 1, 2, 3
-"""Places in the clock: the time of the world, how often a thread may still read it before it must
+"""Indexes in the clock: the time of the world, how often a thread may still read it before it must
 yield, and what the clocks of the running node add to it.
 """
 NEVER = 1 << 63

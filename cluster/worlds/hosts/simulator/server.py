@@ -1,8 +1,10 @@
-"""A process that has loaded supervisor and runner, and forks both for each simulation.
+"""The fork server of the deterministic simulator: loads all code once, and forks for each
+simulation.
 
-Every simulation thus begins with the same memory. Its supervisor is process 1 of new namespaces, so
-the kernel ends all guests with it; it ends with this process, and when the socket to `simulator`
-closes.
+It forks two processes: the *supervisor*, which traces all programs, and the *runner*, which runs
+the test with its clients. Every simulation thus begins with the same memory. Its supervisor is
+process 1 of new namespaces, so the kernel ends all programs with it; it ends with this process, and
+when the socket to the harness (`simulator`) closes.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""Signals between guests. The kernel sends them, and then the threads of the target look."""
+"""Simulates the system calls by which programs in the deterministic simulator send signals.
+
+The kernel sends the signal. Then the waiting threads of the target are woken to look for it.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +23,9 @@ _SUPERVISOR = 1
 
 
 class Signals:
-    """The handlers. All nodes share the ids of processes, but are other machines to each other."""
+    """The handlers of these calls. All nodes share the ids of processes, but are other machines to
+    each other.
+    """
 
     def __init__(self, scheduler: Scheduler, tracer: Tracer) -> None:
         self._scheduler, self._tracer = scheduler, tracer

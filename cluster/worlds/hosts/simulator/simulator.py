@@ -1,4 +1,8 @@
-"""Starts simulations from outside. Each thread keeps one `server`, which ends with the process."""
+"""The harness's entry point to the deterministic simulator of unmodified programs.
+
+`simulate` sends a request to a fork server (`server`), and waits for the result. Each thread keeps
+one such server, which ends with the process.
+"""
 
 from __future__ import annotations
 

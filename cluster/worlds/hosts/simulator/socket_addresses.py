@@ -1,4 +1,6 @@
-"""The addresses of sockets, and their form in the memory of a guest. Pure."""
+"""Encodes and decodes the ``sockaddr`` of IPv4 and IPv6, as the programs in the deterministic
+simulator pass it to system calls. Pure.
+"""
 
 from __future__ import annotations
 

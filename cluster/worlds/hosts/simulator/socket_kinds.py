@@ -1,4 +1,5 @@
-"""Which sockets guests can make.
+"""Decides which families and types of socket the programs in the deterministic simulator (its
+*guests*) may make, and refuses the others.
 
 Only those that the simulation carries, or that stay in the kernel of their node. Network
 namespaces do not confine all families, and asking for one makes the real kernel load its module.

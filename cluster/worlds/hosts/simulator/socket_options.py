@@ -1,5 +1,7 @@
-"""The options of sockets. Those of TCP are kept here, with the defaults and ranges of tcp(7), ip(7)
-and socket(7); the kernel keeps the others.
+"""Simulates getsockopt and setsockopt for the programs in the deterministic simulator.
+
+A simulated TCP socket is a Unix socket to the kernel. So the options of TCP are kept here, with the
+defaults and ranges of tcp(7), ip(7) and socket(7); the kernel keeps the others.
 """
 
 from __future__ import annotations
@@ -135,7 +137,7 @@ def pass_timeouts_on(listener: socket.socket, accepted: socket.socket) -> None:
 
 
 class SocketOptions:
-    """The handlers."""
+    """The handlers of getsockopt and setsockopt."""
 
     def __init__(self, sockets: TcpSockets) -> None:
         self._sockets = sockets

@@ -1,4 +1,5 @@
-"""The text of /proc/net/tcp and /proc/net/tcp6, see proc_net(5). Pure.
+"""Makes the text of /proc/net/tcp and /proc/net/tcp6 from the simulated sockets of a node in the
+deterministic simulator; see proc_net(5). Pure.
 
 Start scripts ask `ss`, `netstat` or `lsof` whether a port is open, and these read it there.
 """

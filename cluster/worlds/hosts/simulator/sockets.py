@@ -1,5 +1,8 @@
-"""The system calls of sockets: a TCP socket is made as a Unix socket, and `tcp_sockets` keeps its
-addresses and its state.
+"""Simulates the system calls of sockets, such as bind, connect and accept, for the programs in the
+deterministic simulator (its *guests*).
+
+A guest that asks for a TCP socket gets a Unix socket, so that the simulator can carry its bytes
+with delays and faults. `tcp_sockets` keeps the addresses and the state that TCP would have.
 """
 
 from __future__ import annotations
@@ -57,7 +60,9 @@ _FLAGS_OF_SEND = {NUMBERS["sendto"]: 3, NUMBERS["sendmsg"]: 2, NUMBERS["sendmmsg
 
 
 class Sockets:
-    """The handlers, and what `streams` asks about sockets."""
+    """The handlers of these system calls, and what the handlers of reads and writes ask about
+    sockets.
+    """
 
     def __init__(self, network: Network, waits: Waits) -> None:
         self.tcp = network.sockets
@@ -322,7 +327,7 @@ class Sockets:
             if sock.refusal:
                 node.refused["another connect after one that did not wait was refused"] = None
             thread.answer(
-                -(errno.EISCONN if sock.name or sock.connect_told else _progress(sock, unix))
+                -(errno.EISCONN if sock.name or sock.connect_reported else _progress(sock, unix))
             )
         elif error := self._begin(sock, unix, target):
             thread.answer(-error)
@@ -454,7 +459,7 @@ def _progress(sock: TcpSocket, unix: socket.socket) -> int:
     if sock.spare is not None:
         sock.peer = None
         sock.refusal = 0
-    sock.connect_told = not error and sock.state != SYN_SENT
+    sock.connect_reported = not error and sock.state != SYN_SENT
     return errno.EALREADY if sock.state == SYN_SENT else error
 
 

@@ -1,4 +1,5 @@
-"""Preempts a thread that waits for another one in a loop without a system call.
+"""Preempts a thread that spins: one that waits for another thread in a loop without a system call.
+The deterministic simulator runs one thread at a time, so such a loop would never end.
 
 When such a thread is noticed is chance, so that must leave no trace. If it is in one of the
 `cycles` that only another thread can end, it is stepped to a state of that cycle which the seed

@@ -1,4 +1,5 @@
-"""Lets guests look at installed files without a stop.
+"""Speeds up the deterministic simulator: lets its programs (*guests*) call stat on the read-only
+files of the real machine without a stop of ptrace.
 
 An interpreter that loads its modules asks for the status of over a thousand files, and the filter
 cannot read paths. So a guest's call is replaced by a jump to the section ``status`` of

@@ -1,5 +1,7 @@
-"""Reads and writes. None may block in the kernel, and each write to a disk goes through
-its model.
+"""Simulates read, write and their variants for the programs in the deterministic simulator.
+
+Only one thread runs at a time, so no call may block in the kernel: a thread that must wait is
+stopped while others run. Each write to a node's disk goes through the model of that disk.
 """
 
 from __future__ import annotations
@@ -52,7 +54,7 @@ _BYTES_MAX, _BUFFERED_BYTES = 1 << 28, 1 << 16
 
 
 class Streams:
-    """The handlers."""
+    """The handlers of the system calls that read and write."""
 
     def __init__(
         self,

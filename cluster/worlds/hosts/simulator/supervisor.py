@@ -1,4 +1,9 @@
-"""The supervisor of one simulation: puts the parts together, runs the guests, obeys the runner."""
+"""The supervisor: the process that runs one deterministic simulation of unmodified programs.
+
+It traces all programs (its *guests*) with ptrace, and connects the scheduler, the disks, the
+network and the handlers of system calls. One guest is the *runner*, which runs the test. It calls
+the methods of `Supervisor` to start programs and to inject faults.
+"""
 
 from __future__ import annotations
 
@@ -474,8 +479,8 @@ class Supervisor:
         self.disks[name].end_syncs_of_killed()
         if node.root is None:
             command = self._moved.command_as_then(command)
-            self._world.show_named(" ".join([*command.words, *command.environment.values()]))
-            self.tracer.executed |= dict.fromkeys(command.words)
+            self._world.show_named(" ".join([*command.arguments, *command.environment.values()]))
+            self.tracer.executed |= dict.fromkeys(command.arguments)
         program = Program(node, ended, is_hook=command.is_hook)
         pid = programs.start(node, command, everything=self._log is not None)
         return self.tracer.adopt(pid, program).tid

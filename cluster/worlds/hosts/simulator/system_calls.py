@@ -1,4 +1,5 @@
-"""How each system call is simulated, and the seccomp filter that stops guests at it. Pure.
+"""The table of how the deterministic simulator treats each system call, and the seccomp filter that
+stops the traced programs (*guests*) at those that it must handle. Pure.
 
 A call is `HARMLESS`, `REPLACED`, `ABSENT` or `IGNORED`, or a method `handles` it. Every other call
 ends the run as unknown, so a call that nobody thought of cannot lead to a pass.

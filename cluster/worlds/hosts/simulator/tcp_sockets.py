@@ -1,7 +1,8 @@
-"""What the supervisor knows about the TCP sockets of guests, and which of them may share a port.
+"""The simulated state of TCP sockets in the deterministic simulator: addresses, options, and which
+sockets may share a port.
 
-To the kernel they are Unix sockets, which have no addresses of IP, no options of TCP and other
-errors.
+To the kernel, the TCP sockets of the traced programs (*guests*) are Unix sockets, which have no
+addresses of IP, no options of TCP and other errors. So the simulator keeps all that here.
 """
 
 from __future__ import annotations
@@ -47,7 +48,7 @@ class TcpSocket:
         """What its next call is told, once."""
         self.refusal = 0
         """Why it could not connect."""
-        self.connect_waits = self.connect_told = False
+        self.connect_waits = self.connect_reported = False
         """Whether a thread waits in `connect`, and whether that call has told of success."""
         self.spare: socket.socket | None = None
         """After such a thread was refused: the peer of its Unix socket, which can have no other."""
@@ -90,7 +91,7 @@ class TcpSocket:
 
 
 class TcpSockets:
-    """All of them. `open_inodes` returns those of the Unix sockets that a node has.
+    """All TCP sockets. `open_inodes` returns the inodes of the Unix sockets that a node has.
 
     Guests do not stop at `close`. So closed sockets are swept out when one of them could be in the
     way, and when there are many.

@@ -1,4 +1,4 @@
-"""Alarms, POSIX timers and timerfd.
+"""Simulates alarms, POSIX timers and timerfd on the clock of the deterministic simulator.
 
 The kernel makes the last two, checks their arguments and keeps their ids, but they are set and
 fired here.
@@ -66,7 +66,7 @@ class _Timer:
 
 
 class Timers:
-    """The handlers."""
+    """The handlers of the system calls of timers."""
 
     def __init__(self, scheduler: Scheduler) -> None:
         self._scheduler = scheduler

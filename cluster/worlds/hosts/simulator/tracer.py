@@ -1,4 +1,5 @@
-"""Runs one thread at a time from stop to stop, and follows forks, executions and exits.
+"""The ptrace loop of the deterministic simulator: runs one thread of the traced programs (*guests*)
+at a time, passes its system calls to their handlers, and follows forks, executions and exits.
 
 The kernel stops a guest for these reasons (ptrace(2)):
 

@@ -1,5 +1,7 @@
-"""sendfile, splice and copy_file_range. None may block in the kernel, or write to a disk past its
-model.
+"""Simulates sendfile, splice and copy_file_range for the programs in the deterministic simulator.
+
+No call may block in the kernel, because only one thread runs at a time. And none may write to a
+node's disk without the model of that disk, which tracks unsynced data.
 """
 
 from __future__ import annotations
@@ -47,7 +49,9 @@ class _Side:
 
 
 class Transfers:
-    """The handlers. `writes_outside` is told before a write to a file that is on no disk."""
+    """The handlers of these calls. `writes_outside` is called before a write to a file that is on
+    no disk.
+    """
 
     def __init__(
         self,

@@ -1,4 +1,5 @@
-"""System calls that wait: sleeps, polls, and waits for signals.
+"""Simulates the system calls that wait, on the clock of the deterministic simulator: sleeps, polls,
+and waits for signals. A thread that must wait is *parked*: it stays stopped while others run.
 
 Descriptors are polled here, on copies, and the kernel makes a call only when it will not block:
 if a descriptor is ready, a signal is pending, or an argument is wrong. So errors and restarts are
@@ -46,7 +47,7 @@ def time_at(thread: Thread, address: int, unit_ns: int = 1) -> int:
 
 
 class Waits:
-    """The handlers, and `wait` for those of other modules."""
+    """The handlers of these system calls, and `wait` for the handlers in other modules."""
 
     def __init__(self, scheduler: Scheduler) -> None:
         self._scheduler = scheduler

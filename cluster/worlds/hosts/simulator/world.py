@@ -1,5 +1,8 @@
-"""`SimulatedWorld`: a `SystemWorld` in the runner of a simulation, with the faults that only that
-has.
+"""`SimulatedWorld` is the world ``sim`` for unmodified programs: a `SystemWorld` with the faults
+that only the deterministic simulator has, such as drifting clocks and faults at exact system calls.
+
+It lives in the *runner*, the process that runs the test inside the simulation, and sends its orders
+to the *supervisor*, which traces all programs.
 """
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-"""Checks which faults an agent can make on its host, by trying them and undoing them at once.
+"""Checks which faults can be injected on a remote host of the world ``ssh``. Reprise's agent on
+that host tries each, and undoes it at once.
 
 ``cut``: drop packets. ``link-faults``: delay packets. ``limits``: limit a process. ``disk``: mount
 disks that lose power. ``realtime``: change a node's wall clock (builds a library once).

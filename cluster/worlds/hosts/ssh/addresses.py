@@ -1,7 +1,5 @@
-"""Parses hosts as users write them, ``user@host:port``, and completes them from the configuration
-of ssh.
-
-Pure.
+"""Parses the hosts of the world ``ssh`` as users write them, ``user@host:port``, and completes them
+from the configuration of ssh. Pure.
 """
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-"""The harness's side of an agent: sends commands, and receives answers and output of the node.
+"""The harness's connection to an *agent*, the process that runs one node on a remote host over SSH.
+It sends commands, and receives answers and the output of the node.
 
 One thread reads messages and handles them in order, so that the output of a node is in the run
 folder before its exit is reported. Commands can be sent from the event loop or from any thread. A

@@ -1,4 +1,5 @@
-"""The messages between harness and agent on an SSH channel, and their encoding.
+"""The messages on the SSH channel between the harness and an *agent*, the process that runs one
+node on a remote host; and their encoding.
 
 Both ends use this module. A frame is a length of four bytes (big endian) and a message in
 MessagePack. The harness sends `Call` and `FileChunk`, the agent `Answer`, `FileChunk`, `NodeExit`
@@ -56,7 +57,7 @@ class ProgramEnd(msgspec.Struct, frozen=True, tag="program-end"):
     """The program of a system has ended with all its processes."""
 
     exit_code: int
-    struck: bool
+    crash_fired: bool
     """Whether an armed crash has killed it."""
 
 

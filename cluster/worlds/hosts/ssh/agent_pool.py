@@ -1,4 +1,6 @@
-"""Starts agents on all hosts of a run in parallel, and checks what the hosts can do."""
+"""Starts an *agent* on each remote host of a run, in parallel, and checks what the hosts can do. An
+agent is the process that runs one node there, and injects its faults.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Copies the program of agent and node to remote hosts, which only need Python.
+"""Copies Reprise's own code to the remote hosts of the world ``ssh``, which only need Python. There
+it runs as the *agent*, which starts a node and injects its faults, and as a node of the reference
+cluster.
 
 There are two archives, named by the hash of their content. ``program`` is the package `cluster`;
 ``dependencies`` are unpacked wheels for the host's Python, processor and C library. Both are made

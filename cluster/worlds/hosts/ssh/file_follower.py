@@ -1,4 +1,6 @@
-"""Follows log and trace of a node while they grow, and returns new data to send."""
+"""Follows a growing log or trace of a node, like ``tail -f``. The agent on a remote host sends the
+new data to the harness.
+"""
 
 from __future__ import annotations
 

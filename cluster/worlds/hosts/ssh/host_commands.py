@@ -1,4 +1,6 @@
-"""The commands of the agent that examine its host, whatever node runs there."""
+"""The commands with which the harness examines a remote host: its clock, the faults that it can
+make, and the addresses that it reaches. Reprise's agent on that host carries them out.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Records what the `install` command of a system adds to a host, so that the run removes it."""
+"""Records what the `install` command of a system under test adds to a remote host, so that the run
+removes it at its end.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""The packet rules that cut clients off and count senders on a node's own host, and its devices.
+"""Renders the nftables rules with which a remote host cuts clients off from its node and counts the
+packets from other nodes, and parses the output of ``nft`` and ``ip``.
 
 Pure text functions. `cluster.worlds.network.links` has the rules for links between nodes;
 `cluster.worlds.hosts.ssh.local_links` uses both.

@@ -1,4 +1,4 @@
-"""The faults of one node's links, made on the node's own host.
+"""Injects the network faults of one node on that node's own host, in the world ``ssh``.
 
 The network between the hosts is not under our control. Each host gets the faults of the whole
 cluster, and applies the part that `cluster.worlds.network.link_plan` gives to its node. Changes are

@@ -1,4 +1,5 @@
-"""What the agent does for any node, be it of the reference cluster or of a system.
+"""The commands that Reprise's *agent* on a remote host offers for any node, be it of the reference
+cluster or of a system. The harness calls them over SSH.
 
 `NodeCommands` keeps the node's folder, applies the faults of its links, and sends its output, its
 exit and its disk to the harness. Every change of the host is recorded before it is made; if the

@@ -1,4 +1,5 @@
-"""The commands of the agent for a system under test, for the one node on its host.
+"""The commands with which the harness runs one node of a system under test on a remote host, and
+injects its faults. Reprise's *agent* on that host carries them out.
 
 The program runs as in the world local, with processes and mounts of its own, but in the host's own
 network. That needs root.
@@ -192,7 +193,7 @@ class SystemCommands(NodeCommands):
         wanted = None if crash is None else msgspec.convert(crash, prepared(DiskCrash))
         host = opened(self._host)
         await asyncio.to_thread(host.arm, wanted)
-        if wanted is None and host.killed_by:  # the harness learns of a strike with the end
+        if wanted is None and host.killed_by:  # the harness learns of a fired crash with the end
             await host.wait(STRIKE_TIMEOUT_S)
 
     async def disk_fault(self, **fault: Any) -> None:
@@ -219,7 +220,9 @@ class SystemCommands(NodeCommands):
             await asyncio.to_thread(_install, program, install, opened(self._changes))
 
     def _ended(self, exit_code: int, _ended_ns: int) -> None:
-        self._report_exit(ProgramEnd(exit_code, struck=opened(self._host).killed_by is not None))
+        self._report_exit(
+            ProgramEnd(exit_code, crash_fired=opened(self._host).killed_by is not None)
+        )
 
 
 def _install(program: str, install: str, changes: ChangeLog) -> None:

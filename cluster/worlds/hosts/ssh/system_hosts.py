@@ -1,5 +1,5 @@
-"""Remote hosts for the nodes of a system. Implements `SystemHosts` of
-`cluster.worlds.system.hosts`.
+"""The harness's side of the world ``ssh`` for a system under test: each node runs on a remote host.
+Implements `SystemHosts` of `cluster.worlds.system.hosts`.
 
 An agent on each host carries out the commands (`cluster.worlds.hosts.ssh.system_commands`). The
 output of a program is copied to the run's folder while it runs, and the files of its disk at the
@@ -284,7 +284,7 @@ class RemoteHost:
 
     def arm(self, crash: DiskCrash | None) -> None:
         """See `SystemHost`. Blocks."""
-        self._armed = crash or self._armed  # it may strike while it is disarmed
+        self._armed = crash or self._armed  # it may fire while it is disarmed
         self.agent.call("system_arm", crash=msgspec.to_builtins(crash))
 
     async def set_realtime(self, offset_ns: int, drift_ppm: int) -> None:
@@ -338,7 +338,7 @@ class RemoteHost:
 
     def _lose(self, reason: str) -> None:
         self._lost = self._lost or reason
-        self._report_end(ProgramEnd(-9, struck=False))
+        self._report_end(ProgramEnd(-9, crash_fired=False))
 
     def _report_end(self, end: ProgramEnd) -> None:
         with suppress(RuntimeError):  # the loop is closed: the run is over
@@ -348,7 +348,7 @@ class RemoteHost:
         ended, self._ended = self._ended, None
         if ended is None:
             return
-        if end.struck and self._armed is not None:
+        if end.crash_fired and self._armed is not None:
             self.killed_by, self._armed = Struck(self._armed), None
         self._exit_code = end.exit_code
         self._gone.set()

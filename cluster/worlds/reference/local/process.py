@@ -1,4 +1,4 @@
-"""One node as a process of this machine: start, signal, wait."""
+"""One node of the reference cluster as a process of this machine: start, signal, wait."""
 
 from __future__ import annotations
 

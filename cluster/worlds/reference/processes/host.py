@@ -1,9 +1,9 @@
-"""Interfaces between `ProcessWorld` and the places where its nodes run (local processes,
-containers, remote hosts).
+"""The interfaces between `ProcessWorld`, which runs the reference cluster as real processes, and
+where its nodes run: on this machine, in containers or on remote hosts.
 
-A `Site` is the place of a cluster, a `Host` that of one node, a `ProcessHandle` one process of a
-node. They start, signal and wait; the world decides when. While a node runs, its log and trace must
-appear in its folder of the run, where the world reads them.
+A `Site` provides the hosts of a whole cluster, a `Host` runs one node, and a `ProcessHandle` is one
+process of a node. They start, signal and wait; the world decides when. While a node runs, its log
+and trace must appear in its folder of the run, where the world reads them.
 """
 
 from __future__ import annotations
@@ -57,7 +57,7 @@ class AwaitedProcess:
 
 
 class Host(Protocol):
-    """The place of one node."""
+    """Where one node runs."""
 
     address: Address
     """Where the node listens, for peers and clients."""
@@ -77,7 +77,7 @@ class Host(Protocol):
 
 
 class Site(Protocol):
-    """The place of a cluster."""
+    """Where a cluster runs: the hosts of all its nodes."""
 
     async def open(self, cluster: str, folders: Mapping[str, Path]) -> Mapping[str, Host]:
         """Remove leftovers of earlier runs and create a host for each node.

@@ -1,4 +1,6 @@
-"""The ledger of a mounted disk in the run folder: ``ledger.jsonl``, one `LedgerPart` per line.
+"""Saves the *ledger* of a reference node's FUSE disk, the ordered list of its writes and syncs, for
+the durability checkers. The file is ``ledger.jsonl`` in the run folder, with one `LedgerPart` per
+line.
 
 The disk's daemon drops old records and ends with the run. So the ledger is saved here whenever a
 node's disk is accessed between two incarnations, and at the end. If the disk has lost power since

@@ -1,4 +1,6 @@
-"""A node in a world of real processes: its state across incarnations, and why its process ended."""
+"""The state of one node of the reference cluster that runs as a real process, across its restarts
+(*incarnations*), and why its process ended.
+"""
 
 from __future__ import annotations
 
@@ -69,7 +71,7 @@ def exit_cause(node: NodeRecord, exit_code: int, fired_action: str) -> tuple[str
     """Return why a process ended (as in `cluster.trace.Stopped`), and its last log line if that
     helps.
 
-    `fired_action` is the action of the crash point that struck, or ``""``.
+    `fired_action` is the action of the crash point that fired, or ``""``.
     """
     last_line = node.last_output().rpartition("\n")[2]
     if exit_code == NodeHalted.exit_code:

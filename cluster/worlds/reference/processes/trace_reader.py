@@ -1,4 +1,6 @@
-"""Reads the trace files that nodes write while they run."""
+"""Reads the trace events that the real processes of the reference cluster append to their files
+while they run.
+"""
 
 from __future__ import annotations
 

@@ -291,7 +291,7 @@ class ProcessWorld(WallTimeline):
         )
 
     def _fired_action(self, real: NodeRecord) -> str:
-        """Return the action of the crash point that struck this incarnation, or ``""``."""
+        """Return the action of the crash point that fired in this incarnation, or ``""``."""
         for event in reversed(self.trace()):
             if (
                 isinstance(event, HitPoint)

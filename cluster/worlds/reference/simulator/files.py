@@ -1,4 +1,5 @@
-"""A simulated disk as a `DamageTarget` to be damaged; see `cluster.worlds.damage`.
+"""Lets faults damage the files on the simulated disk of a reference node, such as by flipping bits.
+`SimTree` is the `DamageTarget` for `cluster.worlds.damage`.
 
 Damage takes no simulated time, and the disk's active faults do not affect it.
 """

@@ -1,6 +1,6 @@
-"""One simulated node: what outlives its incarnations, and the state of the present one.
-
-Data only.
+"""The state that the simulator keeps for one node of the reference cluster: what outlives its
+restarts, such as its disk and clocks, and the state of the present process (*incarnation*). Data
+only.
 """
 
 from __future__ import annotations

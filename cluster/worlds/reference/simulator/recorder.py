@@ -1,4 +1,5 @@
-"""The trace of a simulated run, and its fingerprint.
+"""Collects the trace of a simulated run of the reference cluster, and computes its *fingerprint*: a
+hash by which two runs of one seed are seen to be the same.
 
 Times and the `replay` field are set here, because only the world knows its time and a node's
 earlier incarnations.

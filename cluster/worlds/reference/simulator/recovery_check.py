@@ -1,7 +1,7 @@
-"""Start a node on a disk as after a crash, without network, clients or time, to see whether it
-recovers.
+"""Starts one node of the reference cluster on a disk as after a crash, without network, clients or
+time, to see whether it recovers.
 
-Its messages are dropped, and no crash point strikes.
+Its messages are dropped, and no crash point fires.
 """
 
 from __future__ import annotations
@@ -85,4 +85,4 @@ def _halted(halt: NodeHalted) -> RecoveryResult:
 
 
 def _fail_if_fired(order: CrashOrder) -> None:
-    raise AssertionError(f"{order.point} struck, but nothing was armed")
+    raise AssertionError(f"{order.point} fired, but nothing was armed")

@@ -1,4 +1,5 @@
-"""The commands of the agent for a node of the reference cluster.
+"""The commands with which the harness runs a node of the reference cluster on a remote host, and
+injects its faults. Reprise's *agent* on that host carries them out.
 
 They call the modules of the local world (`cluster.worlds.reference.local.site`,
 `cluster.worlds.reference.processes.same_host`) and of `cluster.worlds.linux`.
