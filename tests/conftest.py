@@ -96,7 +96,9 @@ def _compose(*, is_first: bool) -> Callable[[], str | None]:
 
     def found() -> str | None:
         folders = [*os.get_exec_path(), "/usr/libexec/docker/cli-plugins"]
-        for program in filter(None, (shutil.which("docker-compose", path=one) for one in folders)):
+        for program in filter(
+            None, (shutil.which("docker-compose", path=folder) for folder in folders)
+        ):
             version = subprocess.check_output([program, "version", "--short"], text=True)
             if version.startswith("1.") == is_first:
                 return program
@@ -181,8 +183,8 @@ def _no_pass_waits_out_a_timeout(request: pytest.FixtureRequest) -> Iterator[Non
     yield
     if folder and not request.node.get_closest_marker("waits_out"):
         # No deeper, since the disks of the nodes may still be mounted.
-        files = [one for depth in range(5) for one in folder.glob("*/" * depth + "results.json")]
-        waits = [found for one in files for found in _WAITED_OUT.findall(_text_of(one))]
+        files = [path for depth in range(5) for path in folder.glob("*/" * depth + "results.json")]
+        waits = [found for file in files for found in _WAITED_OUT.findall(_text_of(file))]
         assert not waits
 
 

@@ -106,7 +106,11 @@ def options_of(words: list[str]) -> set[str]:
     command: click.Command = load_command(words[0])
     if isinstance(command, click.Group):
         command = command.commands.get(words[1], command)
-    options = {name for one in command.params for name in (*one.opts, *one.secondary_opts)}
+    options = {
+        name
+        for parameter in command.params
+        for name in (*parameter.opts, *parameter.secondary_opts)
+    }
     return {*options, "--help"}
 
 
@@ -282,8 +286,12 @@ def test_the_pages_of_the_wheel_link_only_to_its_files() -> None:
         "targets"
     ]
     included = targets["wheel"]["force-include"]
-    shipped = [(ROOT / one).resolve() for one in included if included[one] == f"reprise/{one}"]
-    pages = [page for one in shipped for page in (one, *one.rglob("*.md")) if page.suffix == ".md"]
+    shipped = [
+        (ROOT / source).resolve() for source in included if included[source] == f"reprise/{source}"
+    ]
+    pages = [
+        page for path in shipped for page in (path, *path.rglob("*.md")) if page.suffix == ".md"
+    ]
     linked = {file for page in pages for file, _ in links(page)}
 
     assert [file for file in linked if not any(map(file.is_relative_to, shipped))] == []
@@ -350,7 +358,7 @@ def lacking_nemeses(world: str, system: str) -> list[str]:
             return named_nemeses(scenario, {"nodes": node_names(scenario.nodes)})
         return check_faults(scenario)
 
-    anywhere = {name for one in CAPABILITIES for name in possible(one)}
+    anywhere = {name for world in CAPABILITIES for name in possible(world)}
     return sorted(map(fault_name, anywhere - {*possible(world)}))
 
 
@@ -392,4 +400,6 @@ def test_the_source_has_each_message_of_the_troubleshooting_page() -> None:
         return all(part in strings for part in parts)
 
     assert messages
-    assert [one for one in messages if not any(has(source, one) for source in sources)] == []
+    assert [
+        message for message in messages if not any(has(source, message) for source in sources)
+    ] == []

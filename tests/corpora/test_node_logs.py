@@ -94,4 +94,6 @@ def test_the_lines_of_one_crash_are_one_cause_even_without_an_exit(logs, failure
         ]
         run = Run(nodes=["n1"], history=[], trace=trace, options={}, final_state={})
 
-        assert {one["message"] for one in LoggedErrors().check(run).evidence} == {message_of(log)}
+        assert {finding["message"] for finding in LoggedErrors().check(run).evidence} == {
+            message_of(log)
+        }

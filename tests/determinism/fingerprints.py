@@ -51,6 +51,8 @@ def main(seeds):
 if __name__ == "__main__":
     count, named = int(sys.argv[1]), sys.argv[2:]
     if named:
-        sys.stdout.writelines(f"{line_of(one, seed)}\n" for one in named for seed in range(count))
+        sys.stdout.writelines(
+            f"{line_of(scenario_name, seed)}\n" for scenario_name in named for seed in range(count)
+        )
     else:
         main(count)

@@ -33,7 +33,7 @@ def test_the_hazard_loses_acknowledged_writes(name, bug, thorough):
     for seed in range(10):
         assert run(name, seed).valid is True
         found = run(name, seed, bug).checkers["timestamp reads"]
-        lost += any(one["invariant"] == "I17" for one in found.evidence)
+        lost += any(finding["invariant"] == "I17" for finding in found.evidence)
 
         if lost and not thorough:
             return

@@ -152,5 +152,5 @@ def test_a_hazard_of_data_keys_is_found_by_one_seed(bug, monkeypatch):
     boot_no_image_after(invariant, monkeypatch)
 
     assert invariant in {
-        one["invariant"] for one in life_cycle(durability, rotations, bug=bug).findings
+        finding["invariant"] for finding in life_cycle(durability, rotations, bug=bug).findings
     }

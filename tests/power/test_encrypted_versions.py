@@ -28,6 +28,8 @@ def test_versions_in_cleartext_are_found():
             workload="lifecycle", seed=seed, bug="E-1", nemesis=["kill"], options=options
         )
         found = simulate(scenario).results.evidence
-        if any("version|" in one["what"] for one in found if one.get("invariant") == "I15"):
+        if any(
+            "version|" in finding["what"] for finding in found if finding.get("invariant") == "I15"
+        ):
             return
     pytest.fail("no version in cleartext was found")

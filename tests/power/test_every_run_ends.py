@@ -104,7 +104,7 @@ def test_a_named_fault_strikes_or_the_run_is_unknown() -> None:
     assert both.valid is True
     assert min(both.facts["named_faults"].values()) > 0
     assert short.valid == "unknown"
-    named = [one["what"] for one in short.checkers["named-faults"].evidence]
+    named = [finding["what"] for finding in short.checkers["named-faults"].evidence]
     assert ["'kill'" in named[0], "'partition'" in named[1]] == [True, True]
 
 

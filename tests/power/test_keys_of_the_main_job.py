@@ -79,7 +79,7 @@ def test_a_mistake_under_keys_of_one_age_gets_the_cross_at_its_line(age, right, 
     results = simulated(wrong_under(age, right, wrong), data_key=age)
 
     lines = job_guarantees([Summary.of_run(results)], ["one seed"])
-    assert [one.words for one in lines if one.mark == "✗"] == [line]
+    assert [line.words for line in lines if line.mark == "✗"] == [line]
     assert f"under the {age} key" in results.evidence[0]["what"]
 
 
@@ -96,7 +96,7 @@ def test_a_run_replays_under_each_age_and_rolls_back_under_its_own(
 
     results = simulated(groups=groups, **options)
 
-    replays = {f"{kind}_replays_under_{one}_key" for kind in ("equal", "older") for one in KEY_AGES}
+    replays = {f"{kind}_replays_under_{age}_key" for kind in ("equal", "older") for age in KEY_AGES}
     assert results.valid is True
     assert {fact for fact in results.facts if "_under_" in fact} == {
         *replays,
@@ -113,9 +113,9 @@ def test_any_seeds_of_a_job_have_each_life_of_keys_and_each_poison(first_seed):
     seeds = range(first_seed, first_seed + MAIN_JOB_SEEDS)
     turns = [turn({"data_key": "in-turn"}, seed) for seed in seeds]
 
-    with_keys = [one for one in turns if one["data_key"] != "none"]
-    assert len({(one["data_key"], one["rotated"], one["cutovers"]) for one in with_keys}) == 18
-    assert {one["poison"] for one in turns if one not in with_keys} == {*POISONS}
+    with_keys = [turn for turn in turns if turn["data_key"] != "none"]
+    assert len({(turn["data_key"], turn["rotated"], turn["cutovers"]) for turn in with_keys}) == 18
+    assert {turn["poison"] for turn in turns if turn not in with_keys} == {*POISONS}
 
 
 @pytest.mark.parametrize(

@@ -93,7 +93,9 @@ def test_bugs_are_found_and_named(bug):
 def test_bugs_without_a_row_are_found(bug):
     """Within twenty seeds; the evidence names the entry."""
     _, results = first_failure(bug)
-    findings = [one for one in results.evidence if one["invariant"] in ABOUT_NO_ROW[bug]]
+    findings = [
+        finding for finding in results.evidence if finding["invariant"] in ABOUT_NO_ROW[bug]
+    ]
     assert findings
     assert all(finding["index"] and "crash_point" in finding for finding in findings)
 

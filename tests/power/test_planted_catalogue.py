@@ -73,10 +73,10 @@ def test_the_catalogue_is_as_large_as_it_says():
     is there.
     """
     assert len(SCORED) >= 55
-    assert not {one.id for one in PENDING} & set(CATALOGUE)
+    assert not {bug.id for bug in PENDING} & set(CATALOGUE)
     for bug in CATALOGUE.values():
         assert all((bug.title, bug.source, bug.shows)), bug.id
-    assert all(one.title and one.source and one.waits_for for one in PENDING)
+    assert all(bug.title and bug.source and bug.waits_for for bug in PENDING)
 
 
 @pytest.mark.parametrize("bug_id", SCORED)

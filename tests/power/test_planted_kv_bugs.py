@@ -57,7 +57,7 @@ def names_found(bug, workload, seed, checker, **scenario):
     if results.checkers[checker].valid is not False:
         return set()
     assert results.valid is False
-    return {one["invariant"] for one in results.checkers[checker].evidence}
+    return {finding["invariant"] for finding in results.checkers[checker].evidence}
 
 
 def test_every_bug_of_the_store_is_placed():

@@ -39,7 +39,9 @@ def simulated(journal, seed=0, nodes=3, **options):
 
 def crosses(results):
     return [
-        one.words for one in job_guarantees([Summary.of_run(results)], ["it"]) if one.mark == "✗"
+        guarantee.words
+        for guarantee in job_guarantees([Summary.of_run(results)], ["it"])
+        if guarantee.mark == "✗"
     ]
 
 

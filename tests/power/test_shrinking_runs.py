@@ -227,7 +227,9 @@ def test_closing_registrations_succeed_whatever_row_the_listed_ones_have_left(wr
 
     history = simulate(scenario).history
 
-    first, *closing = (one for one in history if (one.f, one.type) == ("register", "ok"))
+    first, *closing = (
+        operation for operation in history if (operation.f, operation.type) == ("register", "ok")
+    )
     assert first.value["epoch"] == 173
     assert closing
 

@@ -46,7 +46,7 @@ def judged(raft: type[Raft] | None, seed: int) -> dict[str, Any]:
     tape = Tape(seed)
     plan = msgspec.structs.replace(make_plan(scenario, tape), parts=Components(raft=raft))
     results = simulate_plan(plan, tape).results
-    output = [one for one in results.evidence if one["checker"] == "liveness"]
+    output = [finding for finding in results.evidence if finding["checker"] == "liveness"]
     return {**results.checkers["liveness"].as_json(), "evidence": output}
 
 

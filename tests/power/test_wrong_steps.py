@@ -39,7 +39,9 @@ def failure_of(name):
 def test_the_first_wrong_step_is_placed_where_it_was_taken(bug, event, function):
     """That is not where the replica emits the event, which may be much later."""
     run = with_code_places(failure_of(bug))
-    findings = [one for cause in causes_of(run.results) for one in findings_of(cause, run.results)]
+    findings = [
+        finding for cause in causes_of(run.results) for finding in findings_of(cause, run.results)
+    ]
     of_nodes = [place for place, stack in enumerate(run.places.of_events) if stack]
 
     step = first_wrong_step(findings, run.history, run.trace, of_nodes)

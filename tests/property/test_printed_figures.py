@@ -125,7 +125,9 @@ def counted_faults(stored):
     counts["drifting clock"] = sum(len(op.value["nodes"]) for op in completions if op.f == "skew")
     # The cluster ends or halts at each error of its disk.
     errors = [op.value for op in completions if op.f == "disk-fault" and op.value["kind"] != "slow"]
-    counts.subtract(OF_ACTIONS[f"disk-{one['kind']}"] for one in errors if one["exit"] is None)
+    counts.subtract(
+        OF_ACTIONS[f"disk-{error['kind']}"] for error in errors if error["exit"] is None
+    )
     # No trace shows whether a slow disk was synced.
     counts["slow disk"] -= (
         stored.read_results().facts.get("faults_without_effect", {}).get("disk-slow", 0)

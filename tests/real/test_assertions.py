@@ -59,7 +59,7 @@ def with_bug(file: str, store: Path, seed: int = 1) -> dict:
 def test_a_false_always_is_a_finding_with_its_message_and_line(system, tmp_path) -> None:
     """The second process of the node finds that a power loss took the log."""
     verdicts = (with_bug(system(), tmp_path, seed) for seed in range(1, 11))
-    verdict = next(one for one in verdicts if one["valid"] is False)
+    verdict = next(verdict for verdict in verdicts if verdict["valid"] is False)
 
     lines = SERVER.read_text().splitlines()
     line = next(number for number, text in enumerate(lines, 1) if text.startswith("always("))

@@ -75,7 +75,7 @@ def test_the_commit_of_one_signature_is_found(failure):
 
     assert (code, [*result["candidates"].values()]) == (0, ["4"]), result
     assert result["confidence"] >= 0.95
-    assert {one["subject"]: one["mark"] for one in result["tested"]}["2"] == "skip"
+    assert {commit["subject"]: commit["mark"] for commit in result["tested"]}["2"] == "skip"
     assert {path: path.stat().st_mtime_ns for path in folder.rglob("*")} == before
 
 

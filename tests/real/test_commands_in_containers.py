@@ -85,10 +85,12 @@ def test_a_command_sees_its_container_as_the_file_describes_it(file: Path, world
     )
 
     seen = "1234:56 cupboard /given blue 1 start first start"
-    assert [one["what"] for one in result.data["evidence"]] == [
+    assert [finding["what"] for finding in result.data["evidence"]] == [
         f"eventually_tell on box ended with exit code 200: {seen}"
     ]
-    assert ("serial_driver_endless", "info") in {(one.f, one.type) for one in result.history}
+    assert ("serial_driver_endless", "info") in {
+        (operation.f, operation.type) for operation in result.history
+    }
     assert seen in (result.folder / "nodes/box/commands.log").read_text()
     assert (file.parent / "given/note").read_text() == "mine"
     assert ("reaches only volumes" in str(result.data["not_honoured"])) == (world == "docker")
@@ -144,10 +146,10 @@ def test_an_interrupted_run_leaves_nothing_in_docker(file: Path, number: int) ->
             clean_up_killed_runs(containers=True)  # as the next run does
 
         assert docker_lab.made_by(client, run.pid) == []
-    mounts = [mount for one in containers for mount in one.attrs["Mounts"]]
-    assert {(one["Type"], Path(one["Source"]).is_relative_to(store)) for one in mounts} == {
+    mounts = [mount for container in containers for mount in container.attrs["Mounts"]]
+    assert {(mount["Type"], Path(mount["Source"]).is_relative_to(store)) for mount in mounts} == {
         ("bind", True)
     }
-    assert not any(one.attrs["Ports"] for one in containers)
+    assert not any(container.attrs["Ports"] for container in containers)
     assert network.attrs["Internal"]
     assert str(store) not in Path("/proc/mounts").read_text()

@@ -138,7 +138,9 @@ def test_a_power_loss_reaches_files_outside_volumes(tmp_path, monkeypatch, world
     disks = result.data["checkers"]["disks"]
     assert disks["valid"] == "unknown"
     assert disks["evidence"][0]["what"].startswith("db wrote /usr/lib/wal among installed programs")
-    lost = [one.files for one in RunFolder(result.folder).read_trace() if hasattr(one, "names")]
+    lost = [
+        event.files for event in RunFolder(result.folder).read_trace() if hasattr(event, "names")
+    ]
     assert lost[0][0][0].startswith("appendonlydir/")
     if world == "sim":  # on a busy machine no read may come before the next write
         assert result.valid is False
@@ -235,7 +237,9 @@ def test_the_kept_copy_of_such_a_project_replays(shop, tmp_path, monkeypatch):
     said = subprocess.run([ROOT / "reprise", "replay", kept], capture_output=True, check=False)
 
     assert b"byte for byte" in said.stdout, said
-    assert not [one for one in kept.rglob("*") if one.is_file() and b"DUMMY" in one.read_bytes()]
+    assert not [
+        path for path in kept.rglob("*") if path.is_file() and b"DUMMY" in path.read_bytes()
+    ]
 
 
 def test_a_job_that_cannot_start_ends_the_run_with_its_log(tmp_path):
@@ -379,7 +383,7 @@ def test_a_program_that_tells_its_secrets_leaves_none_in_the_store(with_secrets,
     """They are in its command, its log, its disk, its messages and its finding."""
     result = run(with_secrets, world, "kill", "db")
 
-    assert any(MASKED in one["what"] for one in result.findings)
+    assert any(MASKED in finding["what"] for finding in result.findings)
     assert leaks_in(with_secrets.with_name("store")) == []
 
 
@@ -405,8 +409,8 @@ def test_a_replay_with_another_password_has_the_same_cause_and_names_it(with_sec
     said = subprocess.run(command, capture_output=True, text=True, check=True).stdout
 
     assert "proves no fix: $URL differs" in said
-    for one in (stored, RunFolder(stored.path / "replayed")):
-        assert MASKED in [found.get("message") for found in one.read_results().evidence]
+    for run_folder in (stored, RunFolder(stored.path / "replayed")):
+        assert MASKED in [found.get("message") for found in run_folder.read_results().evidence]
     assert leaks_in(stored.path) == []
 
 

@@ -152,8 +152,8 @@ def test_a_search_of_a_python_program_prints_commands_that_work(project: Project
 
     assert "not fsynced" in output
     printed = re.findall(rf"{re.escape(control)} replay .+", output)
-    stored = [json.loads(one.read_text()) for one in project.folder.glob("store/**/results.json")]
-    assert any(one.get("command", "").startswith(f"{control} replay ") for one in stored)
+    stored = [json.loads(path.read_text()) for path in project.folder.glob("store/**/results.json")]
+    assert any(results.get("command", "").startswith(f"{control} replay ") for results in stored)
     again = project.run(printed[0])
     assert ("byte for byte" if world == "sim" else "INVALID") in again
 

@@ -113,7 +113,9 @@ def states_of(stage, system, world, store, **options):
     size = subject.usual_size(world)
     given = Scenario(workload="append", system=str(system), world=world, options=options, **size)
     life = subject.searching.lives(given, ["append"]).scenario(0, seed=1)
-    faults = [one for one in life.faults if one.value["stage"] in (UNDER_LOAD, CRASH_OF_ALL, stage)]
+    faults = [
+        fault for fault in life.faults if fault.value["stage"] in (UNDER_LOAD, CRASH_OF_ALL, stage)
+    ]
     drawn = replace(life.drawn, states=StateAim(stage=stage, loss="kill"))
     scenario = dump_scenario(replace(life, faults=faults, drawn=drawn))
     return reprise.run(scenario=scenario, store=store)

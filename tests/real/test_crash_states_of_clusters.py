@@ -39,7 +39,7 @@ def states_of(stage, store, *, system=DEFECTIVE, workload="append", loss="kill",
     size = subject.usual_size("local")
     given = Scenario(workload=workload, system=system, world="local", options=options, **size)
     life = subject.searching.lives(given, [workload]).scenario(0, seed=1)
-    faults = [one for one in life.faults if one.value["stage"] in stages]
+    faults = [fault for fault in life.faults if fault.value["stage"] in stages]
     drawn = replace(life.drawn, states=StateAim(stage=stage, loss=loss, **dict(aim)))
     scenario = dump_scenario(replace(life, faults=faults, drawn=drawn, accept=[*accept]))
     return reprise.run(scenario=scenario, store=store)

@@ -58,8 +58,12 @@ def test_a_crash_before_an_answer_leaves_the_work_done(tmp_path, world):
     result = run(tmp_path, "two_phases.py", "none", world=world, faults=faults)
 
     history = RunFolder(result.folder).read_history().operations
-    unanswered = {one.value for one in history if (one.f, one.type) == ("add", "info")}
-    last_read = [one for one in history if (one.f, one.type) == ("read", "ok")][-1]
+    unanswered = {
+        operation.value for operation in history if (operation.f, operation.type) == ("add", "info")
+    }
+    last_read = [
+        operation for operation in history if (operation.f, operation.type) == ("read", "ok")
+    ][-1]
     assert result.valid is True
     assert unanswered & {*last_read.value}
 
@@ -75,7 +79,11 @@ def test_the_first_single_crashes_come_at_the_work_among_heartbeats(tmp_path, wo
     result = run(tmp_path, "with_worker.py", mistake, world=world, faults=faults)
 
     history = RunFolder(result.folder).read_history().operations
-    done = next(one.value for one in history if one.f == "episode" and "messages" in one.value)
+    done = next(
+        operation.value
+        for operation in history
+        if operation.f == "episode" and "messages" in operation.value
+    )
     assert result.valid is (mistake == "none")
     assert done["messages"] == ["worker to store: acknowledge", "worker to store: apply"]
     assert done["messages_left"] >= 1

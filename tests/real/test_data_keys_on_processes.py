@@ -53,7 +53,7 @@ def free_port():
 
 def keys(*arguments):
     """The exit code of a command."""
-    return command.main([str(one) for one in arguments], standalone_mode=False)
+    return command.main([str(argument) for argument in arguments], standalone_mode=False)
 
 
 def test_an_administrator_encrypts_a_cluster(tmp_path, capsys):

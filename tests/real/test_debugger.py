@@ -91,12 +91,12 @@ class Session:
             self.text += line
         self.summary = json.loads(line)
         self.processes = self.summary["processes"]
-        self.handles = [linux_calls.pidfd_open(one["pid"]) for one in self.processes]
+        self.handles = [linux_calls.pidfd_open(process["pid"]) for process in self.processes]
         self.prompt = command.stderr.readline()
 
     def ended(self, timeout_s: float = 0) -> bool:
         """Return whether all processes of the node have ended."""
-        return all(select.select([one], [], [], timeout_s)[0] for one in self.handles)
+        return all(select.select([handle], [], [], timeout_s)[0] for handle in self.handles)
 
 
 @contextmanager

@@ -137,5 +137,7 @@ def test_a_missing_fsync_is_found_in_containers(tmp_path: Path, require: Any) ->
     assert {found["invariant"] for found in results.evidence} == {"I12"}
     assert "not fsynced" in results.evidence[0]["missing"]
     found = results.checkers["durability"].evidence
-    by_ledger = {one["crash_point"]: one for one in found if "record" in one["what"]}
+    by_ledger = {
+        finding["crash_point"]: finding for finding in found if "record" in finding["what"]
+    }
     assert "g0/store/db-wal: bytes" in by_ledger["reg.after_set"]["missing"]

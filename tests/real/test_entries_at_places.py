@@ -47,7 +47,7 @@ def test_a_run_tells_the_places_of_each_phase_apart(tmp_path, world):
 
     places = {*result.data["facts"]["places_seen"]["system"]}
     assert result.valid is True
-    assert {one for one in places if one.endswith("while serving")} == {
+    assert {site for site in places if site.endswith("while serving")} == {
         "at write of log while serving",
         "at fsync of log while serving",
     }
@@ -79,7 +79,7 @@ def test_the_correct_store_passes_these_entries_and_only_those_that_struck_are_d
 
     facts = result.data["facts"]
     assert result.valid is True
-    assert facts["everyday_faults_done"].keys() == {f"system: {one}" for one in struck}
+    assert facts["everyday_faults_done"].keys() == {f"system: {site}" for site in struck}
     assert facts["everyday_faults_without_effect"] == {f"system: {missed}": 1}
 
 

@@ -33,7 +33,7 @@ FIRST_FILES = {"rabbitmq": "rabbit@n1-feature_flags", "zookeeper": "version-2/sn
 
 @pytest.mark.long("systems", gate=["etcd-local", "redis-local", "pysyncobj-sim"])
 @pytest.mark.parametrize(
-    ("system", "world"), [(one, "local") for one in SYSTEMS] + [(one, "sim") for one in LOSING]
+    ("system", "world"), [(name, "local") for name in SYSTEMS] + [(name, "sim") for name in LOSING]
 )
 def test_a_system_serves_after_a_crash_and_loses_writes_only_where_that_is_known(
     tmp_path: Path, system: str, world: str, require: Callable[[str, str], str]
@@ -72,7 +72,7 @@ def test_a_system_serves_after_a_crash_and_loses_writes_only_where_that_is_known
     )
 
     by_chance = ("set", "nodes") if system in LOSING and world == "local" else ()
-    assert [one for one in result.findings if one["checker"] not in by_chance] == []
+    assert [finding for finding in result.findings if finding["checker"] not in by_chance] == []
     assert result.valid is True or (by_chance and result.valid is False), result.findings
     assert result.data["facts"]["operations"][write]["ok"] > 0
     crashes = result.data["facts"]["kills"], result.data["facts"]["power_losses"]
@@ -80,7 +80,9 @@ def test_a_system_serves_after_a_crash_and_loses_writes_only_where_that_is_known
 
 
 @pytest.mark.long("systems")
-@pytest.mark.parametrize("system", [one for one in SYSTEMS if "power" in load_system(one).faults])
+@pytest.mark.parametrize(
+    "system", [name for name in SYSTEMS if "power" in load_system(name).faults]
+)
 def test_a_system_survives_the_loss_of_its_first_files_unless_that_is_a_known_weakness(
     tmp_path, system, require
 ):

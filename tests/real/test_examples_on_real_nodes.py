@@ -29,7 +29,11 @@ def test_an_equal_epoch_replay_changes_nothing(tmp_path, world, mode):
 
 @pytest.mark.parametrize(
     "variant",
-    [one for one in VARIANTS if one[1] == "power" and (one[2] == "all") != one[3]],
+    [
+        variant
+        for variant in VARIANTS
+        if variant[1] == "power" and (variant[2] == "all") != variant[3]
+    ],
     ids=str,
 )
 def test_a_variant_of_the_replay_changes_nothing(tmp_path, variant):

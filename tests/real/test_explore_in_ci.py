@@ -341,7 +341,7 @@ def test_an_exploration_is_an_entry_of_a_night(tmp_path):
 
     assert done.returncode == 1, done.stdout + done.stderr
     night = json.loads(done.stdout)
-    assert {one["name"]: one["grade"] for one in night["entries"]} == {
+    assert {entry["name"]: entry["grade"] for entry in night["entries"]} == {
         "power": "failed",
         "kills": "passed",
     }

@@ -40,7 +40,9 @@ def explore(tmp_path):
 
 
 def stories(found):
-    return [(one["kind"], [line["operation"] for line in one["story"]]) for one in found["causes"]]
+    return [
+        (cause["kind"], [line["operation"] for line in cause["story"]]) for cause in found["causes"]
+    ]
 
 
 def test_the_example_fails_replays_and_passes_with_its_fsync(tmp_path):
@@ -58,7 +60,7 @@ def test_the_example_fails_replays_and_passes_with_its_fsync(tmp_path):
     assert stories(found) == [("reordered", ["write db[0+8]", "write db[4105+9]"])]
     [cause] = found["causes"]
     lines = [
-        int(re.fullmatch(r"db.py:(\d+) in commit", one["source"][0])[1]) for one in cause["story"]
+        int(re.fullmatch(r"db.py:(\d+) in commit", step["source"][0])[1]) for step in cause["story"]
     ]
     assert ["os.pwrite" in text.splitlines()[line - 1] for line in lines] == [True, True]
     assert lines[0] == lines[1] + 2
@@ -125,7 +127,7 @@ def test_child_processes_count_and_so_does_the_rule_of_the_disk(tmp_path, rule, 
 
     assert found["code"] == code
     assert not code or found["causes"][0]["story"][0]["source"] == ["in mv next"]
-    assert [one["needs_zeros"] for one in found["causes"]] == [rule == "ext4"] * code
+    assert [cause["needs_zeros"] for cause in found["causes"]] == [rule == "ext4"] * code
 
 
 def test_the_folder_itself_stays_and_keeps_its_mode(tmp_path):
@@ -274,7 +276,7 @@ def test_a_second_crash_finds_what_recovery_has_not_repaired(explore):
     """One crash shows nothing."""
     assert explore(*log_program(repairs=False))["valid"] is True
     found = explore(*log_program(repairs=False), depth=2)
-    cause, of_zeros = sorted(found["causes"], key=lambda one: one["needs_zeros"])
+    cause, of_zeros = sorted(found["causes"], key=lambda cause: cause["needs_zeros"])
 
     assert (cause["needs_zeros"], of_zeros["needs_zeros"]) == (False, True)
     assert cause["story"][0]["label"] == "after a power loss that tears"
@@ -339,7 +341,7 @@ def test_a_failure_in_the_creation_is_marked(explore):
 
     found = explore(create, check)
 
-    assert [one["before_first_output"] for one in found["causes"]] == [True]
+    assert [cause["before_first_output"] for cause in found["causes"]] == [True]
     assert found["causes"][0]["symptom"].startswith("ended by signal 9")
     assert "also accepts an empty disk" in found["remarks"][0]
 

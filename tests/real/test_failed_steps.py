@@ -61,7 +61,9 @@ def reasons(tmp_path, monkeypatch):
         )
         reprise.run(scenario="a.toml")
         results = json.loads(Path("store/latest/results.json").read_text())
-        found = "; ".join(one["what"] for one in results["checkers"]["exact-faults"]["evidence"])
+        found = "; ".join(
+            finding["what"] for finding in results["checkers"]["exact-faults"]["evidence"]
+        )
         assert results["valid"] == ("unknown" if found else True)
         return found
 

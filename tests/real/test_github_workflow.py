@@ -62,7 +62,7 @@ __attribute__((constructor)) static void litter(void) {
 
 def upload(path, archive):
     """Zip as the action does: without modes, links, hidden files and empty folders."""
-    files = [path] if path.is_file() else [one for one in path.rglob("*") if not one.is_dir()]
+    files = [path] if path.is_file() else [path for path in path.rglob("*") if not path.is_dir()]
     with zipfile.ZipFile(archive, "x") as zipped:
         for file in files:
             name = str(file.relative_to(path.parent))
@@ -122,7 +122,7 @@ class GitHub:
         self.shell("tar -xf store.tar.gz", folder).check_returncode()
         store = self.top / folder / "store"
         [results] = store.glob("nights/night/2*/results.json")
-        return store, [one["state"] for one in json.loads(results.read_text())["causes"]]
+        return store, [cause["state"] for cause in json.loads(results.read_text())["causes"]]
 
     def unzip(self, archive, folder):
         self.shell(f"{sys.executable} -m zipfile -e {archive} {folder}").check_returncode()
@@ -160,7 +160,7 @@ class GitHub:
 
     def _restore(self, given):
         beginnings = (given["key"], *given.get("restore-keys", "").split())
-        key = next((one for one in self.caches if one.startswith(beginnings)), "")
+        key = next((cache for cache in self.caches if cache.startswith(beginnings)), "")
         if key and given.get("lookup-only") != "True":
             self.shell(f"tar -xf ../{key}", self.work).check_returncode()
             if self.broken == "restore":  # the download broke off

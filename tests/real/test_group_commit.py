@@ -87,4 +87,4 @@ def test_a_group_commit_must_count_its_writes_before_the_sync(
     )
 
     assert result.valid is valid, result.findings
-    assert valid or [one["checker"] for one in result.findings][:1] == ["set"]
+    assert valid or [finding["checker"] for finding in result.findings][:1] == ["set"]

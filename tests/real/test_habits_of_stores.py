@@ -66,7 +66,7 @@ def test_a_finding_says_what_became_of_the_replica(tmp_path, habit, steps, words
     """Each differs after the install of a snapshot."""
     [found] = run(tmp_path, habit, steps, snapshot_every=20)["checkers"]["nodes"]["evidence"]
 
-    assert [one for one in words if one not in found["circumstances"]] == []
+    assert [word for word in words if word not in found["circumstances"]] == []
 
 
 @pytest.mark.long("variants", gate=["WaitsForAll"])

@@ -103,7 +103,7 @@ async def refuse_to_start(world):
     await world.kill("n1")
     (world.places()[0].data / "refuse").touch()
     await world.launch(["n1"])
-    repairs = await until(lambda: [one for one in world.trace() if isinstance(one, Repaired)])
+    repairs = await until(lambda: [event for event in world.trace() if isinstance(event, Repaired)])
     return repairs[0].error
 
 

@@ -70,4 +70,6 @@ def test_ctrl_c_during_a_restart_ends_the_run(tmp_path: Path, require, run: str)
     assert os.fsencode(tmp_path) not in Path("/proc/self/mounts").read_bytes()
     with closing(connect()) as client:
         found = client.api.containers(all=True, filters={"label": HARNESS})
-    assert str(harness.pid) not in [one["Labels"][HARNESS].split(" ")[2] for one in found]
+    assert str(harness.pid) not in [
+        container["Labels"][HARNESS].split(" ")[2] for container in found
+    ]

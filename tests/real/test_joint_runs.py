@@ -57,7 +57,11 @@ def test_a_workload_that_hangs_leaves_the_others_their_clients_at_every_node() -
     """Each dequeue takes as long as the whole load; a fair share of the others is 50."""
     results_of("run queue+register+set -o final_timeout_s=1", "dequeue-hangs")
 
-    done = Counter((workload_of(one["f"]), one["node"]) for one in history() if "node" in one)
+    done = Counter(
+        (workload_of(operation["f"]), operation["node"])
+        for operation in history()
+        if "node" in operation
+    )
     assert min(done[name, node] for name in ("register", "set") for node in ("n1", "n2")) > 25
 
 
@@ -70,7 +74,7 @@ def test_a_failure_is_shown_checked_and_replayed() -> None:
     assert {history()[place]["f"] for place in found["operations"]} == {"set/add", "set/read"}
     assert f"{found['element']} is missing" in Path("store/latest/report.html").read_text()
     run = str(Path("store/latest").resolve())
-    assert [main(["check", run, "-m", one]) for one in ("set-full", "list-append")] == [1, 0]
+    assert [main(["check", run, "-m", model]) for model in ("set-full", "list-append")] == [1, 0]
     assert main(["replay", run]) == 0
 
 
@@ -107,6 +111,6 @@ def test_a_key_that_takes_no_write_while_others_do_is_found(workload, flaw, vali
     """If no key takes one, the whole system is blamed."""
     results = results_of(f"run {workload} -o keys=2", flaw)
 
-    assert [one["invariant"] for one in results["evidence"]] == [found]
+    assert [finding["invariant"] for finding in results["evidence"]] == [found]
     assert results["valid"] == valid
-    assert any(one["f"] == "write-again" for one in history())
+    assert any(operation["f"] == "write-again" for operation in history())

@@ -53,7 +53,7 @@ def test_a_member_that_crashes_while_it_joins_is_found(given):
     result = reprise.run(scenario=REPLACEMENT, options={"mistake": "crash at joining"}, **given)
 
     assert result.valid is False
-    assert [one["node"] for one in result.data["evidence"]] == ["n3"]
+    assert [finding["node"] for finding in result.data["evidence"]] == ["n3"]
     assert result.data["facts"]["error_exits"] == 1
 
 

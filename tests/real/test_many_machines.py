@@ -324,7 +324,7 @@ def test_a_worker_without_the_project_gets_it(project: Path, machines: Machines)
 
     assert code == 1, output
     assert f"is repeated: its executable {project}/build/format is missing" in output
-    assert {one.name for one in project.glob("ci/store/latest/project/build/*")} == {
+    assert {path.name for path in project.glob("ci/store/latest/project/build/*")} == {
         "factor1.py",
         "format",
         "tally",

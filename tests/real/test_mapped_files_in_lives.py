@@ -103,7 +103,9 @@ def test_at_each_complete_time_all_disks_have_what_the_memory_had(tmp_path, requ
         for at_ns in (at_ns for span in times for at_ns in span if at_ns > own[0][0]):
             point = bisect_right(disk.operations, at_ns, key=lambda operation: operation.at_ns)
             content = image_of(disk, CrashState(point)).files["counter"][2]
-            data = b"".join(one or bytes(end - at) for at, end, one in content.pieces((0, 8192)))
+            data = b"".join(
+                piece or bytes(end - at) for at, end, piece in content.pieces((0, 8192))
+            )
             begun, done = (sum(store[side] <= at_ns for store in own) for side in (0, 1))
             assert done <= data[4096] <= data[0] <= begun
             seen.add(data[0])

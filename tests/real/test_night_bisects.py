@@ -102,7 +102,7 @@ class Checkout:
 
 def added_lines(cause):
     hunks = cause["bisection"]["cure"]["hunks"]
-    return [line["text"].strip() for one in hunks for line in one["lines"] if line["sign"] == "+"]
+    return [line["text"].strip() for hunk in hunks for line in hunk["lines"] if line["sign"] == "+"]
 
 
 def test_a_night_names_the_commit_and_the_hunk_before_the_steps(tmp_path):
@@ -150,8 +150,10 @@ def test_two_mistakes_of_one_run_get_two_cards_once_their_hunks_are_known(tmp_pa
     before, after = checkout.night('bisect = "0s"'), checkout.night()
 
     assert len(before) == len(after) == 2
-    assert [len({one["card"] for one in causes}) for causes in (before, after)] == [1, 2]
-    blamed = {one["cause"]["checker"]: [*one["bisection"]["candidates"].values()] for one in after}
+    assert [len({cause["card"] for cause in causes}) for causes in (before, after)] == [1, 2]
+    blamed = {
+        cause["cause"]["checker"]: [*cause["bisection"]["candidates"].values()] for cause in after
+    }
     assert blamed == {"errors": ["One"], "counter": ["Two"]}
 
 
@@ -180,7 +182,7 @@ def test_a_crash_point_that_only_the_bug_has_neither_blocks_nor_fakes_a_fix(tmp_
     guilty = checkout.commit("In place", in_place)
     checkout.set_steps(["sleep 1500", "arm-disk n1 kill before write state 2", "await-crash"])
     causes = checkout.night()
-    assert {one["bisection"]["commit"] for one in causes} == {guilty}
+    assert {cause["bisection"]["commit"] for cause in causes} == {guilty}
     assert causes[0]["bisection"]["cure"]["reverted"]["at_neighbours"]
     checkout.set_steps(["kill n1"])
 
@@ -191,7 +193,7 @@ def test_a_crash_point_that_only_the_bug_has_neither_blocks_nor_fakes_a_fix(tmp_
     checkout.commit("Mend", RARER[::-1], ('open("state", O_', 'open("state.new", O_'))
     mended = checkout.night()
 
-    assert ({one["state"] for one in renamed}, {one["state"] for one in mended}) == (
+    assert ({cause["state"] for cause in renamed}, {cause["state"] for cause in mended}) == (
         {"open"},
         {"fixed"},
     )
@@ -234,7 +236,7 @@ def test_the_next_night_goes_on_where_the_budget_has_ended(tmp_path):
     assert [*first["bisection"]["candidates"].values()] == ["Innocent", "Guilty"]
     assert "the next night goes on" in checkout.page("index.html")
     hold.unlink()
-    for folder in (one for one in checkout.store.iterdir() if one.name != "memory"):
+    for folder in (path for path in checkout.store.iterdir() if path.name != "memory"):
         shutil.rmtree(folder) if folder.is_dir() and not folder.is_symlink() else folder.unlink()
 
     [second] = checkout.night(build=build)

@@ -59,7 +59,7 @@ def failed(result: reprise.Result) -> dict[str, int]:
     """Return the findings about assertions, with their times."""
     assert result.valid is False
     evidence = result.data["checkers"]["assertions"]["evidence"]
-    return {one["what"]: one["time_ns"] for one in evidence}
+    return {finding["what"]: finding["time_ns"] for finding in evidence}
 
 
 @pytest.mark.long("variants", gate=["local"])
@@ -96,7 +96,7 @@ def test_a_broken_disk_excuses_no_earlier_panic_and_hides_no_later_one(world, tm
     """The first process goes on after its panic, and logs many more when its disk is full."""
     result = run(tmp_path, world, options={"habit": "panics"})
 
-    found = {one["what"] for one in result.data["checkers"]["log"]["evidence"]}
+    found = {finding["what"] for finding in result.data["checkers"]["log"]["evidence"]}
     assert found == {f"n1 logged: panic: at the {which} start" for which in ("first", "next")}
     assert result.data["facts"]["logged_errors_expected"] > 0
 
@@ -107,7 +107,7 @@ def test_a_run_that_is_cut_off_keeps_its_assertions(tmp_path, require, monkeypat
     require("fuse", "mounts their disks")
 
     def has_begun() -> bool:
-        return any(one.stat().st_size for one in tmp_path.glob("store/*/*/history.jsonl"))
+        return any(path.stat().st_size for path in tmp_path.glob("store/*/*/history.jsonl"))
 
     monkeypatch.setattr(testbed, "is_cut", has_begun)
     with cutting_off(inf, is_first=False):
@@ -138,6 +138,6 @@ def test_without_fuse_each_client_program_gets_a_plain_file(tmp_path, monkeypatc
     files.file().write_text("1")
     files.file().write_text("2")
 
-    assert [one.data for one in files.writes()] == [b"1", b"2"]
+    assert [write.data for write in files.writes()] == [b"1", b"2"]
     files.close()
     assert not any(tmp_path.iterdir())

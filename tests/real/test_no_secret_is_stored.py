@@ -219,8 +219,8 @@ def test_a_simulation_stores_no_secret_and_is_the_same_in_another_shell(project)
     project.shell = {"ANY_KEY": "refused"}
     project.call(REPRISE, *RUN, "--world=sim")
 
-    results = {one.resolve() for one in project.folder.glob("store/*/*/results.json")}
-    first, second = (json.loads(one.read_text()) for one in results)
+    results = {path.resolve() for path in project.folder.glob("store/*/*/results.json")}
+    first, second = (json.loads(result.read_text()) for result in results)
     assert first["fingerprint"] == second["fingerprint"]
     assert project.leaks() == []
     assert b"*" * 16 in unpacked(project.stored("activity.msgpack").read_bytes())

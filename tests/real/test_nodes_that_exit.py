@@ -34,5 +34,5 @@ def test_a_fault_keeps_it_down_so_that_its_files_can_be_damaged(tmp_path: Path, 
     )
 
     trace = RunFolder(result.folder).read_trace()
-    starts = [one.at_ns for one in trace if isinstance(one, Started) and one.node == "n1"]
+    starts = [event.at_ns for event in trace if isinstance(event, Started) and event.node == "n1"]
     assert starts[1] >= 2.2e9

@@ -118,7 +118,7 @@ def test_such_a_file_can_be_damaged(tmp_path: Path) -> None:
         damager.damage(FileDamage(kind=kind, path="caf*")) for kind in ("keep", "truncate", "stale")
     ]
 
-    assert [one["path"] for one in done] == 3 * [SHOWN]
+    assert [operation["path"] for operation in done] == 3 * [SHOWN]
 
 
 def test_the_name_and_the_version_of_a_program_need_not_be_utf8(tmp_path: Path) -> None:

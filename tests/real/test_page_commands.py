@@ -65,7 +65,7 @@ EXAMPLES = [
     pytest.param(page, commands, id=f"{page.stem}: {commands[0].text[:60]}")
     for page in PAGES
     for example in examples_of(page)
-    if (commands := [one for one in example if runner_of(page, one) == PROOF])
+    if (commands := [command for command in example if runner_of(page, command) == PROOF])
 ]
 
 

@@ -108,7 +108,7 @@ def test_an_episode_follows_one_of_several_leaders(tmp_path: Path) -> None:
     run_quorum(tmp_path, faults=[fault])
 
     history = next(iter(Store(tmp_path).runs())).read_history().operations
-    seen = [one for one in history if one.f == "episode"][-1].value["seen"]
+    seen = [operation for operation in history if operation.f == "episode"][-1].value["seen"]
     assert [note.partition(": ")[2] for note in seen[:3]] == ["resume n3", "kill n2", "n3 leads"]
 
 
@@ -121,7 +121,7 @@ def test_the_node_of_an_armed_crash_is_the_latest(tmp_path: Path) -> None:
     run_quorum(tmp_path, faults=[fault])
 
     history = next(iter(Store(tmp_path).runs())).read_history().operations
-    seen = [one for one in history if one.f == "episode"][-1].value["seen"]
+    seen = [operation for operation in history if operation.f == "episode"][-1].value["seen"]
     assert "n2 crashed" in seen[1]
     assert seen[2].endswith("restore n2")
 
@@ -139,7 +139,7 @@ def test_a_stored_budget_does_not_shorten_a_longer_time_limit(tmp_path: Path) ->
     run_quorum(tmp_path, nemesis=["episodes"], drawn=drawn, time_limit_s=2.0)
 
     history = next(iter(Store(tmp_path).runs())).read_history().operations
-    _, completed, *_ = (one for one in history if one.f == "episode")
+    _, completed, *_ = (operation for operation in history if operation.f == "episode")
     assert completed.value["nodes"]
 
 
@@ -153,6 +153,8 @@ def test_the_load_is_thin_only_while_an_episode_waits(tmp_path: Path) -> None:
     run_quorum(tmp_path, faults=[fault], options=options, drawn={"waiting_rate": 4})
 
     history = next(iter(Store(tmp_path).runs())).read_history().operations
-    seconds = [round(one.time_ns / 1e9) for one in history if one.type == "invoke"]
+    seconds = [
+        round(operation.time_ns / 1e9) for operation in history if operation.type == "invoke"
+    ]
     assert seconds.count(2) == 4
     assert seconds.count(3) > 12

@@ -68,7 +68,7 @@ async def exit_after_kill(hosts, delay_s, may_excuse=lambda *_, was_struck: was_
         await world.down()
 
     await asyncio.to_thread(world.run, main())
-    kinds = [type(one) for one in world.trace()]
+    kinds = [type(event) for event in world.trace()]
     return kinds.count(ExitExcused), kinds.count(Started), faults_in_force(world.trace())
 
 

@@ -86,7 +86,7 @@ def test_a_joint_run_with_a_promise_replays_without_its_file(reprise, tmp_path):
     (tmp_path / "amounts.py").unlink()
 
     assert code == 1
-    assert {one["workload"] for one in found["evidence"]} == {"jobs", "./amounts.py"}
+    assert {finding["workload"] for finding in found["evidence"]} == {"jobs", "./amounts.py"}
     assert reprise("replay store/latest")[0] == 0
 
 

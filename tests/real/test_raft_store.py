@@ -141,7 +141,7 @@ def test_replicas_are_compared_under_a_promise(tmp_path):
         store=tmp_path,
     )
 
-    assert [one["checker"] for one in result.data["evidence"]] == ["nodes"]
+    assert [finding["checker"] for finding in result.data["evidence"]] == ["nodes"]
 
 
 def test_lint_calls_the_client_with_the_long_values_of_a_search(tmp_path, capsys):

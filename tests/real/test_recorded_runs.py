@@ -69,11 +69,14 @@ def test_recording_does_not_change_a_simulation(talked) -> None:
 def test_a_simulation_records_messages_with_their_fate_and_disk_calls(talked) -> None:
     """What is sent into a partition never arrives, by TCP or by UDP."""
     activity = msgspec.msgpack.decode((talked[0] / ACTIVITY).read_bytes(), type=Activity)
-    records = sorted(activity.between(0, 1 << 62), key=lambda one: one.at_ns)
+    records = sorted(activity.between(0, 1 << 62), key=lambda record: record.at_ns)
 
-    messages = {one.data: one for one in records if isinstance(one, Message)}
-    calls = [(one.operation, one.data) for one in records if isinstance(one, DiskCall)]
-    assert {data: (one.receiver, one.port, one.delay_ns > 0) for data, one in messages.items()} == {
+    messages = {record.data: record for record in records if isinstance(record, Message)}
+    calls = [(record.operation, record.data) for record in records if isinstance(record, DiskCall)]
+    assert {
+        data: (message.receiver, message.port, message.delay_ns > 0)
+        for data, message in messages.items()
+    } == {
         b"tcp one": ("n2", 7000, True),
         b"udp one": ("n2", 7001, True),
         b"tcp two": ("n2", 7000, False),

@@ -28,7 +28,7 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 def run(group, *arguments):
     """The exit code of a command."""
-    return group.main([str(one) for one in arguments], standalone_mode=False)
+    return group.main([str(argument) for argument in arguments], standalone_mode=False)
 
 
 def test_a_cluster_serves_again_after_an_entry_that_halted_all_of_it(tmp_path, capsys):

@@ -111,8 +111,8 @@ def test_a_repair_that_discards_acknowledged_data_is_found(tally):
     found = reprise.search("set", seeds=1, jobs=1, accept=known, **episode(tally, TEAR)).data
 
     assert found["valid"] is False
-    assert [one["entries"] for one in found["accepted"]] == [[TORN]]
-    assert [one["entries"] for one in found["causes"]] == [
+    assert [cause["entries"] for cause in found["accepted"]] == [[TORN]]
+    assert [cause["entries"] for cause in found["causes"]] == [
         ["set: acknowledged-survives (lost); after: a power loss, a repair"]
     ]
 
@@ -127,7 +127,7 @@ def test_a_refusal_that_its_repair_does_not_cure_fails_the_search(tally):
     found = reprise.search("set", seeds=1, jobs=1, accept=known, **episode(tally, TEAR)).data
 
     uncured = TORN.replace("errors: no-unexpected-failure", "rejoin: repair-cures")
-    assert [one["entries"] for one in found["causes"]] == [[uncured]]
+    assert [cause["entries"] for cause in found["causes"]] == [[uncured]]
     assert found["valid"] is False
 
     known.write_text(f"{TORN}\n{uncured}")
@@ -156,7 +156,7 @@ def test_a_dependency_is_repaired_unasked_while_its_worker_exits(database, requi
     assert result.valid is True
     assert result.facts["nodes_repaired"] == 1
     assert result.facts["exits_during_outages"] > 0
-    assert ["redis-check-aof" in one["known"] for one in result.data["accepted"]] == [True]
+    assert ["redis-check-aof" in cause["known"] for cause in result.data["accepted"]] == [True]
 
 
 @pytest.mark.long("variants")
@@ -191,7 +191,7 @@ def test_the_script_of_a_worker_tells_whether_a_traceback_has_ended_it(end, mess
     result = application(tmp_path, f"{sys.executable} {worker} {{db-1}}", steps)
 
     assert result.valid is (not messages)
-    assert {one["message"] for one in result.findings} == messages
+    assert {finding["message"] for finding in result.findings} == messages
     assert (result.facts.get("exits_during_outages", 0) > 1) is (not messages)
 
 

@@ -96,7 +96,9 @@ def test_a_connection_that_a_client_forgets_is_closed_at_the_same_time(tmp_path:
     first, second = (simulate_system(scenario, recorded=tape) for tape in tapes)
 
     assert first.results.fingerprint == second.results.fingerprint
-    assert sum(one.type == "ok" for one in first.history) > 3, "the server waits for each close"
+    assert sum(operation.type == "ok" for operation in first.history) > 3, (
+        "the server waits for each close"
+    )
 
 
 ASKS_THE_KERNEL = """

@@ -94,7 +94,7 @@ def test_commands_work_in_every_folder(browser: Browser, tmp_path: Path) -> None
     )
 
     assert page.problems == []
-    assert [shlex.split(one) for one in shown] == [
+    assert [shlex.split(command) for command in shown] == [
         ["./reprise", "replay", str(file.parent)],
         ["./reprise", "shrink", str(file.parent)],
     ]
@@ -142,7 +142,7 @@ def test_clocks_are_drawn(opened: Callable[..., Page]) -> None:
 def test_nodes_of_another_system_are_running(opened: Callable[..., Page]) -> None:
     """A lone server is no follower, and has no log to apply."""
     data = synthetic_run(True)
-    ends = [one for one in data.trace if isinstance(one, (Started, Stopped))]
+    ends = [event for event in data.trace if isinstance(event, (Started, Stopped))]
     page = opened(render(msgspec.structs.replace(data, trace=ends)))
     legend = page.evaluate("[...document.querySelectorAll('.panel')][1].innerText")
 

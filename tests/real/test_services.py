@@ -150,11 +150,13 @@ when = {{ kind = "at", time_s = 0.5 }}
 
 
 def asked(result) -> set[str]:
-    return {one.node for one in result.history if one.process >= 0 and one.node}
+    return {
+        operation.node for operation in result.history if operation.process >= 0 and operation.node
+    }
 
 
 def hit(result, f: str) -> list[str]:
-    return [one for one in result.history if one.f == f][-1].value["nodes"]
+    return [operation for operation in result.history if operation.f == f][-1].value["nodes"]
 
 
 @pytest.mark.long("variants", gate=["local"])

@@ -140,7 +140,7 @@ def test_a_node_that_ends_by_itself_is_reported_and_started_again(tmp_path: Path
 
     result = reprise.run("set", system=str(file), store=tmp_path, nemesis=["none"], time_limit_s=2)
 
-    found = {one["checker"]: one["what"] for one in reversed(result.findings)}
+    found = {finding["checker"]: finding["what"] for finding in reversed(result.findings)}
     assert found["errors"].startswith("n1 ended with exit code 3")
     assert found["log"] == "n1 logged: panic: enough"
     assert result.data["facts"]["restarts"] >= 1
@@ -179,8 +179,12 @@ def test_a_node_that_was_killed_while_it_started_serves_before_the_next_fault(
 
     result = run(tmp_path, "set", str(file), *kills, time_limit_s=6.0)
 
-    killed = [one.time_ns for one in result.history if one.f == "kill"]
-    added = [one.time_ns for one in result.history if (one.f, one.type) == ("add", "ok")]
+    killed = [operation.time_ns for operation in result.history if operation.f == "kill"]
+    added = [
+        operation.time_ns
+        for operation in result.history
+        if (operation.f, operation.type) == ("add", "ok")
+    ]
     assert len(killed) == 6
     assert any(killed[0] < time_ns < killed[4] for time_ns in added)
 

@@ -373,7 +373,7 @@ def test_a_file_from_o_tmpfile_needs_a_sync_and_an_exchange_is_atomic() -> None:
     """A power loss leaves no other name."""
     synced = simulated(published_before_a_power_loss, True)
     others = (simulated(published_before_a_power_loss, False, seed=seed) for seed in range(20))
-    lost = next(one for one in others if one[1] != "65536")
+    lost = next(line for line in others if line[1] != "65536")
 
     assert synced[:2] == ["a b c", "65536"]
     assert lost[0] == "a b c"

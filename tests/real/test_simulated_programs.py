@@ -409,7 +409,7 @@ async def with_a_held_message(hosts):
         await asyncio.sleep(2)
         logs.append(n2.log.read_text())
         world.hold_message(())
-    return logs, [(one.action, one.node) for one in world.trace()]
+    return logs, [(event.action, event.node) for event in world.trace()]
 
 
 def test_a_held_message_arrives_after_those_of_the_next_connection() -> None:
@@ -421,7 +421,7 @@ def test_a_held_message_arrives_after_those_of_the_next_connection() -> None:
 
 
 async def addresses(_hosts):
-    return [id(one) for one in [bytearray(size) for size in range(300)] + [*map(Path, "abc")]]
+    return [id(item) for item in [bytearray(size) for size in range(300)] + [*map(Path, "abc")]]
 
 
 def test_each_runner_of_a_server_begins_with_the_same_memory() -> None:

@@ -222,11 +222,15 @@ def test_held_writes_wait_while_reads_go_on(require, reprise, tmp_path: Path) ->
     code, summary = reprise("run", "--scenario", file)
 
     history = open_run(Path(summary["run"])).read_history().operations
-    began, done = (one for one in history if one.f == "episode")
+    began, done = (operation for operation in history if operation.f == "episode")
     released_ns = float(done.value["seen"][0].split()[0]) * 1e9
-    held = [one for one in history if began.time_ns + 2e7 < one.time_ns < released_ns - 1e7]
+    held = [
+        operation
+        for operation in history
+        if began.time_ns + 2e7 < operation.time_ns < released_ns - 1e7
+    ]
     assert code == 0
-    assert {one.f for one in held if one.type == "ok"} == {"read"}
+    assert {operation.f for operation in held if operation.type == "ok"} == {"read"}
     assert done.value["seen"][1].endswith(" writes acknowledged")
 
 
@@ -273,7 +277,11 @@ def test_a_node_that_is_behind_may_catch_up_before_the_next_episode(require, rep
     code, summary = reprise("run", "--scenario", file)
 
     history = open_run(Path(summary["run"])).read_history().operations
-    _, done = (one for one in history if one.f == "episode")
-    at_n3 = [one.type for one in history if one.node == "n3" and one.time_ns <= done.time_ns]
+    _, done = (operation for operation in history if operation.f == "episode")
+    at_n3 = [
+        operation.type
+        for operation in history
+        if operation.node == "n3" and operation.time_ns <= done.time_ns
+    ]
     assert code == 0
     assert "ok" in at_n3[at_n3.index("fail") :]

@@ -50,15 +50,15 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[str]:
             "".join(
                 json.dumps(
                     {
-                        "time_ns": one.time_ns,
-                        "process": one.process,
-                        "type": one.type,
-                        "f": one.f,
+                        "time_ns": operation.time_ns,
+                        "process": operation.process,
+                        "type": operation.type,
+                        "f": operation.f,
                         "value": HOSTILE,
                     }
                 )
                 + "\n"
-                for one in data.history[: 100 if valid else 90]
+                for operation in data.history[: 100 if valid else 90]
             )
         )
     for path, content in (

@@ -55,7 +55,10 @@ def verdict(tmp_path, require):
     subprocess.run([ROOT / "examples/compose/base-images.sh"], check=True)
 
     def after_killing(*targets: str, **services) -> str:
-        named = {name: {"image": "reprise-example-redis", **one} for name, one in services.items()}
+        named = {
+            name: {"image": "reprise-example-redis", **service}
+            for name, service in services.items()
+        }
         (tmp_path / "compose.yaml").write_text(json.dumps({"services": named}))
         (tmp_path / "kill.toml").write_text(SCENARIO.format(targets=[*targets]))
         return reprise(tmp_path, "run", "--scenario", "kill.toml")

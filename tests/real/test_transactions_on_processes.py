@@ -48,6 +48,8 @@ def test_random_faults_begin_only_after_the_first_election(tmp_path):
 
     run = execute(scenario, folder)
 
-    roles = [one for one in run.trace if isinstance(one, RoleChanged)]
-    elected_ns = min(one.at_ns for one in roles if one.role == "leader")
-    assert elected_ns < min(one.time_ns for one in run.history if one.f == "pause")
+    roles = [event for event in run.trace if isinstance(event, RoleChanged)]
+    elected_ns = min(event.at_ns for event in roles if event.role == "leader")
+    assert elected_ns < min(
+        operation.time_ns for operation in run.history if operation.f == "pause"
+    )

@@ -44,7 +44,7 @@ seed = 1
 
 def _ways() -> str:
     """A script that replaces each closed folder by one that leads only to what the users need."""
-    needed = {Path(one).resolve() for one in (sys.base_prefix, sys.prefix, ROOT)}
+    needed = {Path(path).resolve() for path in (sys.base_prefix, sys.prefix, ROOT)}
     closed = {
         folder
         for path in needed
@@ -57,7 +57,7 @@ def _ways() -> str:
     return "\n".join(
         [
             *(f"exec {descriptor}< {path}" for descriptor, path in places),
-            *(f"mount -t tmpfs -o mode=755 way {shlex.quote(str(one))}" for one in outermost),
+            *(f"mount -t tmpfs -o mode=755 way {shlex.quote(str(path))}" for path in outermost),
             *(
                 f"mkdir -p {path}; mount -c --bind /proc/self/fd/{descriptor} {path}"
                 for descriptor, path in places

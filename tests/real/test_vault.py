@@ -97,7 +97,7 @@ def vault(tmp_path, require, monkeypatch):
 
 def keys(*arguments):
     """The exit code of a command."""
-    return command.main([str(one) for one in arguments], standalone_mode=False)
+    return command.main([str(argument) for argument in arguments], standalone_mode=False)
 
 
 @contextmanager

@@ -116,7 +116,7 @@ def test_a_bad_hook_ends_the_run_with_one_line(tmp_path, line, words):
 
     line, *more = str(raised.value).splitlines()
     assert re.search(words, line)
-    assert all(one.strip().startswith("logs of all nodes: ") for one in more)
+    assert all(line.strip().startswith("logs of all nodes: ") for line in more)
 
 
 @pytest.mark.long("variants")
@@ -242,7 +242,7 @@ def test_the_next_version_starts_on_the_crash_states_of_the_old_one(tmp_path):
     code = main(["explore", f"--system={subclass(tmp_path, *lines)}", "--phase=life", *options])
 
     results = [json.loads(file.read_text()) for file in tmp_path.glob("*/2*/results.json")]
-    crashes = [one["crash_state"] for one in results if one["valid"] is False]
+    crashes = [result["crash_state"] for result in results if result["valid"] is False]
     assert code == 1
     assert {crash["upgrade"] for crash in crashes} == {"new"}
 

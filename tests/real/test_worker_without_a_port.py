@@ -76,6 +76,6 @@ def test_a_worker_is_not_blamed_for_clients_that_its_queue_refuses(tmp_path, req
         "set", system=str(system), store=tmp_path, world="sim", time_limit_s=1, faults=faults
     )
 
-    words = " ".join(one["what"] for one in result.findings)
+    words = " ".join(finding["what"] for finding in result.findings)
     assert "no node took a write" in words
     assert "n1 served no client" not in words

@@ -173,7 +173,7 @@ def check_recoveries(finished) -> None:
 
         def undisturbed(node, until_ns, loss=loss):
             return node != loss.node and not any(
-                one == node and loss.at_ns <= at_ns <= until_ns for one, at_ns in ends
+                ended == node and loss.at_ns <= at_ns <= until_ns for ended, at_ns in ends
             )
 
         agreed = any(

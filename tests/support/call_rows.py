@@ -9,7 +9,7 @@ def calls(*rows, key=0):
     """Columns from (called, returned, kind, value[, value_to or items])."""
     rows = sorted(rows, key=lambda row: row[0])
     more = [row[4] if len(row) > 4 else NIL for row in rows]
-    items = [one if isinstance(one, tuple) else () for one in more]
+    items = [extra if isinstance(extra, tuple) else () for extra in more]
     keys = key if isinstance(key, list) else [key] * len(rows)
     return Calls(
         called=np.array([row[0] for row in rows], dtype=np.int64),
@@ -17,7 +17,9 @@ def calls(*rows, key=0):
         key=np.array(keys, dtype=np.int64),
         kind=np.array([row[2] for row in rows], dtype=np.int64),
         value=np.array([row[3] for row in rows], dtype=np.int64),
-        value_to=np.array([one if isinstance(one, int) else NIL for one in more], dtype=np.int64),
-        begin=np.concatenate([[0], np.cumsum([len(one) for one in items])]).astype(np.int64),
-        items=np.array([item for one in items for item in one], dtype=np.int64),
+        value_to=np.array(
+            [extra if isinstance(extra, int) else NIL for extra in more], dtype=np.int64
+        ),
+        begin=np.concatenate([[0], np.cumsum([len(row) for row in items])]).astype(np.int64),
+        items=np.array([item for row in items for item in row], dtype=np.int64),
     )

@@ -74,7 +74,7 @@ class Call(NamedTuple):
 
 
 def only_reads(method: str, arguments: Any) -> bool:
-    return method in READS or (method == "txn" and all(one[0] == "r" for one in arguments[0]))
+    return method in READS or (method == "txn" and all(step[0] == "r" for step in arguments[0]))
 
 
 class Data:

@@ -253,8 +253,8 @@ def write_file(path, model, count):
     with path.open("wb") as file:
         jsonl.write(
             (
-                msgspec.structs.replace(one, index=index, time_ns=index * 1_000)
-                for index, one in enumerate(history)
+                msgspec.structs.replace(operation, index=index, time_ns=index * 1_000)
+                for index, operation in enumerate(history)
             ),
             file,
         )

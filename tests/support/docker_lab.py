@@ -39,7 +39,9 @@ def made_by(client: Any, harness: int) -> list[Any]:
         *client.containers.list(all=True, filters={"label": HARNESS}, sparse=True),
         *client.networks.list(filters={"label": HARNESS}),
     ]
-    return [one for one in found if one.attrs["Labels"][HARNESS].split(" ")[2] == str(harness)]
+    return [
+        thing for thing in found if thing.attrs["Labels"][HARNESS].split(" ")[2] == str(harness)
+    ]
 
 
 def world(

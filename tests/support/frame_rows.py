@@ -19,15 +19,15 @@ def rows_of(history: list[Operation]) -> list[tuple[Any, ...]]:
     """One row for each operation of a client; what is missing is None."""
     pairs: list[list[Operation | None]] = []
     pending: dict[int, list[Operation | None]] = {}
-    for one in history:
-        if one.process < 0:
+    for operation in history:
+        if operation.process < 0:
             continue
-        if one.type != "invoke" and one.process in pending:
-            pending.pop(one.process)[1] = one
+        if operation.type != "invoke" and operation.process in pending:
+            pending.pop(operation.process)[1] = operation
             continue
-        pairs.append([one, None] if one.type == "invoke" else [None, one])
-        if one.type == "invoke":
-            pending[one.process] = pairs[-1]
+        pairs.append([operation, None] if operation.type == "invoke" else [None, operation])
+        if operation.type == "invoke":
+            pending[operation.process] = pairs[-1]
     return [_row(*pair) for pair in pairs]
 
 
@@ -39,7 +39,7 @@ def _row(invoked: Operation | None, completed: Operation | None) -> tuple[Any, .
     key, value = None, (last if kind == "ok" else first).value
     if type(value) is list and len(value) == 2 and type(value[0]) is str:
         key, value = value
-    begin, end = (one.time_ns if one else None for one in (invoked, completed))
+    begin, end = (operation.time_ns if operation else None for operation in (invoked, completed))
     latency = None if begin is None or end is None else end - begin
     node, error = last.node or first.node or None, last.error or None
     return first.process, first.f, key, value, kind, begin, end, latency, node, error

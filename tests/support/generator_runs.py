@@ -80,7 +80,7 @@ def simulate(
                 left = left.update(context, item)
                 finished = complete(context, item)
             in_flight.append(finished)
-            in_flight.sort(key=lambda one: one.time_ns)
+            in_flight.sort(key=lambda operation: operation.time_ns)
         else:
             assert in_flight, "the generator is pending, and nothing is in flight"
             item = in_flight.pop(0)

@@ -32,9 +32,13 @@ def _moves(one, verb):
 class _Log:
     def __init__(self, operations):
         self.operations = operations
-        self.sends = [(one, *move) for one in operations for move in _moves(one, "send")]
-        self.polls = [(one, *move) for one in operations for move in _moves(one, "poll")]
-        self.shown = {(key, message) for one, key, _, message in self.polls if one.type == "ok"}
+        self.sends = [
+            (operation, *move) for operation in operations for move in _moves(operation, "send")
+        ]
+        self.polls = [
+            (operation, *move) for operation in operations for move in _moves(operation, "poll")
+        ]
+        self.shown = {(key, message) for call, key, _, message in self.polls if call.type == "ok"}
         self.keys = sorted({key for _, key, _, _ in self.sends + self.polls})
         self.places = {key: self._places(key) for key in self.keys}
 
@@ -45,11 +49,11 @@ class _Log:
 
     def _places(self, key):
         """[(offset, messages seen there)], by offset."""
-        known = [(o, m) for one, k, o, m in self.polls if k == key and o is not None]
+        known = [(o, m) for call, k, o, m in self.polls if k == key and o is not None]
         known += [
             (o, m)
-            for one, k, o, m in self.sends
-            if k == key and o is not None and self.took_effect(one)
+            for call, k, o, m in self.sends
+            if k == key and o is not None and self.took_effect(call)
         ]
         return [
             (offset, {m for o, m in known if o == offset})
@@ -66,7 +70,7 @@ class _Log:
 
     def writer(self, key, message):
         return next(
-            (one for one, k, _, m in reversed(self.sends) if (k, m) == (key, message)), None
+            (call for call, k, _, m in reversed(self.sends) if (k, m) == (key, message)), None
         )
 
     def bound(self, key):
@@ -110,24 +114,28 @@ def kafka(operations):
         writer = log.writer(key, m)
         counts["unexpected"] += writer is None
         counts["G1a"] += writer is not None and writer.type == "fail"
-    for one in operations:
-        polled = {(key, m) for key, _, m in _moves(one, "poll")}
-        counts["precommitted-read"] += sum((key, m) in polled for key, _, m in _moves(one, "send"))
-        _inside(log, one, counts)
-    for process in sorted({one.process for one in operations}):
-        _session(log, [one for one in operations if one.process == process], counts)
+    for operation in operations:
+        polled = {(key, m) for key, _, m in _moves(operation, "poll")}
+        counts["precommitted-read"] += sum(
+            (key, m) in polled for key, _, m in _moves(operation, "send")
+        )
+        _inside(log, operation, counts)
+    for process in sorted({operation.process for operation in operations}):
+        _session(
+            log, [operation for operation in operations if operation.process == process], counts
+        )
     shown = {
         (a, b)
-        for b, one in enumerate(operations)
-        for key, _, m in (_moves(one, "poll") if one.type == "ok" else ())
+        for b, operation in enumerate(operations)
+        for key, _, m in (_moves(operation, "poll") if operation.type == "ok" else ())
         for a, writer in enumerate(operations)
         if writer is log.writer(key, m) and a != b
     }
     before = {
         (a, b)
-        for a, one in enumerate(operations)
+        for a, operation in enumerate(operations)
         for b, other in enumerate(operations)
-        if one.type == "ok" and one.returned < other.called
+        if operation.type == "ok" and operation.returned < other.called
     }
     if _comes_round(shown):
         counts["G1c"] = 1
@@ -154,19 +162,19 @@ def _inside(log, one, counts):
 
 def _session(log, operations, counts):
     read, sent = {}, {}
-    for one in operations:
-        if one.f in ("assign", "subscribe"):
-            if one.type != "fail":
-                read = {key: m for key, m in read.items() if int(key) in one.argument}
+    for operation in operations:
+        if operation.f in ("assign", "subscribe"):
+            if operation.type != "fail":
+                read = {key: m for key, m in read.items() if int(key) in operation.argument}
             continue
-        for key, listed in _per_key(_moves(one, "poll")).items():
+        for key, listed in _per_key(_moves(operation, "poll")).items():
             distance = log.distance(key, read[key], listed[0]) if key in read else 1
             counts["poll-skip"] += distance > 1
             counts["nonmonotonic-poll"] += distance < 1
-            if one.type == "ok":
+            if operation.type == "ok":
                 read[key] = listed[-1]
-        for key, listed in _per_key(_moves(one, "send")).items():
-            if one.type == "fail":
+        for key, listed in _per_key(_moves(operation, "send")).items():
+            if operation.type == "fail":
                 continue
             counts["nonmonotonic-send"] += (
                 key in sent and log.distance(key, sent[key], listed[0]) < 1

@@ -68,7 +68,7 @@ class LyingStore(Store):
         self.due_ns = random.uniform(UP_NS if lie in FOR_GOOD else 0, LOAD_S * 1e9)
         if lie in ABOUT_AN_ANSWER and random.random() < 0.3:
             self.due_ns = LOAD_S * 1e9
-        self.node = random.choice([one for one in self.nodes if self.serves(one, reads=True)])
+        self.node = random.choice([node for node in self.nodes if self.serves(node, reads=True)])
         self.writes: list[tuple[int, str, Any]] = []
         self.subject: Any = None
         """The call that the lie is about, or with which it began."""
@@ -97,7 +97,7 @@ class LyingStore(Store):
     def _begin_lie(self, call):
         self.subject = call
         result = apply(deepcopy(self.data), *call) if self.lie == "drops" else self._do(call)
-        written = [key for one in self.writes for key in keys_of(*one[1:], written=True)]
+        written = [key for write in self.writes for key in keys_of(*write[1:], written=True)]
         self.key = self.random.choice(written or [None])
         if self.lie == "doubles":
             self._do(call)
@@ -129,7 +129,7 @@ class LyingStore(Store):
 
     def end_load(self, now_ns: int) -> None:
         self.ended_ns = now_ns
-        without = _after(one for one in self.writes if one is not self.subject)
+        without = _after(write for write in self.writes if write is not self.subject)
         if self.lie == "replays" and self.subject:
             self._do((now_ns, *self.subject[1:]))
         elif self.lie == "forgets":
@@ -142,8 +142,8 @@ class LyingStore(Store):
 
     def _held_at(self, node: str, now_ns: float):
         data = self.views.get(node, self.data)
-        done = [one for one in self.calls if one.outcome == "ok" and one.result is not False]
-        keys = {key for one in done for key in keys_of(one.method, one.arguments, written=True)}
+        done = [call for call in self.calls if call.outcome == "ok" and call.result is not False]
+        keys = {key for call in done for key in keys_of(call.method, call.arguments, written=True)}
         reads = [("elements", ()), ("effects", ()), ("count", ()), ("balances", ())]
         reads += [("watch", ("watched", data.compacted))]
         reads += [("read", (key,)) for key in sorted(keys)]
@@ -154,7 +154,7 @@ class LyingStore(Store):
                 result = getattr(data, method)(*arguments)
                 yield Call(node, method, arguments, outcome, result, now_ns, now_ns)
         # A dequeue of unknown outcome may take effect during the drain, so no client can see more.
-        unknown = {one.method for one in self.calls if one.outcome == "info"}
+        unknown = {call.method for call in self.calls if call.outcome == "info"}
         if "dequeue" in self.methods and "dequeue" not in unknown:
             yield Call(node, "queued", (), "ok", (*self.data.queue,), now_ns, now_ns)
 
@@ -190,9 +190,11 @@ class KindLyingStore(Store):
         return self.answer(now_ns, method, arguments)
 
     def _reads_old_data(self, method: str, arguments: Any) -> bool:
-        old = [one for one in self.calls if one.outcome == "ok" and one.returned_ns < UP_NS]
-        writes = [one for one in old if one.result is not False]
-        keys = {key for one in writes for key in keys_of(one.method, one.arguments, written=True)}
+        old = [call for call in self.calls if call.outcome == "ok" and call.returned_ns < UP_NS]
+        writes = [call for call in old if call.result is not False]
+        keys = {
+            key for write in writes for key in keys_of(write.method, write.arguments, written=True)
+        }
         return only_reads(method, arguments) and keys >= {
             *keys_of(method, arguments, written=False)
         }

@@ -23,17 +23,19 @@ def could_be_correct(store: LyingStore, workload: str, promise: str, until_ns: f
         return False
     calls = [
         # A call that begins at the time at which another returns comes after it.
-        one._replace(called_ns=one.called_ns + 0.5)
-        for one in store.calls
-        if one.called_ns < until_ns and one.outcome != "fail"
+        call._replace(called_ns=call.called_ns + 0.5)
+        for call in store.calls
+        if call.called_ns < until_ns and call.outcome != "fail"
     ]
-    unknown = [one for one in calls if one.outcome == "info" and not _reads(one)]
-    calls = sorted((one for one in calls if one.outcome == "ok"), key=lambda one: one.called_ns)
-    final = [one for one in calls if _reads(one) and one.called_ns > store.ended_ns]
-    last = {(one.node, one.method, repr(one.arguments)): one for one in final}
+    unknown = [call for call in calls if call.outcome == "info" and not _reads(call)]
+    calls = sorted(
+        (call for call in calls if call.outcome == "ok"), key=lambda call: call.called_ns
+    )
+    final = [call for call in calls if _reads(call) and call.called_ns > store.ended_ns]
+    last = {(call.node, call.method, repr(call.arguments)): call for call in final}
     fresh = [*last.values(), *store.held]
-    calls += [*store.held, *(one._replace(returned_ns=inf) for one in unknown)]
-    calls.sort(key=lambda one: one.called_ns)
+    calls += [*store.held, *(call._replace(returned_ns=inf) for call in unknown)]
+    calls.sort(key=lambda call: call.called_ns)
     if workload == "append":
         return _lists(calls, fresh, promise)
     if workload == "jobs":
@@ -43,13 +45,15 @@ def could_be_correct(store: LyingStore, workload: str, promise: str, until_ns: f
     if workload == "watch" and not _one_log(calls, store.held, promise):
         return False
     if workload == "set":  # one that is made of keys may lack some until the load ends
-        early = [one for one in calls if one.method == "read" and one.called_ns < store.ended_ns]
-        calls = [one for one in calls if one.result is not None or one not in early]
+        early = [
+            call for call in calls if call.method == "read" and call.called_ns < store.ended_ns
+        ]
+        calls = [call for call in calls if call.result is not None or call not in early]
     objects = defaultdict(list)
-    for one in calls:
-        if one.method not in ("watch", "compact"):
-            has_key = one.method in ("read", "write", "cas", "delete")
-            objects[one.arguments[0] if has_key else ""].append(one)
+    for call in calls:
+        if call.method not in ("watch", "compact"):
+            has_key = call.method in ("read", "write", "cas", "delete")
+            objects[call.arguments[0] if has_key else ""].append(call)
     return all(_one_object(key, own, fresh, promise) for key, own in objects.items())
 
 
@@ -59,16 +63,16 @@ def _reads(call: Call) -> bool:
 
 def _serves(store: LyingStore, workload: str) -> bool:
     """Whether the data can be read in the end, and what took writes still does."""
-    if not store.takes_writes or any(one.outcome == "fail" for one in store.held):
+    if not store.takes_writes or any(call.outcome == "fail" for call in store.held):
         return False
     outcomes = defaultdict(list)
-    for one in store.calls:
-        if one.method in ("dequeue", "acquire"):
-            if (one.method, one.outcome, one.result) != ("acquire", "ok", None):
-                outcomes[one.node].append(one.outcome)
-        elif one.method in ("write", "txn") and store.serves(one.node, reads=False):
-            for key in keys_of(one.method, one.arguments, written=True):
-                outcomes[key].append(one.outcome)
+    for call in store.calls:
+        if call.method in ("dequeue", "acquire"):
+            if (call.method, call.outcome, call.result) != ("acquire", "ok", None):
+                outcomes[call.node].append(call.outcome)
+        elif call.method in ("write", "txn") and store.serves(call.node, reads=False):
+            for key in keys_of(call.method, call.arguments, written=True):
+                outcomes[key].append(call.outcome)
     stopped = {name for name, ends in outcomes.items() if "ok" in ends and ends[-1] == "fail"}
     if workload in ("queue", "lock"):
         serving = [node for node in store.nodes if store.serves(node, reads=False)]
@@ -78,28 +82,31 @@ def _serves(store: LyingStore, workload: str) -> bool:
 
 def _one_object(key: str, calls: list[Call], fresh: list[Call], promise: str) -> bool:
     if key.startswith(("spare", "watched")):  # the nodes need not agree on the order
-        changes = [one for one in calls if not _reads(one)]
-        return all(_has_order([*changes, one]) for one in calls if one in fresh)
+        changes = [call for call in calls if not _reads(call)]
+        return all(_has_order([*changes, call]) for call in calls if call in fresh)
     if promise == "linearizable":
         return _has_order(calls)
-    stale = [one for one in calls if _reads(one) and one not in fresh]
+    stale = [call for call in calls if _reads(call) and call not in fresh]
     if promise == "constant-total":
-        return all(_was_written(one, calls) for one in calls if _reads(one))
-    rest = [one for one in calls if one not in stale and one.result is not False]
-    return all(_was_written(one, calls) for one in stale) and _has_order(rest)
+        return all(_was_written(call, calls) for call in calls if _reads(call))
+    rest = [call for call in calls if call not in stale and call.result is not False]
+    return all(_was_written(call, calls) for call in stale) and _has_order(rest)
 
 
 def _was_written(read: Call, calls: list[Call]) -> bool:
     """Whether a read that may be stale shows only what was sent before it returned."""
-    before = [one for one in calls if one.called_ns < read.returned_ns and one.result is not False]
-    sent = [one.arguments for one in before if not _reads(one)]
+    before = [
+        call for call in calls if call.called_ns < read.returned_ns and call.result is not False
+    ]
+    sent = [call.arguments for call in before if not _reads(call)]
     if read.method == "read":
         return read.result in (None, *(arguments[-1] for arguments in sent))
     if read.method == "elements":
-        kept = [one for one in calls if _reads(one)][-1].result
+        kept = [call for call in calls if _reads(call)][-1].result
         return Counter(read.result) <= Counter(element for (element,) in sent) & Counter(kept)
     return sum(read.result.values()) == 0 and all(
-        abs(balance) <= sum(one[2] for one in sent if one[1 if balance > 0 else 0] == account)
+        abs(balance)
+        <= sum(transfer[2] for transfer in sent if transfer[1 if balance > 0 else 0] == account)
         for account, balance in read.result.items()
     )
 
@@ -166,20 +173,20 @@ def _step_of_numbers(numbers: Counter, call: Call):
 
 
 def _all_delivered(calls: list[Call]) -> bool:
-    puts = [one for one in calls if one.method == "enqueue"]
-    takes = [one for one in calls if one.method == "dequeue"]
-    got = {one.result for one in takes} - {None}
-    missing = {one.arguments[0] for one in puts if one.outcome == "ok"} - got
-    excused = sum(one.outcome == "info" for one in takes)
-    return got <= {one.arguments[0] for one in puts} and len(missing) <= excused
+    puts = [call for call in calls if call.method == "enqueue"]
+    takes = [call for call in calls if call.method == "dequeue"]
+    got = {take.result for take in takes} - {None}
+    missing = {put.arguments[0] for put in puts if put.outcome == "ok"} - got
+    excused = sum(take.outcome == "info" for take in takes)
+    return got <= {put.arguments[0] for put in puts} and len(missing) <= excused
 
 
 def _all_done(calls: list[Call], fresh: list[Call], promise: str) -> bool:
     """Whether each answer has only submitted jobs, and the last ones have all that are due."""
-    submits = [one for one in calls if one.method == "submit"]
+    submits = [call for call in calls if call.method == "submit"]
     for read in filter(_reads, calls):
-        sent = {one.arguments[0] for one in submits if one.called_ns < read.returned_ns}
-        due = {one.arguments[0] for one in submits if one.returned_ns < read.called_ns}
+        sent = {submit.arguments[0] for submit in submits if submit.called_ns < read.returned_ns}
+        due = {submit.arguments[0] for submit in submits if submit.returned_ns < read.called_ns}
         done = {*read.result}
         is_repeated = promise == "exactly-once" and len(done) < len(read.result)
         if is_repeated or not done <= sent or (read in fresh and not due <= done):
@@ -189,12 +196,12 @@ def _all_done(calls: list[Call], fresh: list[Call], promise: str) -> bool:
 
 def _stays_done(calls: list[Call], final: list[Call]) -> bool:
     """Whether each node, once it has shown all jobs that were due, goes on showing these."""
-    submits = [one for one in calls if one.method == "submit"]
+    submits = [call for call in calls if call.method == "submit"]
     shown = defaultdict(set)
     for read in final:
         if not shown[read.node] <= {*read.result}:
             return False
-        due = {one.arguments[0] for one in submits if one.returned_ns < read.called_ns}
+        due = {submit.arguments[0] for submit in submits if submit.returned_ns < read.called_ns}
         if due <= {*read.result}:
             shown[read.node] = due
     return True
@@ -202,24 +209,24 @@ def _stays_done(calls: list[Call], final: list[Call]) -> bool:
 
 def _one_log(calls: list[Call], held: list[Call], promise: str) -> bool:
     """Whether all revisions and events fit one log of the changes that clients made."""
-    changes = [one for one in calls if one.method in ("write", "delete")]
-    made = [(one, (*one.arguments, None)[:2]) for one in changes]
-    watches = [one for one in calls if one.method == "watch" and isinstance(one.result, list)]
-    acknowledged = [(one.result, *change) for one, change in made if one.result]
-    others = {(*event,) for one in watches for event in one.result} - {*acknowledged}
-    unknown = Counter(change for one, change in made if one.outcome == "info")
+    changes = [call for call in calls if call.method in ("write", "delete")]
+    made = [(change, (*change.arguments, None)[:2]) for change in changes]
+    watches = [call for call in calls if call.method == "watch" and isinstance(call.result, list)]
+    acknowledged = [(call.result, *change) for call, change in made if call.result]
+    others = {(*event,) for watch in watches for event in watch.result} - {*acknowledged}
+    unknown = Counter(change for call, change in made if call.outcome == "info")
     log = sorted([*acknowledged, *others], key=lambda event: event[0])
-    for one in watches:
-        after = one.arguments[1]
-        end = inf if one in held else max([after, *(event[0] for event in one.result)])
-        if one.result != [[*event] for event in log if after < event[0] <= end]:
+    for watch in watches:
+        after = watch.arguments[1]
+        end = inf if watch in held else max([after, *(event[0] for event in watch.result)])
+        if watch.result != [[*event] for event in log if after < event[0] <= end]:
             return False
-    asked_ns = [one.returned_ns for one in calls if one.method == "compact"]
+    asked_ns = [call.returned_ns for call in calls if call.method == "compact"]
     compacted_ns = max(asked_ns, default=0) if promise == "every-event" else inf
-    for one in calls:
-        if isinstance(one.result, dict):
-            gone = [each for each in changes if 0 < (each.result or 0) <= one.result["compacted"]]
-            if any(change.called_ns > min(one.returned_ns, compacted_ns) for change in gone):
+    for call in calls:
+        if isinstance(call.result, dict):
+            gone = [each for each in changes if 0 < (each.result or 0) <= call.result["compacted"]]
+            if any(change.called_ns > min(call.returned_ns, compacted_ns) for change in gone):
                 return False
     are_distinct = len({event[:2] for event in log}) == len(log)
     return are_distinct and Counter(event[1:] for event in others) <= unknown
@@ -228,18 +235,20 @@ def _one_log(calls: list[Call], held: list[Call], promise: str) -> bool:
 def _lists(calls: list[Call], fresh: list[Call], promise: str) -> bool:
     """Whether the transactions can commit so that the lists become what they are in the end."""
     lists = {}
-    for one in fresh:
-        if any(lists.setdefault(key, seen) != seen for _, key, seen in one.result):
+    for read in fresh:
+        if any(lists.setdefault(key, seen) != seen for _, key, seen in read.result):
             return False
-    for one in calls:  # of a list without an acknowledged append, only the load tells
-        for f, key, seen in one.result or ():
+    for call in calls:  # of a list without an acknowledged append, only the load tells
+        for f, key, seen in call.result or ():
             if f == "r" and seen and all(key != step[1] for each in fresh for step in each.result):
                 lists[key] = max(lists.get(key, []), seen, key=len)
     kept = Counter((key, element) for key, elements in lists.items() for element in elements)
-    committed = [one for one in calls if one.outcome == "ok" or kept.keys() & _appends(one)]
-    if kept != Counter(pair for one in committed for pair in _appends(one) if pair[0] in lists):
+    committed = [call for call in calls if call.outcome == "ok" or kept.keys() & _appends(call)]
+    if kept != Counter(
+        pair for transaction in committed for pair in _appends(transaction) if pair[0] in lists
+    ):
         return False
-    snapshots = [_snapshot(one, lists) for one in committed]
+    snapshots = [_snapshot(transaction, lists) for transaction in committed]
     return None not in snapshots and _all_commit(committed, snapshots, promise)
 
 

@@ -73,5 +73,8 @@ def disagreement(rng, model):
     found, truth = said(model, verdict), ORACLES[model](paired(history))
     if found == truth:
         return verdict.valid, ""
-    events = [f"{one.process} {one.type} {one.f} {one.value}" for one in history]
+    events = [
+        f"{operation.process} {operation.type} {operation.f} {operation.value}"
+        for operation in history
+    ]
     return verdict.valid, "\n".join([f"{model}: {found}, and true is {truth}", *events])

@@ -15,11 +15,11 @@ from log_oracle import kafka
 
 
 def _ok(operations, *fs):
-    return [one for one in operations if one.f in fs and one.type == "ok"]
+    return [operation for operation in operations if operation.f in fs and operation.type == "ok"]
 
 
 def _maybe(operations, *fs):
-    return [one for one in operations if one.f in fs and one.type != "fail"]
+    return [operation for operation in operations if operation.f in fs and operation.type != "fail"]
 
 
 def total_queue(operations):
@@ -27,23 +27,29 @@ def total_queue(operations):
     along is tried.
     """
     out = []
-    for one in _ok(operations, "dequeue", "drain"):
+    for call in _ok(operations, "dequeue", "drain"):
         out += [
-            (one, x) for x in ([one.result] if one.f == "dequeue" else one.result) if x is not None
+            (call, x)
+            for x in ([call.result] if call.f == "dequeue" else call.result)
+            if x is not None
         ]
-    for one, x in out:
+    for call, x in out:
         if not any(
-            e.argument == x and e.called < one.returned for e in _maybe(operations, "enqueue")
+            e.argument == x and e.called < call.returned for e in _maybe(operations, "enqueue")
         ):
             return False
-    owed = Counter(one.argument for one in _ok(operations, "enqueue"))
+    owed = Counter(call.argument for call in _ok(operations, "enqueue"))
     owed.subtract(Counter(x for _, x in out))
     lost = [x for x, count in owed.items() for _ in range(max(0, count))]
     if not lost:
         return True if out else "unknown"
-    if any(one.type == "info" and one.f == "drain" for one in operations):
+    if any(operation.type == "info" and operation.f == "drain" for operation in operations):
         return "unknown"
-    crashed = [one for one in operations if one.type == "info" and one.f == "dequeue"]
+    crashed = [
+        operation
+        for operation in operations
+        if operation.type == "info" and operation.f == "dequeue"
+    ]
     for taken in product([None, *lost], repeat=len(crashed)):
         if not Counter(lost) - Counter(taken):
             return "unknown"
@@ -78,9 +84,9 @@ def set_full(operations):
     """Counts of stable, lost, stale, never-read, duplicated and unexpected elements."""
     counts = Counter()
     reads = _ok(operations, "read")
-    everything = {one.argument for one in operations if one.f == "add"}
+    everything = {operation.argument for operation in operations if operation.f == "add"}
     for x in sorted(everything | {x for read in reads for x in read.result}):
-        adds = [one for one in _maybe(operations, "add") if one.argument == x]
+        adds = [call for call in _maybe(operations, "add") if call.argument == x]
         seen = [read for read in reads if x in read.result]
         counts["duplicated"] += any(read.result.count(x) > 1 for read in reads)
         counts["unexpected"] += any(
@@ -156,16 +162,16 @@ def subkey_order(operations):
 
 def long_fork(operations):
     """Of every two reads of the same registers one holds the other; values were written before."""
-    writes = [one for one in _maybe(operations, "txn") if one.argument[0][0] == "w"]
-    reads = [one for one in _ok(operations, "txn") if one.argument[0][0] == "r"]
+    writes = [call for call in _maybe(operations, "txn") if call.argument[0][0] == "w"]
+    reads = [call for call in _ok(operations, "txn") if call.argument[0][0] == "r"]
     for read in reads:
         for _, key, value in read.result:
             if value is not None and not any(
                 w.argument[0][1:] == [key, value] and w.called < read.returned for w in writes
             ):
                 return False
-    for one, other in combinations(reads, 2):
-        a, b = ({key: value for _, key, value in read.result} for read in (one, other))
+    for first, other in combinations(reads, 2):
+        a, b = ({key: value for _, key, value in read.result} for read in (first, other))
         if a.keys() == b.keys():
             only_a = any(a[key] is not None and b[key] is None for key in a)
             only_b = any(b[key] is not None and a[key] is None for key in a)
@@ -177,19 +183,19 @@ def long_fork(operations):
 
 def monotonic(operations):
     """Some order of all operations keeps processes and lets no value fall."""
-    seen = [one for one in operations if one.type == "ok"]
+    seen = [operation for operation in operations if operation.type == "ok"]
     values = {}
-    for one in seen:
-        for key, value in one.result.items():
+    for read in seen:
+        for key, value in read.result.items():
             values.setdefault(key, set()).add(value)
 
     def fits(order):
         highest, last = {}, {}
-        for one in order:
-            if last.get(one.process, -1) > one.called:
+        for item in order:
+            if last.get(item.process, -1) > item.called:
                 return False
-            last[one.process] = one.called
-            for key, value in one.result.items():
+            last[item.process] = item.called
+            for key, value in item.result.items():
                 if highest.get(key, value) > value:
                     return False
                 highest[key] = value
@@ -224,18 +230,18 @@ class _Causal:
 
     def __init__(self, operations):
         kept = [
-            one
-            for one in operations
-            if one.type == "ok" or (one.f == "write" and one.type == "info")
+            operation
+            for operation in operations
+            if operation.type == "ok" or (operation.f == "write" and operation.type == "info")
         ]
         self.accesses = [
             (
-                one.process,
-                *((one.argument if one.f == "write" else one.result)[:1]),
-                one.f == "write",
-                (one.argument if one.f == "write" else one.result)[1],
+                item.process,
+                *((item.argument if item.f == "write" else item.result)[:1]),
+                item.f == "write",
+                (item.argument if item.f == "write" else item.result)[1],
             )
-            for one in kept
+            for item in kept
         ]
         count = len(self.accesses)
         direct = {n: set() for n in range(count)}
@@ -299,8 +305,8 @@ def causal_memory(operations):
     if plain is False:
         return False
     history = _Causal(operations)
-    for process in {one[0] for one in history.accesses}:
-        own = [n for n, one in enumerate(history.accesses) if one[0] == process]
+    for process in {access[0] for access in history.accesses}:
+        own = [n for n, access in enumerate(history.accesses) if access[0] == process]
         past = history.past[own[-1]] | {own[-1]}
         if not any(history.right(order, set(own)) for order in history.orders(past, history.past)):
             return False
@@ -343,7 +349,7 @@ def session_guarantees(operations):
 
 def session_versions(operations):
     """Every pair of accesses of a session to a key."""
-    done = [one for one in operations if one.type == "ok"]
+    done = [operation for operation in operations if operation.type == "ok"]
     compared = False
     for a, b in combinations(done, 2):
         if a.result[0] != b.result[0]:

@@ -170,7 +170,7 @@ def runner_of(page: Path, command: Command) -> str:
 def _missing_files(page: Path, command: Command) -> set[str]:
     """The files that a command names, and that neither the proof nor its page makes."""
     made = {*PROJECT, *files_of(page), "reprise"}
-    for one in (one for example in examples_of(page) for one in example):
+    for one in (command for example in examples_of(page) for command in example):
         words = shlex.split(one.text)
         if words[0] == "cp":
             made.add(Path(words[1]).name if words[2] == "." else words[2])

@@ -30,7 +30,7 @@ def _encodings(secret: bytes) -> Iterator[bytes]:
 def readable(files: Iterable[tuple[str, bytes]], secrets: Iterable[bytes]) -> list[str]:
     """The names of the files that hold one of the secrets."""
     wanted = {encoded for secret in secrets for encoded in _encodings(secret)}
-    return [name for name, content in files if any(one in content for one in wanted)]
+    return [name for name, content in files if any(secret in content for secret in wanted)]
 
 
 def files_of(folder: Path) -> list[tuple[str, bytes]]:

@@ -69,7 +69,9 @@ class Safety:
         assert any(
             sum(name in holders for name in half) > len(half) / 2
             and (not other or sum(name in holders for name in other) > len(other) / 2)
-            for half, other in ((one.voters, one.outgoing) for one in configurations)
+            for half, other in (
+                (configuration.voters, configuration.outgoing) for configuration in configurations
+            )
         ), f"{raft.id} commits {raft.commit}, which only {sorted(holders)} hold"
 
     def applied(self, name: str, entry: Entry) -> None:
@@ -391,10 +393,10 @@ class Network:
     def isolate(self, *names: str) -> None:
         """Cut `names` off from all others, both ways, replacing earlier cuts."""
         self.cut = {
-            (one, other)
-            for one in self.nodes
+            (node, other)
+            for node in self.nodes
             for other in self.nodes
-            if (one in names) != (other in names)
+            if (node in names) != (other in names)
         }
 
     def heal(self) -> None:

@@ -57,9 +57,11 @@ def stored_run(
             ("ok", end, {"value": value, "node": node}),
         )
     ]
-    ends.sort(key=lambda one: one.time_ns)
-    history = [msgspec.structs.replace(one, index=index) for index, one in enumerate(ends)]
-    trace = sorted([*(started(node, 1) for node in NODES), *events], key=lambda one: one.at_ns)
+    ends.sort(key=lambda operation: operation.time_ns)
+    history = [
+        msgspec.structs.replace(operation, index=index) for index, operation in enumerate(ends)
+    ]
+    trace = sorted([*(started(node, 1) for node in NODES), *events], key=lambda event: event.at_ns)
     run = Run(nodes=NODES, history=history, trace=trace, options={}, final_state={})
     verdict = msgspec.to_builtins(WithCircumstances(SetFull()).check(run))
     folder = RunFolder(path)

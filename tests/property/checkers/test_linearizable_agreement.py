@@ -118,7 +118,9 @@ def test_counterexamples_of_searches_have_no_order(model):
             begun = [calls.select(np.array(window.rows))]
             if window.whatever_before:
                 begun += window_from_any_state(calls, window.rows, model)
-            assert not any(search(one, MODELS[model], BUDGET).valid for one in begun)
+            assert not any(
+                search(alternative, MODELS[model], BUDGET).valid for alternative in begun
+            )
             shown += 1
     assert shown
 

@@ -28,7 +28,10 @@ WINDOW_MAX = 10
 
 
 def explained(calls, model):
-    return any(search(one, MODELS[model], BUDGET).valid for one in from_every_state(calls, model))
+    return any(
+        search(alternative, MODELS[model], BUDGET).valid
+        for alternative in from_every_state(calls, model)
+    )
 
 
 @pytest.mark.slow

@@ -90,27 +90,29 @@ def many_histories(draw) -> list[Operation]:
 def spans(history: list[Operation]) -> list[tuple[int, int, Operation, Operation]]:
     """(call, return, invocation, completion) of each operation; one that crashed returns never."""
     called = {
-        one.process: (place, one) for place, one in enumerate(history) if one.type == "invoke"
+        operation.process: (place, operation)
+        for place, operation in enumerate(history)
+        if operation.type == "invoke"
     }
     return [
         (
-            called[one.process][0],
-            NEVER if one.type == "info" else place,
-            called[one.process][1],
-            one,
+            called[operation.process][0],
+            NEVER if operation.type == "info" else place,
+            called[operation.process][1],
+            operation,
         )
-        for place, one in enumerate(history)
-        if one.type != "invoke"
+        for place, operation in enumerate(history)
+        if operation.type != "invoke"
     ]
 
 
 def has_order(history: list[Operation], fits) -> bool:
     """Whether some order of all that returned and some of what crashed respects time and `fits`."""
     operations = spans(history)
-    crashed = [one for one in operations if one[1] == NEVER]
-    sure = [one for one in operations if one[1] != NEVER]
+    crashed = [operation for operation in operations if operation[1] == NEVER]
+    sure = [operation for operation in operations if operation[1] != NEVER]
     for chosen in range(1 << len(crashed)):
-        taken = sure + [one for bit, one in enumerate(crashed) if chosen >> bit & 1]
+        taken = sure + [call for bit, call in enumerate(crashed) if chosen >> bit & 1]
         for order in permutations(taken):
             in_time = all(
                 later[1] > earlier[0]
@@ -159,7 +161,7 @@ def test_refused_compare_and_sets_saw_something_else(history: list[Operation]) -
     all orders.
     """
     columns = columns_of(history, CONVENTIONS["register"])
-    failed = [place for place, one in enumerate(history) if one.type == "fail"]
+    failed = [place for place, operation in enumerate(history) if operation.type == "fail"]
     refused = np.flatnonzero(np.isin(columns.returned, failed))
 
     verdict = linearizable(
@@ -167,7 +169,7 @@ def test_refused_compare_and_sets_saw_something_else(history: list[Operation]) -
     )
 
     assert verdict.valid in (has_order(history, register_fits), "unknown")
-    assert verdict.valid != "unknown" or not any(one.type == "ok" for one in history)
+    assert verdict.valid != "unknown" or not any(operation.type == "ok" for operation in history)
 
 
 @pytest.mark.slow
@@ -183,4 +185,4 @@ def test_accesses_of_several_registers_happen_at_once(history: list[Operation]) 
     )
 
     assert verdict.valid in (has_order(history, many_fits), "unknown")
-    assert verdict.valid != "unknown" or not any(one.type == "ok" for one in history)
+    assert verdict.valid != "unknown" or not any(operation.type == "ok" for operation in history)

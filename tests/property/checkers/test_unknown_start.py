@@ -51,7 +51,9 @@ def test_an_excerpt_is_valid_if_some_state_explains_it(model, unique, monkeypatc
         monkeypatch.setitem(MODELS, "begun", replace(usual, initial=state))
         return brute_force(rows, "begun")
 
-    truth = [any(explained(rows, one) for one in states(model, rows, unique)) for rows in histories]
+    truth = [
+        any(explained(rows, state) for state in states(model, rows, unique)) for rows in histories
+    ]
     assert found.each.tolist() == truth
     assert sum(brute_force(rows, model) for rows in histories) < sum(truth) < len(truth)
     assert found.window

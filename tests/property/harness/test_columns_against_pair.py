@@ -102,7 +102,7 @@ def test_columns_refuse_what_pair_refuses(events: list[tuple[int, Any, str]]) ->
 
     found = columns(events_from(history), CONVENTIONS["register"])
 
-    called = [place for place, one in enumerate(history) if one.type == "invoke"]
+    called = [place for place, operation in enumerate(history) if operation.type == "invoke"]
     returned = [others[place] for place in called]
     definite = [at if at >= 0 and history[at].type != "info" else NEVER for at in returned]
     assert found.called.tolist() == called
@@ -133,9 +133,15 @@ def test_edn_history_round_trip(history: list[Operation]) -> None:
 
     again = list(jepsen_edn.read(Source(file, Path("h"))))
 
-    assert [frozen(one.value) for one in again] == [frozen(one.value) for one in history]
-    assert [(one.process, one.type, one.f, one.error, one.node) for one in again] == [
-        (one.process, one.type, one.f, one.error, one.node) for one in history
+    assert [frozen(operation.value) for operation in again] == [
+        frozen(operation.value) for operation in history
+    ]
+    assert [
+        (operation.process, operation.type, operation.f, operation.error, operation.node)
+        for operation in again
+    ] == [
+        (operation.process, operation.type, operation.f, operation.error, operation.node)
+        for operation in history
     ]
 
 
@@ -185,4 +191,4 @@ def test_shapes_cut_as_edn_reads(parts: list[str]) -> None:
 
     found = jepsen_edn.read(Source(io.BytesIO(text.encode()), Path("h")))
 
-    assert [one.value for one in found] == expected
+    assert [operation.value for operation in found] == expected

@@ -52,11 +52,11 @@ def combined(inner: st.SearchStrategy[Any]) -> st.SearchStrategy[Any]:
         many.map(lambda some: any_of(*some)),
         many.map(lambda some: mix(*some)),
         st.builds(limit, small, inner),
-        st.builds(lambda n, one: limit(n, repeat(one)), small, inner),
+        st.builds(lambda n, child: limit(n, repeat(child)), small, inner),
         st.builds(cycle, inner, small),
-        st.builds(lambda n, one: stagger(5 * n, one), small, inner),
-        st.builds(lambda n, one: delay(5 * n, one), small, inner),
-        st.builds(lambda n, one: time_limit(20 * n, one), small, inner),
+        st.builds(lambda n, child: stagger(5 * n, child), small, inner),
+        st.builds(lambda n, child: delay(5 * n, child), small, inner),
+        st.builds(lambda n, child: time_limit(20 * n, child), small, inner),
         st.builds(reserve, small, inner, inner),
         st.builds(flip_flop, inner, inner),
         st.builds(then, inner, inner),
@@ -64,7 +64,7 @@ def combined(inner: st.SearchStrategy[Any]) -> st.SearchStrategy[Any]:
         inner.map(once),
         inner.map(synchronize),
         inner.map(each_thread),
-        inner.map(lambda one: limit(9, until_ok(repeat(one)))),
+        inner.map(lambda child: limit(9, until_ok(repeat(child)))),
     )
 
 
@@ -80,7 +80,7 @@ def test_every_history_is_well_formed(what: Generator, concurrency: int, seed: i
     """
     history = imperfect(what, new_context(concurrency, Draws(seed=seed)))
 
-    assert -1 not in pair([one for one in history if isinstance(one, Operation)])
+    assert -1 not in pair([operation for operation in history if isinstance(operation, Operation)])
 
 
 @pytest.mark.slow

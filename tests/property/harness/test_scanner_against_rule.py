@@ -120,7 +120,7 @@ def test_answers_are_scanned_as_they_are_read(lines: list[str]) -> None:
         with pytest.raises(HistoryDamaged):
             jsonl.read_events(source_of(lines), answers=True)
         return
-    expected = [(repr(one.value), one.error, one.node) for one in history]
+    expected = [(repr(operation.value), operation.error, operation.node) for operation in history]
     ways = [
         lambda: scan_jsonl(source_of(lines), jsonl._answered_shape),
         lambda: jsonl.read_events(source_of(lines), answers=True),

@@ -66,7 +66,9 @@ class Run(NamedTuple):
             valid, checkers[UNKNOWN_BY[self.ends]] = "unknown", {"valid": "unknown", "evidence": []}
         if self.ends in ("invalid", "shared", "differs"):
             about = {"checker": "set", "workload": "set"}
-            evidence = [{**about, "invariant": one, "what": one} for one in self.anomalies]
+            evidence = [
+                {**about, "invariant": anomaly, "what": anomaly} for anomaly in self.anomalies
+            ]
             valid, checkers["set"] = False, {"valid": False, "evidence": evidence}
         facts = {"faults_struck": {"kill": 1}, DISTURBED: ["set"] if self.ends == "shared" else []}
         facts |= {NEEDS_CONTROL: 1} if self.needs_control else {}
@@ -162,14 +164,16 @@ class Script(Executor):
 
     def require_announcements(self):
         """Fail unless each failure so far was announced, with a run that is still stored."""
-        for cause in {c for one in self.findings if not one.valid for c in cause_texts(one)}:
+        for cause in {
+            c for finding in self.findings if not finding.valid for c in cause_texts(finding)
+        }:
             runs = [line.rpartition("kept: ")[2] for line in self.said if cause in line]
             if not runs or not all(cause in causes_at(run) for run in runs):
                 pytest.fail(f"{cause} was not announced")  # the loop would catch an assertion
 
 
 def cause_texts(found):
-    return [one.stored for one in signatures_in(found)]
+    return [signature.stored for signature in signatures_in(found)]
 
 
 def causes_at(run: str) -> list[str]:
@@ -250,10 +254,14 @@ def test_nothing_that_a_run_has_found_is_lost(subject, runs, options) -> None:
             assert not script.findings
             assert summary is None or script.code != 0
             return
-        assert (summary.valid is False) == any(one.valid is False for one in script.findings)
+        assert (summary.valid is False) == any(
+            finding.valid is False for finding in script.findings
+        )
         assert summary.valid is not True or not script.findings
         kept = {group["cause"]: group["run"] for group in summary.causes}
-        for cause in {cause for one in script.findings for cause in cause_texts(one)} | {*kept}:
+        for cause in {cause for finding in script.findings for cause in cause_texts(finding)} | {
+            *kept
+        }:
             assert cause in causes_at(kept[cause]) or cause == "budget: unknown"
             assert cause.removesuffix(": unknown") in script.text
             assert f"{kept[cause]}\n" in script.text or kept[cause] == summary.run
@@ -287,7 +295,11 @@ def test_a_search_that_goes_on_confirms_each_cause_once(tmp_path) -> None:
     script = searched(tmp_path, "reference", runs, stop_at_first=False, seeds=None, budget_s=8)
 
     stored = [run.read_results() for run in script.store.runs()]
-    assert script.confirmed == sorted(one.seed for one in stored if not one.valid) == [0, 2]
+    assert (
+        script.confirmed
+        == sorted(results.seed for results in stored if not results.valid)
+        == [0, 2]
+    )
 
 
 @pytest.mark.parametrize(

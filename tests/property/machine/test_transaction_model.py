@@ -60,7 +60,7 @@ def model(state, operations):
     """Return (ok, results or error), and the state behind it."""
     draft = deepcopy(state)
     try:
-        return (True, deepcopy([step(draft, *one) for one in operations])), draft
+        return (True, deepcopy([step(draft, *operation) for operation in operations])), draft
     except Cannot as cannot:
         return (False, str(cannot)), state
 
@@ -71,7 +71,7 @@ def test_transactions_do_what_the_model_does(asked):
     """Through the log, looked at, and after a restart."""
     lab, state = Lab(), {}
     for operations in asked:
-        listed = [list(one) for one in operations]
+        listed = [list(operation) for operation in operations]
         expected, state = model(state, operations)
         if is_read_only(micro_operations(listed)):
             looked = lab.machine.look(micro_operations(listed))

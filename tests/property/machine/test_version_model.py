@@ -59,15 +59,15 @@ def test_every_read_returns_what_the_list_of_writes_says(steps: list[tuple]) -> 
             now += 1
             op = "delete" if value is None else "put"
             request = KvRequest("c", now, op, key, value, ttl_ms=ttl_ms, commit_ts=now)
-            for one in (lab, untouched):
-                one.apply(encode_kv(request))
-                one.machine.flush()
+            for store in (lab, untouched):
+                store.apply(encode_kv(request))
+                store.machine.flush()
             model.writes.append((now, key, value, now + ttl_ms * MS if ttl_ms else 0))
         elif step[0] == "lease":
             ceiling_ms += step[1]
             now = max(now, ceiling_ms * MS - 1)
-            for one in (lab, untouched):
-                one.apply(encode_lease_payload(ceiling_ms))
+            for store in (lab, untouched):
+                store.apply(encode_lease_payload(ceiling_ms))
         elif step[0] == "compact":
             last = lab.machine.versions.last_commit_ts
             oldest = watermark = max(oldest, last - step[1] * MS // 2)

@@ -40,7 +40,7 @@ def left_by(steps: list[tuple], *, takes_time: bool, ext4: bool) -> dict[str, by
         volume.settle()
         ends: list[tuple] = []
         for at, (kind, *how) in enumerate(steps):
-            for end in [one for one in ends if one[0] < at or (ext4 and kind == "sync")]:
+            for end in [due for due in ends if due[0] < at or (ext4 and kind == "sync")]:
                 ends.remove(end)
                 end[1](*end[2:])
             if kind == "write":

@@ -62,4 +62,4 @@ class Client:
 
     def elements(self):
         everywhere = set.intersection(*(set(ask(node, "all")) for node in self._node.nodes))
-        return [int(one) for one in everywhere]
+        return [int(element) for element in everywhere]

@@ -101,16 +101,16 @@ def serve():
     signal.signal(signal.SIGTERM, lambda *_: None)
     clients = []
     while stop not in (ready := select.select([stop, listener, *clients], [], [])[0]):
-        for one in ready:
+        for connection in ready:
             try:
-                if one is listener:
+                if connection is listener:
                     clients.append(listener.accept()[0])
-                elif request := one.recv(1000).decode():
-                    one.sendall(f"{answer(*request.split())}\n".encode())
+                elif request := connection.recv(1000).decode():
+                    connection.sendall(f"{answer(*request.split())}\n".encode())
                 else:
-                    clients.remove(one)
+                    clients.remove(connection)
             except ConnectionError:
-                clients.remove(one)
+                clients.remove(connection)
     checkpoint()
     os.close(os.open("clean", os.O_CREAT))
     sync_folder()

@@ -17,8 +17,10 @@ from server import Server, run
 
 def combined(base, classes):
     """Return a subclass of `base` with each of `classes` that is one; the first is outermost."""
-    inherited = {parent for one in classes for parent in one.__mro__[1:]}
-    own = [one for one in classes if issubclass(one, base) and one not in {base, *inherited}]
+    inherited = {parent for habit in classes for parent in habit.__mro__[1:]}
+    own = [
+        habit for habit in classes if issubclass(habit, base) and habit not in {base, *inherited}
+    ]
     return type(base.__name__, (*own, base), {})
 
 

@@ -34,7 +34,7 @@ class SnapshotFolders(SymbolicLinks):
 
     def remove_older(self, target):
         others = set(Path().glob("state-*")) - {target.parent}
-        for folder in sorted(others, key=lambda one: int(one.name.split("-")[2]))[:-1]:
+        for folder in sorted(others, key=lambda path: int(path.name.split("-")[2]))[:-1]:
             shutil.rmtree(folder)
 
 
@@ -140,7 +140,7 @@ class AlternatingFiles(Files):
 
     def _newest(self, name):
         found = super().read(f"{name}0") + super().read(f"{name}1")
-        return max(found, key=lambda one: one[0], default=[0, []])
+        return max(found, key=lambda snapshot: snapshot[0], default=[0, []])
 
     def read(self, name):
         return self._newest(name)[1] if name in self.NAMES else super().read(name)

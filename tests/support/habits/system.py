@@ -25,7 +25,7 @@ RaftStore, Client, ask = example["RaftStore"], example["Client"], example["ask"]
 
 def names_in(habit):
     """Return the single names in a value of the option ``habit``."""
-    names = [one for name in habit.split("+") for one in (ALL if name == "All" else [name])]
+    names = [part for name in habit.split("+") for part in (ALL if name == "All" else [name])]
     return list(dict.fromkeys(names))
 
 
@@ -37,8 +37,8 @@ def delay_s(habit):
 def wrong_gaps(habit, gaps):
     """Return the `gaps` of crash states that these habits do not explain, and those that lack."""
     habits = [HABITS.get(name, {}) for name in names_in(habit)]
-    due = [one["gap"] for one in habits if "gap" in one]
-    maps = any("maps" in one for one in habits)
+    due = [settings["gap"] for settings in habits if "gap" in settings]
+    maps = any("maps" in settings for settings in habits)
     allowed = [*due, "some kinds of crash state have no kill"] if maps else due
     unexplained = [gap for gap in gaps if not any(words in gap for words in allowed)]
     return [
@@ -52,7 +52,7 @@ class RedirectedClient(Client):
 
     def __init__(self, node, value_bytes):
         super().__init__(node, value_bytes)
-        self._nodes = {one.name: one for one in node.nodes}
+        self._nodes = {node.name: node for node in node.nodes}
         self._others = {}
 
     def ask(self, *request):

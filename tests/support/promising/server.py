@@ -77,7 +77,7 @@ class Store:
     def watch(self, prefix, after):
         if after < self.compacted:
             return {"compacted": self.compacted}
-        return [one for one in self.events if one[0] > after and one[1].startswith(prefix)]
+        return [event for event in self.events if event[0] > after and event[1].startswith(prefix)]
 
     def acquire(self):
         if time.monotonic() < self.held_until:

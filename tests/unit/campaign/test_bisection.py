@@ -57,8 +57,8 @@ def bisected(repository, letters, likely=()):
             mark = mark_of(runs, needed or 1)
             return bisection.TestedCommit(commit=commit, subject="", mark=mark, runs=runs, log="")
 
-        numbers = {int(clone.subject(one)): one for one in clone.candidates()}
-        result = bisect(clone, good, bad, run, [numbers[one] for one in likely])
+        numbers = {int(clone.subject(commit)): commit for commit in clone.candidates()}
+        result = bisect(clone, good, bad, run, [numbers[number] for number in likely])
     assert not clone.folder.exists()
     return result
 
@@ -192,12 +192,14 @@ def test_the_runs_of_later_commits_know_how_often_the_bad_commit_has_missed(repo
         tester.test(bad, None)
         tester.test(good, 5)
 
-    assert [one.runs_per_useful_run for one in questions] == [1, 6]
+    assert [question.runs_per_useful_run for question in questions] == [1, 6]
 
 
 def test_a_cause_that_the_bad_commit_shows_too_is_no_rewording():
     """Nor is one of another checker."""
-    ours, older, torn = (Cause("errors", "exit", message=one) for one in ("new", "old", "torn"))
+    ours, older, torn = (
+        Cause("errors", "exit", message=message) for message in ("new", "old", "torn")
+    )
 
     assert rules.similar_cause(ours, [torn, Cause("set", "lost")], [torn]) == ""
     assert rules.similar_cause(ours, [torn, older], [torn]) == older.words

@@ -22,13 +22,13 @@ def fewest(guilty, together=(), likely=()):
     tried = []
 
     def test(edits):
-        tried.append(numbers := {EDITS.index(one) for one in edits})
+        tried.append(numbers := {EDITS.index(edit) for edit in edits})
         if 0 < len(numbers & {*together}) < len(together):
             return "skip"
         return "good" if numbers >= {*guilty} else "bad"
 
-    cures = [*smaller_cures(EDITS, test, tuple(EDITS[one] for one in likely))]
-    return [EDITS.index(one) for one in cures[-1]] if cures else None, tried
+    cures = [*smaller_cures(EDITS, test, tuple(EDITS[number] for number in likely))]
+    return [EDITS.index(edit) for edit in cures[-1]] if cures else None, tried
 
 
 @pytest.mark.parametrize("guilty", range(len(EDITS)))
@@ -94,7 +94,7 @@ def test_without_all_hunks_only_the_renames_are_left(repository):
 
     left = git(repository, "diff", "-M100%", "--name-status", "HEAD^", commit).split()
     assert left == ["R100", "only-moved", "moved", "R100", "old-name", "new-name"]
-    assert [reverts.shown(one).place for one in reverts.edits] == [
+    assert [reverts.shown(edit).place for edit in reverts.edits] == [
         *("binary", "café x.py:1", "café x.py:4", "café x.py:6"),
         *("gone", "link", "new", "new-name:50", "tool"),
     ]
@@ -111,7 +111,7 @@ def test_one_hunk_is_reverted_and_the_others_stay(repository):
     text = git(repository, "show", f"{commit}:café x.py")
     assert text == "import os\ndef f():\n    a = 1\n    b = 2\n    c = 3\n    d = 4\n    return 6\n"
     hunk = reverts.shown(reverts.edits[1])
-    assert (hunk.function, [one.text for one in hunk.lines if one.sign != " "]) == (
+    assert (hunk.function, [line.text for line in hunk.lines if line.sign != " "]) == (
         "f",
         ["    b = 2"],
     )
@@ -140,7 +140,7 @@ def test_the_claim_has_the_runs_that_were_made(repository, tests, words):
     cure = cure_of("HEAD", Reverts(repository, "HEAD", "café x.py"), test)
 
     assert cure_sentence(cure) == words
-    named = [one.place for one in bisection.Bisection(cure=cure).guilty_hunks]
+    named = [hunk.place for hunk in bisection.Bisection(cure=cure).guilty_hunks]
     assert named == (["café x.py:6"] if tests == 99 else [])
 
 

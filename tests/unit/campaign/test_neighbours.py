@@ -19,7 +19,7 @@ def scenario_with(**value):
 
 def lack_after(scenario, failed, run):
     """`run` returns what a run lacks, and its facts."""
-    return deciding_run(scenario, failed, lambda one, **_: (None, *run(one))).lack
+    return deciding_run(scenario, failed, lambda candidate, **_: (None, *run(candidate))).lack
 
 
 def on_disk(steps, bug=""):

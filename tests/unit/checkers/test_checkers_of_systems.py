@@ -29,7 +29,7 @@ NODES = ("n1", "n2", "n3")
 def run_of(events: list[Operation], *trace: Event) -> Run:
     """Event number n happens at 10 n ns."""
     history = [
-        msgspec.structs.replace(one, index=n, time_ns=10 * n) for n, one in enumerate(events)
+        msgspec.structs.replace(event, index=n, time_ns=10 * n) for n, event in enumerate(events)
     ]
     return Run(nodes=NODES, history=history, trace=trace, options={}, final_state={})
 
@@ -61,7 +61,7 @@ def test_revisions_are_unique_and_rise_in_real_time(
     verdict = Revisions().check(
         run_of([invoked, *first, ended] if overlaps else [*first, invoked, ended])
     )
-    assert (verdict.valid, [one["what"] for one in verdict.evidence]) == (
+    assert (verdict.valid, [finding["what"] for finding in verdict.evidence]) == (
         not what,
         [what] * bool(what),
     )
@@ -120,8 +120,8 @@ def test_a_wrong_sum_has_the_cause_of_a_broken_bound(times: int, message: str) -
     """Otherwise a night calls a known bug new when more outcomes happen to be unknown."""
     runs = [counter_run(seed, wrong_at=700, times=times, unknown=seed / 200) for seed in range(10)]
     found = [CounterSums().check(run).evidence[0] for run in runs]
-    assert {one["invariant"] for one in found} == {"bounds", "sums"}
-    assert {cause_in(one).words for one in found} == {f"counter: bounds ({message})"}
+    assert {finding["invariant"] for finding in found} == {"bounds", "sums"}
+    assert {cause_in(finding).words for finding in found} == {f"counter: bounds ({message})"}
 
 
 def test_a_counter_that_goes_back_is_found() -> None:
@@ -179,7 +179,7 @@ def test_only_a_node_that_is_outvoted_is_named(
     value = {**differences(dict(zip(NODES, states, strict=False))), "silent": silent}
     verdict = NodeAgreement().check(run_of(done(0, "compare", value)))
     assert verdict.valid == valid
-    assert "".join(one["what"] for one in verdict.evidence).startswith(words)
+    assert "".join(finding["what"] for finding in verdict.evidence).startswith(words)
 
 
 def power_loss(at_ns: int, *nodes: str) -> list[Event]:

@@ -51,7 +51,9 @@ def on_a_system(*checkers):
     return on_system(own, ANY_METHODS, clients=Clients(), **rest)[0].checkers
 
 
-@pytest.mark.parametrize("name", [*(one.name for one in on_a_system()), "harness", "stimuli"])
+@pytest.mark.parametrize(
+    "name", [*(checker.name for checker in on_a_system()), "harness", "stimuli"]
+)
 def test_a_users_checker_with_one_of_our_names_is_heard_beside_ours(name):
     """Its promise is not taken from its name either."""
     found = judged(*on_a_system(Says(name, BROKEN)))
@@ -107,7 +109,7 @@ def test_any_evidence_gives_a_cause_that_can_be_stored_and_shown(evidence):
 
 def test_findings_without_a_rule_are_told_apart_by_their_words():
     """Their numbers do not count."""
-    evidence = [{"what": f"ticket {one}"} for one in ("1 repeats", "22 repeats", "3 is void")]
+    evidence = [{"what": f"ticket {text}"} for text in ("1 repeats", "22 repeats", "3 is void")]
 
     assert signatures_of(judged(Says("own", Verdict(valid=False, evidence=evidence)))) == [
         "own: violation (ticket N repeats)",
@@ -130,7 +132,7 @@ def test_a_users_checker_judges_part_of_a_history_only_if_it_says_so():
 
     checkers = [Stricter(), Says("bank", BROKEN), Says("early", BROKEN, judges_part=True)]
 
-    assert [one.name for one in safety_checkers(compose_checkers(checkers))] == ["early"]
+    assert [checker.name for checker in safety_checkers(compose_checkers(checkers))] == ["early"]
 
 
 @pytest.mark.slow
@@ -155,7 +157,7 @@ def test_results_without_traits_are_read_like_those_with_them():
     new = new.replace(
         checkers={name: new.checkers[name] for name in new.checkers if name not in younger}
     )
-    old = {name: {"valid": True, "facts": one.facts} for name, one in new.checkers.items()}
+    old = {name: {"valid": True, "facts": checker.facts} for name, checker in new.checkers.items()}
 
     assert guarantees([new.replace(checkers=with_traits(old))]) == guarantees([new])
     for name, checker in new.checkers.items():
@@ -247,7 +249,7 @@ def test_a_second_checker_of_ours_keeps_its_traits():
     """Only its name changes."""
     twice = compose_checkers([reprise.SetFull(), reprise.SetFull()])
 
-    assert [one.name for one in safety_checkers(twice)] == ["set", "set (2)"]
+    assert [checker.name for checker in safety_checkers(twice)] == ["set", "set (2)"]
 
 
 def test_a_users_checker_called_budget_does_not_cut_its_run_off():

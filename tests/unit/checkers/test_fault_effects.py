@@ -16,7 +16,8 @@ from reprise.harness.history.operation import NEMESIS, Operation
 def run_with(*effects, trace=(), history=()):
     nodes = NODES[: len(effects)]
     state = {
-        node: {"0": {FILES: True, EFFECTS: one}} for node, one in zip(nodes, effects, strict=True)
+        node: {"0": {FILES: True, EFFECTS: effect}}
+        for node, effect in zip(nodes, effects, strict=True)
     }
     return Run(nodes=nodes, history=history, trace=[*trace], options={}, final_state=state)
 

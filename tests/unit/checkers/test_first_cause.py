@@ -171,5 +171,7 @@ def test_a_wrong_row_is_told_in_words(monkeypatch):
 
     assert {"I7", "I22"} <= {found["invariant"] for found in evidence}
     assert [
-        one["what"] for one in evidence if re.search(r"[0-9a-f]{12}|\[|None", one["what"])
+        finding["what"]
+        for finding in evidence
+        if re.search(r"[0-9a-f]{12}|\[|None", finding["what"])
     ] == []

@@ -49,7 +49,7 @@ def test_a_history_of_registers_is_right_until_the_answer_that_is_blamed(values)
     """It is invalid with that answer, and not without it."""
     checker, rng = Linearizability(), random.Random(values)
     histories = [drawn_history(rng, values) for _ in range(50)]
-    invalid = [one for one in histories if checker.check(only(one)).valid is False]
+    invalid = [history for history in histories if checker.check(only(history)).valid is False]
 
     assert len(invalid) > 10
     for events in invalid:

@@ -59,7 +59,10 @@ def test_a_missing_sync_is_named_by_file_and_range():
     """
     points = [mark("reg.after_set", 7), mark("reg.after_set", 8), mark("reg.after_return", 8)]
     found = judged(part(*STORE, ROW, *points, SYNC))
-    assert [(one["crash_point"], one["index"], one["durable_id"]) for one in found.broken] == [
+    assert [
+        (finding["crash_point"], finding["index"], finding["durable_id"])
+        for finding in found.broken
+    ] == [
         ("reg.after_set", 7, "D1"),
         ("reg.after_return", 8, "D1"),
     ]

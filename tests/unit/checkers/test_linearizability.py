@@ -230,7 +230,7 @@ def test_the_evidence_shows_the_operations_around():
     """Each shown operation says who did what, when, and how it ended."""
     verdict = judged(*INVALID["a stale read"], "3 invoke write [1,9]")
     shown = verdict.evidence[0]["operations"]
-    assert [(one["f"], one["value"], one["type"]) for one in shown] == [
+    assert [(operation["f"], operation["value"], operation["type"]) for operation in shown] == [
         ("write", 5, "ok"),
         ("write", 6, "ok"),
         ("read", 5, "ok"),

@@ -84,5 +84,5 @@ def test_a_monitor_that_left_operations_out_reports_no_violation(monkeypatch):
 
     judged = [judge(history, "counter") for history in ways]
 
-    assert [one.valid for one in judged] == [True, True, True]
-    assert {one.by for one in judged} == {"counter", "search"}
+    assert [outcome.valid for outcome in judged] == [True, True, True]
+    assert {outcome.by for outcome in judged} == {"counter", "search"}

@@ -40,7 +40,7 @@ def rows_of(count, values=None):
             for place, register in enumerate(registers):
                 if puts:
                     state[register] = rng.randint(1, values) if values else 4 * called + place + 1
-            reported = [(one, state.get(one, NIL)) for one in registers]
+            reported = [(register, state.get(register, NIL)) for register in registers]
             busy[client][3] = tuple(number for pair in reported for number in pair)
         else:
             called, _, puts, items = busy.pop(client)

@@ -48,12 +48,14 @@ def states(*nights, accept=()):
     memory = Memory()
     for number, causes in enumerate(nights):
         seen = tuple(
-            SeenCause(cause=one, world="sim", accept_lines=(one.words,), is_accepted=bool(accept))
-            for one in causes
+            SeenCause(
+                cause=cause, world="sim", accept_lines=(cause.words,), is_accepted=bool(accept)
+            )
+            for cause in causes
         )
         tonight = Observation(entry="e", program=Program({"a": "1"}), seen=seen, accept=accept)
         memory = after_night(memory, str(number), {"e": "valid"}, [tonight])
-    return {one.example.cause: one.state for one in memory.causes}
+    return {cause.example.cause: cause.state for cause in memory.causes}
 
 
 def test_a_known_cause_keeps_its_state_under_its_masked_signature():

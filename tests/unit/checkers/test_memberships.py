@@ -152,7 +152,7 @@ def too_few_halted(voters, halted=("n1", "n2"), damaged=(), **others):
     for node in halted:
         builder.apply(node, index, decision="halt", error_class="LocalEpochRollback")
     found = RegistryModel().check(builder.run(expect_halt="rollback")).evidence
-    return any("voters halted at it" in one["what"] for one in found)
+    return any("voters halted at it" in finding["what"] for finding in found)
 
 
 def test_a_removed_node_need_not_halt():

@@ -56,7 +56,8 @@ def test_an_entry_accepts_its_error_only_at_its_place():
 
     assert signatures_of(judged(trace, [IN_PAY])) == [IN_SHIP]
     assert [
-        (one.is_accepted, one.entry, one.rough_entry) for one in judged(trace, [ROUGH]).sightings
+        (sighting.is_accepted, sighting.entry, sighting.rough_entry)
+        for sighting in judged(trace, [ROUGH]).sightings
     ] == [
         (True, IN_PAY, ROUGH),
         (True, IN_SHIP, ROUGH),
@@ -99,7 +100,7 @@ def test_a_panic_that_a_kill_cuts_short_is_no_further_cause(line, causes):
     trace = [*exit_in("pay"), backtrace_of(whole, Crash(whole.line, "main.pay")), whole]
     trace.append(replace(whole, incarnation=2, line=line))
 
-    assert sum(not one.is_accepted for one in judged(trace, [IN_PAY]).sightings) == causes
+    assert sum(not sighting.is_accepted for sighting in judged(trace, [IN_PAY]).sightings) == causes
 
 
 def test_a_refusal_that_its_repair_does_not_cure_needs_an_entry_of_its_own():
@@ -109,7 +110,7 @@ def test_a_refusal_that_its_repair_does_not_cure_needs_an_entry_of_its_own():
 
     assert signatures_of(judged(trace, [IN_PAY], down=["n1"])) == [uncured]
     assert judged(trace, [IN_PAY, uncured], down=["n1"]).valid == "unknown"
-    assert all(one.is_accepted for one in judged(trace, [IN_PAY]).sightings)
+    assert all(sighting.is_accepted for sighting in judged(trace, [IN_PAY]).sightings)
 
 
 def read_index():
@@ -213,7 +214,7 @@ def test_a_cause_that_was_stored_as_text_is_the_typed_one_of_the_next_night(caus
         memory = after_night(memory, str(night), {"shop": "valid"}, [tonight])
         memory = msgspec.json.decode(msgspec.json.encode(memory), type=Memory)
 
-    assert [(one.example.cause, one.state) for one in memory.causes] == [(cause, "open")]
+    assert [(cause.example.cause, cause.state) for cause in memory.causes] == [(cause, "open")]
 
 
 def test_an_older_entry_of_explore_accepts_its_cause_in_a_night_that_misses_it():
@@ -225,7 +226,7 @@ def test_an_older_entry_of_explore_accepts_its_cause_in_a_night_that_misses_it()
 
     for accept, state in [((rough.words,), "accepted"), ((), "open")]:
         later = after_night(memory, "2", {}, [Observation(entry="shop", accept=accept)])
-        assert [one.state for one in later.causes] == [state]
+        assert [cause.state for cause in later.causes] == [state]
 
 
 def states_after(*nights, accept=()):
@@ -234,18 +235,18 @@ def states_after(*nights, accept=()):
     for number, (version, *signatures) in enumerate(nights):
         seen = tuple(
             SeenCause(
-                **FIELDS[one],
+                **FIELDS[signature],
                 world="sim",
-                accept_lines=(one,),
+                accept_lines=(signature,),
                 is_accepted=bool(accept),
             )
-            for one in signatures
+            for signature in signatures
         )
         tonight = Observation(
             entry="shop", program=Program({"shop": version}), seen=seen, accept=accept
         )
         memory = after_night(memory, str(number), {"shop": "valid"}, [tonight])
-    return {one.signature: one.state for one in memory.causes}
+    return {cause.signature: cause.state for cause in memory.causes}
 
 
 def test_an_upgrade_makes_no_known_cause_new():

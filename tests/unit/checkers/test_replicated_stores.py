@@ -154,7 +154,7 @@ def test_to_refuse_an_old_disk_is_to_exit_in_time_with_the_message(then, valid, 
     verdict = Rollbacks("refuse", "used before", 10 * SECOND).check(run_of(trace=trace))
 
     assert verdict.valid == valid
-    assert "".join(one["what"] for one in verdict.evidence).startswith(words)
+    assert "".join(finding["what"] for finding in verdict.evidence).startswith(words)
 
 
 def test_a_disk_that_is_healed_while_its_node_is_down_excuses_no_exit_of_the_next_start():
@@ -294,7 +294,10 @@ def test_a_late_replica_a_stuck_one_and_a_wrong_one_read_differently(afterwards,
 )
 def test_a_synced_write_counts_if_a_later_read_shows_it(before, after, count):
     """Nobody would miss one that was overwritten or taken out before."""
-    calls = [*(call(1, *one) for one in before), *(call(3, *one) for one in after)]
+    calls = [
+        *(call(1, *arguments) for arguments in before),
+        *(call(3, *arguments) for arguments in after),
+    ]
     run = run_of(chain(*calls), [stop(2, node, "power") for node in NODES])
 
     assert SyncedWrites(NODES).check(run).facts["writes_before_power_losses"] == count

@@ -38,7 +38,7 @@ class Finds:
 
 
 def cause_texts(found):
-    return [one.stored for one in signatures_in(found)]
+    return [signature.stored for signature in signatures_in(found)]
 
 
 def lives(*endings, node="n1", exit_code=1):
@@ -81,7 +81,7 @@ def test_a_refusal_to_start_is_one_cause_with_all_that_follows(fault, node, last
     found = judged(trace, Finds("progress"), behind=["n1", "db"])
 
     assert causes_of(found) == [Cause("errors", "L1", message=TORN.format("N"))]
-    assert {one["checker"] for one in found.evidence} == {"errors", "rejoin", "progress"}
+    assert {finding["checker"] for finding in found.evidence} == {"errors", "rejoin", "progress"}
 
 
 def test_a_program_that_may_exit_has_its_refusal_in_the_signature_too():
@@ -90,7 +90,7 @@ def test_a_program_that_may_exit_has_its_refusal_in_the_signature_too():
 
     found = judged(trace, Finds("progress"), behind=["n1"], may_exit=True)
 
-    assert [one.message for one in causes_of(found)] == ["panic: nil map", TORN.format("N")]
+    assert [cause.message for cause in causes_of(found)] == ["panic: nil map", TORN.format("N")]
 
 
 def test_a_start_that_hangs_after_one_exit_is_a_cause_of_its_own():
@@ -147,7 +147,9 @@ def test_a_silent_crash_is_known_by_its_signal(exit_code):
 
 def test_the_limit_of_findings_drops_no_cause():
     """The rare one is the last."""
-    evidence = [finding("set", "rule", "", message=one) for one in ["lost"] * 300 + ["duplicated"]]
+    evidence = [
+        finding("set", "rule", "", message=message) for message in ["lost"] * 300 + ["duplicated"]
+    ]
 
     assert capped(evidence) == [*evidence[: EVIDENCE_MAX - 1], evidence[-1]]
 
@@ -180,10 +182,10 @@ def test_the_anomaly_is_precise(workload, habit, data, message):
 def test_a_run_fails_alike_only_with_the_same_message():
     """The cause of an earlier release has none, and takes any."""
     found = judged([], Finds("data", message="lost"))
-    same, other, old = (Cause("data", "rule", message=one) for one in ("lost", "stale", ""))
+    same, other, old = (Cause("data", "rule", message=message) for message in ("lost", "stale", ""))
 
-    assert [fails_for(one, found, []) for one in (same, other, old)] == [True, False, True]
-    assert [other_causes(one, found) for one in (same, other)] == [[], ["data: rule (lost)"]]
+    assert [fails_for(cause, found, []) for cause in (same, other, old)] == [True, False, True]
+    assert [other_causes(cause, found) for cause in (same, other)] == [[], ["data: rule (lost)"]]
     assert not fails_for(Cause("data", "other rule"), found, [])
     assert not fails_for(Cause("other checker", "rule"), found, [])
 

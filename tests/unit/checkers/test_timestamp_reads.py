@@ -34,13 +34,13 @@ def history(*operations):
         Operation(
             index=index,
             time_ns=index,
-            process=one.process,
-            type=one.type,
-            f=one.f,
-            value=one.value,
-            node=one.node,
+            process=event.process,
+            type=event.type,
+            f=event.f,
+            value=event.value,
+            node=event.node,
         )
-        for index, one in enumerate(found)
+        for index, event in enumerate(found)
     ]
 
 

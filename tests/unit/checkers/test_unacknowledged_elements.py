@@ -9,7 +9,7 @@ from reprise.workloads.system_promises import PROMISES
 
 def verdict_of(promise, *ends):
     """Elements whose adds have these `ends` are all read once, and then gone."""
-    adds = [f"{n} {end} add {n}" for n, one in enumerate(ends) for end in ("invoke", one)]
+    adds = [f"{n} {end} add {n}" for n, outcome in enumerate(ends) for end in ("invoke", outcome)]
     reads = [[*range(len(ends)), 9], [9]]
     lines = [*adds, "9 invoke add 9", "9 ok add 9"]
     lines += [line for read in reads for line in ("9 invoke read", f"9 ok read {read}")]

@@ -51,7 +51,7 @@ def test_a_wrong_empty_answer_is_shown_with_three_operations(model):
     verdict = after_an_outage(model, [0, 900], ["", 900])
 
     assert verdict.valid is False
-    assert [one["process"] for one in verdict.evidence[0]["operations"]] == [81, 82, 83]
+    assert [operation["process"] for operation in verdict.evidence[0]["operations"]] == [81, 82, 83]
 
 
 def test_a_wrong_order_is_shown_with_four_operations(model):
@@ -59,4 +59,9 @@ def test_a_wrong_order_is_shown_with_four_operations(model):
     verdict = after_an_outage(model, [0, 1, 2], [2, 1] if model == "queue" else [1, 2])
 
     assert verdict.valid is False
-    assert [one["process"] for one in verdict.evidence[0]["operations"]] == [81, 82, 83, 84]
+    assert [operation["process"] for operation in verdict.evidence[0]["operations"]] == [
+        81,
+        82,
+        83,
+        84,
+    ]

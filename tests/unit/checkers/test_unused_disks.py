@@ -25,7 +25,9 @@ def test_files_that_lost_something_are_counted():
     """A file counts once for each power loss that took something from it."""
     losses = [(("log", 0, 9), ("data", 3, 4)), (("log", 5, 7),)]
     trace = [Stopped(at_ns=1, node="n1", incarnation=1, cause="power", exit_code=-9)]
-    trace += [WorkLost(at_ns=2, node="n1", incarnation=1, files=one, names=()) for one in losses]
+    trace += [
+        WorkLost(at_ns=2, node="n1", incarnation=1, files=files, names=()) for files in losses
+    ]
     nothing_left = {"n1": {"0": {FILES: False}}}
 
     run = Run(nodes=("n1",), history=[], trace=trace, options={}, final_state=nothing_left)

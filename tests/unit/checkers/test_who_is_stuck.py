@@ -30,7 +30,7 @@ def waiting(*awaited, **more):
 
 
 def node(*threads, others=()):
-    connections = (*(one for thread in threads for one in thread.awaited), *others)
+    connections = (*(connection for thread in threads for connection in thread.awaited), *others)
     return SeenNode(node="n1", time_ns=30 * S, threads=threads, connections=connections)
 
 
@@ -76,7 +76,7 @@ def test_threads_that_wait_alike_are_counted_after_the_stuck_one():
 def test_a_stack_without_code_of_the_user_ends_at_the_library_that_was_started():
     """Neither its parser of arguments nor its launcher tells where it waits."""
     names = ["kombu", "celery", "celery", "click", "celery"]
-    frames = [Frame(function="f", file=f"/site-packages/{one}/a.py") for one in names]
+    frames = [Frame(function="f", file=f"/site-packages/{name}/a.py") for name in names]
 
     assert telling([*frames, replace(ASK, function="<module>")]) == frames[:2]
     assert telling([*frames[:4], replace(frames[4], function="<module>")]) == frames[:2]

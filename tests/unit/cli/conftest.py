@@ -13,7 +13,7 @@ from reprise.harness.checkers.linearizable import compiled
 @pytest.fixture(autouse=True)
 def store_of_the_test(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Let the store be in the test's own folder where none is named."""
-    option = next(one for one in check.command.params if one.name == "store")
+    option = next(parameter for parameter in check.command.params if parameter.name == "store")
     monkeypatch.setattr(option, "default", tmp_path / "store")
 
 

@@ -30,7 +30,7 @@ def test_the_list_names_every_bug(capsys):
     shown = capsys.readouterr().out
     for bug in CATALOGUE.values():
         assert f"{bug.title} ({bug.source})" in shown
-    assert all(one.waits_for in shown for one in PENDING)
+    assert all(bug.waits_for in shown for bug in PENDING)
 
 
 def test_the_list_as_json_holds_the_scenarios(capsys):

@@ -103,7 +103,7 @@ def one_after_the_other(lines) -> str:
 
 @pytest.mark.parametrize(
     "model",
-    [pytest.param(one, marks=pytest.mark.slow if one == "kv" else ()) for one in WRONG],
+    [pytest.param(model, marks=pytest.mark.slow if model == "kv" else ()) for model in WRONG],
 )
 def test_every_model_finds_a_violation(model: str, file, capsys) -> None:
     """What the model forbids ends with 1 and a finding; with the last answer left out it is no more

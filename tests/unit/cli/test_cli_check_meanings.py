@@ -25,8 +25,8 @@ def edn(steps: str) -> str:
         if f in ("read", "get", "dequeue", "pop"):
             asked = f"{value.split()[0]} nil]" if value.startswith("[:k") else "nil"
         lines += [
-            f"{{:process {process} :type :{one} :f :{f} :value {given}}}\n"
-            for one, given in (("invoke", asked), (kind, value))
+            f"{{:process {process} :type :{event_type} :f :{f} :value {given}}}\n"
+            for event_type, given in (("invoke", asked), (kind, value))
         ]
     return "".join(lines)
 
@@ -80,7 +80,10 @@ def test_the_finding_on_an_excerpt_shows_both_values(checked):
     (found,) = checked(edn("0 ok read 7; 1 ok read 8"), "register --initial any")["evidence"]
 
     assert found["what"].startswith("no initial value fits")
-    assert [one["words"] for one in found["operations"]] == ["read() -> 7", "read() -> 8"]
+    assert [operation["words"] for operation in found["operations"]] == [
+        "read() -> 7",
+        "read() -> 8",
+    ]
 
 
 def test_any_is_a_word_and_the_string_a_value(checked, tmp_path):
@@ -195,7 +198,7 @@ def test_the_first_read_of_a_bank_sets_the_total(form, checked):
 
     results = checked(edn(reads), "bank")
 
-    assert [one["what"] for one in results["evidence"]] == [
+    assert [finding["what"] for finding in results["evidence"]] == [
         "a read has a total of 33, 7 less than expected"
     ] * 2
     assert results["notes"] == ["no --total-amount was given: the first read sets the total to 40"]
@@ -225,5 +228,10 @@ def test_the_finding_on_a_reentrant_lock_has_only_the_turns_that_clash(crash, ch
 
     (found,) = checked(edn(steps), "reentrant-mutex")["evidence"]
 
-    assert [one["process"] % 1_000_000 for one in found["operations"]][-4:] == [0, 0, 0, 1]
-    assert 2 not in [one["process"] for one in found["operations"]]
+    assert [operation["process"] % 1_000_000 for operation in found["operations"]][-4:] == [
+        0,
+        0,
+        0,
+        1,
+    ]
+    assert 2 not in [operation["process"] for operation in found["operations"]]

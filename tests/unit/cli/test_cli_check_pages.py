@@ -129,7 +129,7 @@ def test_a_file_that_cannot_be_read_does_not_keep_the_others_from_being_judged(
     assert first == f"{missing}\tunreadable"
     assert second == f"{good}\ttrue"
     assert reported.err == f"reprise: cannot read {missing}: No such file or directory\n"
-    assert [one["valid"] for one in json.loads(results)["files"]] == ["unknown", True]
+    assert [file["valid"] for file in json.loads(results)["files"]] == ["unknown", True]
 
 
 def test_a_wrong_model_ends_the_command_whatever_the_files(file, tmp_path, capsys) -> None:
@@ -165,7 +165,7 @@ def test_several_files_are_reported_as_elle_cli_does(file, tmp_path, capsys) -> 
     *lines, last = capsys.readouterr().out.splitlines()
     assert code == Exit.INVALID
     assert lines == [f"{right}\ttrue", f"{wrong}\tfalse"]
-    assert [one["valid"] for one in json.loads(last)["files"]] == [True, False]
+    assert [file["valid"] for file in json.loads(last)["files"]] == [True, False]
     assert (tmp_path / "out/a.txt/report.html").exists()
 
 
@@ -285,7 +285,7 @@ def test_files_of_one_name_keep_pages_of_their_own(file, tmp_path) -> None:
 
     main(["check", *files, "-m", "list-append", "-d", str(out)])
 
-    assert sorted(one.name for one in out.iterdir()) == ["1-history.edn", "2-history.edn"]
+    assert sorted(path.name for path in out.iterdir()) == ["1-history.edn", "2-history.edn"]
 
 
 def test_file_is_no_folder_of_logs(file, capsys) -> None:

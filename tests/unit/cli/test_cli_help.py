@@ -13,14 +13,14 @@ def test_each_help_opens_with_an_example_that_has_its_options(name, capsys):
     """Subcommands have their own."""
     top = load_command(name)
     below = getattr(top, "commands", {})
-    for path in ([name], *([name, one] for one in below)):
+    for path in ([name], *([name, subcommand] for subcommand in below)):
         assert main([*path, "--help"]) == 0
         opening = capsys.readouterr().out.partition("\n\n")[0]
         words = shlex.split(opening.splitlines()[-1])
 
         assert words[: 2 + len(path)] == ["Example:", "reprise", *path]
         command = next((below[word] for word in words[3:4] if word in below), top)
-        options = {option for one in command.params for option in one.opts}
+        options = {option for parameter in command.params for option in parameter.opts}
         assert {word for word in words if word.startswith("--")} <= options
 
 
@@ -61,5 +61,5 @@ def test_run_takes_a_workload_that_the_client_supports(monkeypatch, tmp_path, ca
     main(["new", "system", "mydb"])
 
     assert main(["run", "--system", "./mydb.py"]) == 0
-    assert [one.workload for one in requests] == ["register"]
+    assert [request.workload for request in requests] == ["register"]
     assert "running register; the client also supports" in capsys.readouterr().err

@@ -150,7 +150,7 @@ def test_a_mistake_in_python_or_in_a_compose_file_names_its_line(
     monkeypatch.setattr(loading, "resolved", lambda _: yaml.safe_load(text))
     monkeypatch.setattr(loading, "images_of", lambda _: {"db": {"Id": "1"}})
     monkeypatch.setattr(
-        "reprise.commands.campaign.project.systems.with_test_commands", lambda one: one
+        "reprise.commands.campaign.project.systems.with_test_commands", lambda system: system
     )
 
     assert main(["run", "set", "--system", str(file), "--store", str(tmp_path / "store")]) == 254

@@ -16,7 +16,7 @@ OTHER_USER = 12345
 
 def run(*arguments):
     """The exit code of a command."""
-    return command.main([str(one) for one in arguments], standalone_mode=False)
+    return command.main([str(argument) for argument in arguments], standalone_mode=False)
 
 
 @pytest.fixture

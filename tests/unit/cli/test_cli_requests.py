@@ -105,7 +105,7 @@ def test_clients_per_node_count_the_nodes_of_their_world(
 
     scenarios = scenarios_from(request, workload=None, worlds=("sim", "local"))
 
-    assert [(one.nodes, one.concurrency) for one in scenarios] == [(5, 10), (3, 6)]
+    assert [(scenario.nodes, scenario.concurrency) for scenario in scenarios] == [(5, 10), (3, 6)]
 
 
 def test_options_win_over_the_file(request_of: Callable[..., Request], tmp_path: Path) -> None:

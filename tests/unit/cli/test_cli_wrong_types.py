@@ -37,7 +37,7 @@ def changed(document):
     """Yield `document` with each value in turn replaced by one of each other type."""
     for key in document if isinstance(document, dict) else range(len(document)):
         value = document[key]
-        others = [one for one in WRONG if type(one) is not type(value)]
+        others = [wrong for wrong in WRONG if type(wrong) is not type(value)]
         others = others[1:] if type(value) is float else others
         for other in [*others, *(changed(value) if isinstance(value, dict | list) else ())]:
             wrong = copy.copy(document)

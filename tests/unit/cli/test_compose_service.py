@@ -34,7 +34,7 @@ runpy.run_path(sys.argv[0], run_name="__main__")
 
 def test_up_starts_five_nodes_and_nothing_privileged() -> None:
     """They have no capability, and no file or namespace of the machine."""
-    started = {name: one for name, one in SERVICES.items() if "profiles" not in one}
+    started = {name: service for name, service in SERVICES.items() if "profiles" not in service}
 
     assert [*started] == ["n1", "n2", "n3", "n4", "n5"]
     for name, node in started.items():

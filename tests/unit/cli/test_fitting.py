@@ -81,7 +81,7 @@ def test_a_failure_of_the_reference_cluster_fits_and_has_one_command(tmp_path, m
 def test_the_findings_of_an_explored_server_fit(capsys):
     """Those that are left out are counted."""
     crashes = (DiskCrash(operation="write", number=number) for number in range(1, 21))
-    findings = [CrashFinding(one, "wal", "it does not start " * 12, "run") for one in crashes]
+    findings = [CrashFinding(crash, "wal", "it does not start " * 12, "run") for crash in crashes]
     found = OperationCrashes(
         valid=False, operations={"write": 20}, crashes=20, struck=20, start_s=1, findings=findings
     )
@@ -139,7 +139,7 @@ def test_the_line_reaches_standard_error_while_the_command_blocks(monkeypatch):
             said = os.read(reader, 22)
     finally:
         os.dup2(before, 2)
-        for one in (reader, writer, before):
-            os.close(one)
+        for descriptor in (reader, writer, before):
+            os.close(descriptor)
 
     assert said == b"reprise: still working"

@@ -34,13 +34,13 @@ def test_every_key_is_a_partition() -> None:
     """
     partitions = viewer_data(COLUMNS)["Partitions"]
 
-    bars = [[bar["Description"] for bar in one["History"]] for one in partitions]
+    bars = [[bar["Description"] for bar in partition["History"]] for partition in partitions]
     assert bars == [["write('y', 1)", "cas('y', 1, 2)"], ["read('x') -> None"]]
 
 
 def test_times_are_places_in_the_history() -> None:
     """A bar reaches from call to return; one that never returned ends behind all others."""
-    bars = [bar for one in viewer_data(COLUMNS)["Partitions"] for bar in one["History"]]
+    bars = [bar for partition in viewer_data(COLUMNS)["Partitions"] for bar in partition["History"]]
 
     assert [(bar["ClientId"], bar["Start"], bar["End"]) for bar in bars] == [
         (0, 0, 3),
@@ -54,8 +54,8 @@ def test_no_order_is_claimed() -> None:
     data = viewer_data(COLUMNS)
 
     assert data["Annotations"] == []
-    assert all(one["PartialLinearizations"] == [] for one in data["Partitions"])
-    assert all(one["Largest"] == {} for one in data["Partitions"])
+    assert all(partition["PartialLinearizations"] == [] for partition in data["Partitions"])
+    assert all(partition["Largest"] == {} for partition in data["Partitions"])
 
 
 def test_it_is_written_as_json() -> None:

@@ -89,7 +89,7 @@ def test_an_operation_may_be_decorated(form, tmp_path):
     path = tmp_path / "history"
     path.write_text(form % "{:type :invoke, :process 0, :f :read}")
 
-    assert [one.f for one in load_operations(path, detect(path))[0]] == ["read"]
+    assert [operation.f for operation in load_operations(path, detect(path))[0]] == ["read"]
 
 
 def test_an_error_in_a_text_history_may_have_several_lines(tmp_path):
@@ -97,7 +97,11 @@ def test_an_error_in_a_text_history_may_have_several_lines(tmp_path):
     path = tmp_path / "history.txt"
     text = '0\t:invoke\t:read\tnil\n0\t:fail\t:read\tnil\t#error {\n :cause "x"}\n1\t:invoke'
     path.write_text(f"{text}\t:read\tnil\n")
-    assert [one.type for one in load_operations(path, "text")[0]] == ["invoke", "fail", "invoke"]
+    assert [operation.type for operation in load_operations(path, "text")[0]] == [
+        "invoke",
+        "fail",
+        "invoke",
+    ]
 
     path.write_text(text)
     with pytest.raises(HistoryDamaged, match="line 4"):

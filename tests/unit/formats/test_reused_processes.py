@@ -25,7 +25,7 @@ def lived(*events: tuple[int, str]) -> tuple[list[int], Source]:
     reported = renumber_processes(
         source, (Operation(process=who, type=kind, f="read") for who, kind in events)
     )
-    return [one.process for one in reported], source
+    return [operation.process for operation in reported], source
 
 
 def test_processes_that_end_at_a_crash_keep_their_numbers() -> None:
@@ -80,5 +80,5 @@ def test_large_files_are_renumbered_like_small_ones(goes_on: bool, monkeypatch) 
 
     events = edn_scanned.read_events(source_of(text))
 
-    reported = [one.process for one in jepsen_edn.read(source_of(text))]
+    reported = [operation.process for operation in jepsen_edn.read(source_of(text))]
     assert events.process.tolist() == reported == [0, 0, *[PROCESS_OFFSET if goes_on else 1] * 2]

@@ -77,7 +77,7 @@ def test_the_printed_entry_accepts_its_loss_and_takes_the_tick():
     """The run then passes, but does not claim that elements survived."""
     run = losing(("power", 1))
 
-    assert [one.entry for one in judged(run, []).sightings] == [AFTER_POWER]
+    assert [sighting.entry for sighting in judged(run, []).sightings] == [AFTER_POWER]
     assert judged(run, [AFTER_POWER]).valid is True
     assert guarantees([judged(run, [AFTER_POWER])]) == []
     assert guarantees([judged(losing(), [AFTER_POWER])]) != []
@@ -89,7 +89,7 @@ def test_a_loss_after_a_kill_fails_beside_accepted_ones(accepted):
     result = judged(losing(("power", accepted), ("kill", 1)), [AFTER_POWER])
 
     assert result.valid is False
-    assert [one.entry for one in result.sightings if not one.is_accepted] == [
+    assert [sighting.entry for sighting in result.sightings if not sighting.is_accepted] == [
         f"{LOST}; after: a kill"
     ]
     assert findings_of(main_cause(result), result) == result.evidence[:1]
@@ -104,7 +104,7 @@ def test_the_entry_of_an_accepted_loss_is_one_that_the_file_covers():
 
     [sighting] = judged(run, after_kill).sightings
 
-    assert [one.entry for one in judged(run, []).sightings] == [AFTER_POWER]
+    assert [sighting.entry for sighting in judged(run, []).sightings] == [AFTER_POWER]
     assert sighting.is_accepted
     assert is_covered(sighting.entry, after_kill)
 
@@ -169,7 +169,7 @@ def test_a_repair_is_listed_also_where_programs_may_exit(error, valid):
 
     result = judged(run, [TORN], Rejoin(1))
 
-    assert [one.is_accepted for one in result.sightings] == [True]
+    assert [sighting.is_accepted for sighting in result.sightings] == [True]
     assert (result.valid, result.blocks_pass) == (valid, bool(error))
 
 

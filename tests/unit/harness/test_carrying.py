@@ -38,7 +38,7 @@ def _fault(at_s: float, f: str, **value: Any) -> Operation:
 
 
 def _numbered(*events: Operation) -> list[Operation]:
-    return [Operation(**{**_fields(one), "index": place}) for place, one in enumerate(events)]
+    return [Operation(**{**_fields(event), "index": place}) for place, event in enumerate(events)]
 
 
 def _fields(operation: Operation) -> dict[str, Any]:
@@ -119,7 +119,10 @@ def test_operations_wait_for_what_was_over_before_them():
     scenario = scenario_by_events(_PLAN, history, [_led(0.5, "n2")], "local")
 
     places = [step["when"] for step in scenario.options["exact_operations"]]
-    counts = [(one.get("invoked", 0), one.get("completed", 0), one["done"]) for one in places]
+    counts = [
+        (position.get("invoked", 0), position.get("completed", 0), position["done"])
+        for position in places
+    ]
     assert counts == [(0, 0, 1), (1, 1, 1), (2, 1, 1)]
     assert scenario.faults == [
         FaultEntry(f="transfer", targets=["n2"], when=OnEvent(event="role", role="leader"))

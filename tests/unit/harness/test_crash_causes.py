@@ -42,7 +42,7 @@ def whole_causes(script, is_well):
     states = checked(script, is_well)
     assert states.try_all([*basic_states(states.disk), *further_states(states.disk)], lambda: True)
     stories = Stories(states.disk, Callers(states.disk.recording, lambda _: []))
-    found = [stories.cause(one) for one in find_causes(states, stories.kind_of, lambda: True)]
+    found = [stories.cause(cause) for cause in find_causes(states, stories.kind_of, lambda: True)]
     assert sum(cause.failures for cause in found) == len(states.failures)
     complete_entries(found)
     return found
@@ -51,7 +51,7 @@ def whole_causes(script, is_well):
 def causes(script, is_well):
     """Kind, story and advice of each cause."""
     found = whole_causes(script, is_well)
-    return [(one.kind, [line.operation for line in one.story], one.advice) for one in found]
+    return [(cause.kind, [line.operation for line in cause.story], cause.advice) for cause in found]
 
 
 def has_all(files, printed):
@@ -104,7 +104,7 @@ def test_a_header_before_its_data_is_reordered():
 
     found = causes(script, lambda files, _: len(files["db"]) >= files["db"][0] * PAGE)
 
-    assert [one[:2] for one in found] == [(REORDERED, ["write db[0+1]", "truncate db 8192"])]
+    assert [cause[:2] for cause in found] == [(REORDERED, ["write db[0+1]", "truncate db 8192"])]
 
 
 def test_a_rewrite_in_place_is_not_atomic():
@@ -156,7 +156,7 @@ def test_of_two_losses_in_the_journal_the_later_one_is_blamed():
 
     found = causes(script, lambda files, printed: not printed or "current" in files)
 
-    assert [one[1:] for one in found] == [
+    assert [cause[1:] for cause in found] == [
         (
             ['output "done"', "rename new current"],
             "no sync lies between them: sync the folder {data} after the rename",
@@ -176,7 +176,7 @@ def test_a_loss_is_not_moved_back_into_another_bug():
 
     found = causes(script, lambda files, _: files.get("db") in (b"old", b"new"))
 
-    assert [one[:2] for one in found] == [
+    assert [cause[:2] for cause in found] == [
         (NOT_ATOMIC, ["rename db backup", "rename pack db"]),
         (REORDERED, ["rename pack db", "write pack[0+3]"]),
     ]
@@ -227,7 +227,10 @@ def test_an_accepted_cause_accepts_no_other_message(old, new, tmp_path):
 
     stale = Accepted(tmp_path / "known", renewed=False).mark(found, complete=True)
 
-    assert ({one.message for one in found if not one.accepted}, stale) == ({"pay is lost"}, [])
+    assert ({cause.message for cause in found if not cause.accepted}, stale) == (
+        {"pay is lost"},
+        [],
+    )
 
 
 def test_an_entry_without_a_message_covers_its_whole_window_until_it_is_renewed(tmp_path):
@@ -237,7 +240,7 @@ def test_an_entry_without_a_message_covers_its_whole_window_until_it_is_renewed(
     rough, renewed = Accepted(known, renewed=False), Accepted(known, renewed=True)
 
     assert (rough.mark(found, complete=True), rough.has_rough_entries) == ([], True)
-    assert {one.message for one in found if one.accepted} == {"wrong", "pay is lost"}
+    assert {cause.message for cause in found if cause.accepted} == {"wrong", "pay is lost"}
     renewed.mark(found, complete=True)
     assert not renewed.has_rough_entries
     assert (
@@ -260,7 +263,7 @@ def test_a_failure_that_is_met_while_reducing_gets_its_own_cause():
     states.try_all([("nothing", CrashState(end, lost))], lambda: True)
     found = find_causes(states, lambda index: index, lambda: True)
 
-    assert {one.symptom.message: one.state.lost for one in found} == {
+    assert {cause.symptom.message: cause.state.lost for cause in found} == {
         "both are lost": lost,
         "one is lost": lost[:1],
     }
@@ -385,7 +388,7 @@ def test_the_first_caller_that_is_no_wrapper_is_named(writes, synced_by, named):
         frames = [frame.split(":") for frame in stack.traceback.split()]
         return [*(f"db:{number} in {name}" for name, number in frames), "load:1 in main"]
 
-    stacks = [Stack(traceback=one) for one in (*writes, synced_by, "")]
+    stacks = [Stack(traceback=traceback) for traceback in (*writes, synced_by, "")]
     kinds = [*("write" for _ in writes), "fsync", "output"]
     operations = [Operation(kind, stack=at) for at, kind in enumerate(kinds)]
     callers = Callers(Recording(operations=operations, start=0, data="", stacks=stacks), source_of)

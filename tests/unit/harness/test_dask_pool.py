@@ -49,7 +49,7 @@ class Scheduler:
         return {"workers": dict.fromkeys(self.codes)}
 
     def run(self, _function: object, *_: object, workers: list[str], on_error: str) -> Any:
-        return {one: {**environment(), "code": self.codes[one]} for one in workers}
+        return {worker: {**environment(), "code": self.codes[worker]} for worker in workers}
 
     def submit(self, function: Any, argument: bytes, *, pure: bool, workers: list[str]) -> Remote:
         self.started.append(Remote(function, argument, workers))

@@ -63,7 +63,7 @@ def test_remote_calls_that_still_wait_for_a_worker_have_not_begun() -> None:
     for task in range(4):
         executor.start(task, partial(futures.__getitem__, task))
 
-    outcomes = {one.task: one.value or type(one.error) for one in executor.stop(0)}
+    outcomes = {end.task: end.value or type(end.error) for end in executor.stop(0)}
 
     assert outcomes == {0: OutOfTime, 1: WorkerDied, 2: "failure"}
 

@@ -48,7 +48,7 @@ def watched(search: FileCrashes, **seen: list[LedgerRecord]) -> list[str]:
     """Let the next run see these operations of each role, and return its steps."""
     attempt = search.next_attempt()
     places = {
-        f"system {role}": {str(one): count for one, count in file_places(done, "serving").items()}
+        f"system {role}": {str(site): count for site, count in file_places(done, "serving").items()}
         for role, done in seen.items()
     }
     record = RunRecord(0, True, "", {PLACES: places}, 0.0)
@@ -69,12 +69,12 @@ def test_rare_operations_come_first_and_each_kind_once_before_any_twice() -> Non
 
     found = planned(search)
     assert [
-        f"{one.targets[0]} {one.value['operation']} {one.value['number']}" for one in found
+        f"{fault.targets[0]} {fault.value['operation']} {fault.value['number']}" for fault in found
     ] == [
         *("leader rename 1", "follower write 1", "leader fsync 1", "leader write 1"),
         "leader write 2",
     ]
-    assert all(one.value["power"] and one.value["rejoin"] for one in found)
+    assert all(fault.value["power"] and fault.value["rejoin"] for fault in found)
 
 
 @pytest.mark.parametrize(
@@ -113,7 +113,7 @@ def test_a_run_without_a_rename_is_followed_by_a_longer_one(renames, waits_s) ->
     assert watched(search, leader=ledger("fsync log")) == ["sleep 2000"]
     assert watched(search, leader=ledger("fsync log", "fsync log", *renames)) == ["sleep 30000"]
 
-    assert [one.value["wait_ns"] / SECOND_NS for one in planned(search)] == waits_s
+    assert [fault.value["wait_ns"] / SECOND_NS for fault in planned(search)] == waits_s
 
 
 @pytest.mark.parametrize(("struck", "valid"), [(0, "unknown"), (1, True)])

@@ -164,7 +164,9 @@ class TestFunctions:
         """The short way that functions and methods take knows the same arguments."""
         parameters = inspect.signature(call).parameters.values()
 
-        assert _needed_arguments(call) == sum(one.default is one.empty for one in parameters)
+        assert _needed_arguments(call) == sum(
+            parameter.default is parameter.empty for parameter in parameters
+        )
 
     def test_a_builtin_that_hides_its_arguments_is_refused(self) -> None:
         """It is named at once, not when the run has begun."""

@@ -38,7 +38,10 @@ def read(process: int = 0, kind: str = "invoke") -> Operation:
 
 def numbered(*operations: Operation) -> list[Operation]:
     """The operations with indexes and times 0, 1, 2 ..."""
-    return [msgspec.structs.replace(one, index=n, time_ns=n) for n, one in enumerate(operations)]
+    return [
+        msgspec.structs.replace(operation, index=n, time_ns=n)
+        for n, operation in enumerate(operations)
+    ]
 
 
 class TestJournal:
@@ -155,7 +158,7 @@ class TestLoading:
 
         history = load_history(path)
 
-        assert [one.index for one in history.operations] == [0]
+        assert [operation.index for operation in history.operations] == [0]
         assert history.torn == '{"index":1,"f":"rea'
 
     def test_an_empty_file_is_an_empty_history(self, tmp_path: Path) -> None:

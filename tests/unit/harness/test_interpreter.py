@@ -91,7 +91,9 @@ class Rig:
 
 def brief(history: list[Operation]) -> list[tuple[int, int, str, str]]:
     """Time, process, type and f of each operation."""
-    return [(one.time_ns, one.process, one.type, one.f) for one in history]
+    return [
+        (operation.time_ns, operation.process, operation.type, operation.f) for operation in history
+    ]
 
 
 class TestHistory:
@@ -112,13 +114,13 @@ class TestHistory:
         """An operation scheduled for later is invoked then, not before."""
         history = Rig(clients(limit(3, delay(100, repeat(READ))))).run()
 
-        assert [one.time_ns for one in history] == [0, 10, 100, 110, 200, 210]
+        assert [operation.time_ns for operation in history] == [0, 10, 100, 110, 200, 210]
 
     def test_clients_work_side_by_side(self) -> None:
         """Three clients do three operations in the time of one."""
         history = Rig(clients(limit(3, repeat(READ))), concurrency=3).run()
 
-        assert [(one.time_ns, one.process) for one in history] == [
+        assert [(operation.time_ns, operation.process) for operation in history] == [
             (0, 0),
             (0, 1),
             (0, 2),
@@ -131,7 +133,7 @@ class TestHistory:
         """Its operations are info at both ends and never rename it."""
         history = Rig(nemesis([{"f": "break"}, {"f": "break"}])).run()
 
-        assert [(one.process, one.type, one.value) for one in history] == [
+        assert [(operation.process, operation.type, operation.value) for operation in history] == [
             (NEMESIS, "info", None),
             (NEMESIS, "info", "done"),
             (NEMESIS, "info", None),
@@ -160,7 +162,7 @@ class TestHistory:
             concurrency=2,
         ).run()
 
-        assert [one.time_ns for one in slow] == [
+        assert [operation.time_ns for operation in slow] == [
             0,
             0,
             10,
@@ -173,7 +175,7 @@ class TestHistory:
         """What is complete is recorded first, so that nothing looks concurrent that was not."""
         history = Rig(clients(limit(4, repeat(READ))), concurrency=2).run()
 
-        assert [one.type for one in history] == 2 * ["invoke", "invoke", "ok", "ok"]
+        assert [operation.type for operation in history] == 2 * ["invoke", "invoke", "ok", "ok"]
 
     def test_an_operation_kept_for_later_is_thrown_away_when_things_changed(self) -> None:
         """The next attempt is already scheduled when the first one succeeds, and never made."""
@@ -206,7 +208,7 @@ class TestProcesses:
         """After info the thread goes on as process + concurrency."""
         rig = Rig(clients(each_thread([READ, READ, READ])), in_turn("info", "fail", "ok"))
 
-        assert [(one.process, one.type) for one in rig.run()] == [
+        assert [(operation.process, operation.type) for operation in rig.run()] == [
             (0, "invoke"),
             (0, "info"),
             (1, "invoke"),
@@ -238,7 +240,11 @@ class TestProcesses:
             in_turn("info", "info", "ok"),
         )
 
-        assert [one.value for one in rig.run() if one.type == "invoke"] == [0, 1, 2]
+        assert [operation.value for operation in rig.run() if operation.type == "invoke"] == [
+            0,
+            1,
+            2,
+        ]
 
     def test_the_generator_is_told_before_the_process_is_replaced(self) -> None:
         """At its completion the process is still the one of its thread."""
@@ -274,7 +280,7 @@ class TestDefects:
 
         rig = Rig(clients(READ), fail)
 
-        assert [(one.type, one.error) for one in rig.run()] == [
+        assert [(operation.type, operation.error) for operation in rig.run()] == [
             ("invoke", ""),
             ("info", "the client raised KeyError: 'leader'"),
         ]
@@ -296,7 +302,7 @@ class TestDefects:
 
         rig.client.open = open_second  # type: ignore[method-assign]
 
-        assert [(one.type, one.error, one.node) for one in rig.run()] == [
+        assert [(operation.type, operation.error, operation.node) for operation in rig.run()] == [
             ("invoke", "", ""),
             ("fail", "no client for n1: OSError: no route", "n1"),
             ("invoke", "", ""),
@@ -458,9 +464,11 @@ class TestArrange:
         )
         history = Rig(arranged, concurrency=2).run()
         begun = [
-            one for one, other in zip(history, pair(history), strict=True) if other > one.index
+            operation
+            for operation, other in zip(history, pair(history), strict=True)
+            if other > operation.index
         ]
-        order = [one.f for one in begun]
+        order = [operation.f for operation in begun]
 
         assert order.count("break") == 2
         assert 5 <= order.count("read") <= 20
@@ -483,9 +491,11 @@ class TestArrange:
             outlasts=outlasts,
         )
         history = Rig(arranged, concurrency=2).run()
-        reads = [one for one in history if one.f == "read" and one.type == "ok"]
-        armed = next(one for one in history if one.f == "arm")
-        broken = next(one for one in history if one.f == "break")
+        reads = [
+            operation for operation in history if operation.f == "read" and operation.type == "ok"
+        ]
+        armed = next(operation for operation in history if operation.f == "arm")
+        broken = next(operation for operation in history if operation.f == "break")
 
         assert (broken.time_ns, broken.value) == (SECOND_NS // 2, {"targets": ["n2"]})
         assert (armed.time_ns, armed.value) == (
@@ -503,7 +513,7 @@ class TestArrange:
         ]
         history = Rig(exact_faults(entries[::-1]), nemesis_wait_ns=SECOND_NS // 3).run()
 
-        assert [one.f for one in history[::2]] == names
+        assert [operation.f for operation in history[::2]] == names
 
 
 def test_two_runs_of_the_same_draws_are_equal() -> None:

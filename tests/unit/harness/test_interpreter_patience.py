@@ -68,7 +68,7 @@ def test_a_pending_generator_is_asked_less_and_less():
     """
     asked = asked_by_a_run(read_ns=SECOND_NS, end_ns=SECOND_NS)
     pauses = [after - before for before, after in pairwise(asked)]
-    assert pauses == [one * MS for one in (10, 20, 40, 80, 160, 160, 160, 160, 160, 160)]
+    assert pauses == [ms * MS for ms in (10, 20, 40, 80, 160, 160, 160, 160, 160, 160)]
 
 
 def test_whatever_happens_makes_the_interpreter_ask_at_once():
@@ -76,4 +76,4 @@ def test_whatever_happens_makes_the_interpreter_ask_at_once():
     again.
     """
     asked = asked_by_a_run(read_ns=300 * MS, end_ns=400 * MS)
-    assert asked == [one * MS for one in (0, 10, 30, 70, 150, 310, 310, 315, 325, 345, 385, 465)]
+    assert asked == [ms * MS for ms in (0, 10, 30, 70, 150, 310, 310, 315, 325, 345, 385, 465)]

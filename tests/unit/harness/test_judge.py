@@ -87,7 +87,7 @@ def test_each_kind_of_attempt_with_each_outcome(kind, outcome):
     assert (lack is None) == ((kind, outcome) in EVIDENCE)
 
 
-@pytest.mark.parametrize("outcome", [one for one in OUTCOMES if one != "error"])
+@pytest.mark.parametrize("outcome", [outcome for outcome in OUTCOMES if outcome != "error"])
 def test_a_bisection_counts_a_run_as_clean_only_if_the_judge_does(outcome):
     """Each run is counted once."""
     runs, found = Runs(), results(outcome)
@@ -192,7 +192,7 @@ def test_an_attempt_that_proved_nothing_is_tried_once_more(kind, outcome, is_tri
 )
 def test_a_control_that_fails_is_a_race_if_it_passes_the_second_time(promise, second, valid):
     """If it always fails, the recording may lack something, but wrong data is no pass."""
-    first, again = (attempt("control", one, promise=promise) for one in ("failed", second))
+    first, again = (attempt("control", outcome, promise=promise) for outcome in ("failed", second))
 
     attempts = [attempt("seed", "passed"), after_second_try(first, again), again]
 
@@ -215,7 +215,7 @@ def test_a_wait_is_suspect_if_it_is_far_longer_than_those_of_passes(
     kind, usual_s, waited_s, expected
 ):
     """Until there are some, the first start of two seconds is all that is known."""
-    passes = [attempt(kind, "passed", waited_s=one) for one in usual_s]
+    passes = [attempt(kind, "passed", waited_s=seconds) for seconds in usual_s]
 
     assert is_suspect(attempt(kind, "cut off", waited_s=waited_s), passes) == expected
 

@@ -95,7 +95,7 @@ def test_any_line_has_a_short_gist(line):
 def test_a_signature_tells_the_reasons_of_two_long_errors_apart(place):
     """Their ends are the same."""
     line, other = erlang("bad_checksum"), erlang("no_space")
-    found = [exit_with(one, Crash(one, place) if place else None) for one in (line, other)]
+    found = [exit_with(text, Crash(text, place) if place else None) for text in (line, other)]
     cause = cause_in(found[0])
     verdicts = {"errors": Verdict(valid=False, facts={}, evidence=found)}
 
@@ -106,8 +106,8 @@ def test_a_signature_tells_the_reasons_of_two_long_errors_apart(place):
     )
 
     expected = [True, False]
-    assert [one.is_accepted for one in sightings] == expected
-    assert [cause.is_shown_by(one) for one in found] == expected
+    assert [sighting.is_accepted for sighting in sightings] == expected
+    assert [cause.is_shown_by(finding) for finding in found] == expected
     assert sightings[0].rough_entry == ""
 
 
@@ -137,5 +137,5 @@ def test_an_exploration_signs_with_the_reason_too(tmp_path):
 
     assert Accepted(file, renewed=False).mark(causes, complete=True) == []
     expected = [True, False]
-    assert [one.accepted for one in causes] == expected
-    assert [fails_alike(causes[0], one) for one in endings] == expected
+    assert [cause.accepted for cause in causes] == expected
+    assert [fails_alike(causes[0], ending) for ending in endings] == expected

@@ -41,4 +41,4 @@ def test_an_open_cause_with_a_commit_gets_half_of_the_time_once_the_program_has_
 
     proving_fixes.prove_fixes(plan, night, bar, time.monotonic())
 
-    assert [0 < one <= 50 for one in times_s] == [True] * is_tried
+    assert [0 < time_s <= 50 for time_s in times_s] == [True] * is_tried

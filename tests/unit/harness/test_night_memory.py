@@ -238,7 +238,9 @@ def test_after_a_failed_build_nothing_is_tested(tmp_path):
 
     assert (code, results["entries"][0]["runs"]) == (255, [])
     assert "no 42" in Path(results["index"]).read_text()
-    assert [(one["subject"], one["is_dirty"]) for one in results["commits"]] == [("Break it", True)]
+    assert [(commit["subject"], commit["is_dirty"]) for commit in results["commits"]] == [
+        ("Break it", True)
+    ]
 
 
 @pytest.mark.long("variants")
@@ -315,11 +317,11 @@ def test_a_reproducer_shows_a_cause_that_an_earlier_finding_of_its_checker_expla
     RunFolder(tmp_path).write_results(results)
     record = record_of(results, str(tmp_path))
     known = [
-        SimpleNamespace(state="new", example=SeenCause(cause=Cause("agreement", one)))
-        for one in ("I25", "I99")
+        SimpleNamespace(state="new", example=SeenCause(cause=Cause("agreement", invariant)))
+        for invariant in ("I25", "I99")
     ]
 
     seen = causes_in(with_later_findings(record, known), known)
 
-    assert "I25" in {one.cause.anomaly for one in seen}
-    assert "I99" not in {one.cause.anomaly for one in seen}
+    assert "I25" in {sighting.cause.anomaly for sighting in seen}
+    assert "I99" not in {sighting.cause.anomaly for sighting in seen}

@@ -40,7 +40,10 @@ NO_SETTINGS = {
 
 def drawn_runs(workload: str, seeds: int, **given: Any) -> list[Scenario]:
     plain = [Scenario(workload=workload, seed=seed, **given) for seed in range(seeds)]
-    return [draw_profile(one, frozenset(), Tape(one.seed).stream("profile")) for one in plain]
+    return [
+        draw_profile(scenario, frozenset(), Tape(scenario.seed).stream("profile"))
+        for scenario in plain
+    ]
 
 
 @pytest.mark.slow

@@ -141,8 +141,8 @@ def test_a_seed_runs_again_once_and_only_if_there_is_time():
 
     tries = [second_try(first, 100.0), second_try(first, 5.0), second_try(fixed, 100.0)]
 
-    assert [one.scenario.time_limit_s > 1 for one in tries] == [True, False, False]
-    assert [second_try(replace(first, attempt=one), 100.0) for one in tries] == [None] * 3
+    assert [attempt.scenario.time_limit_s > 1 for attempt in tries] == [True, False, False]
+    assert [second_try(replace(first, attempt=attempt), 100.0) for attempt in tries] == [None] * 3
     assert second_try(first, 4.0) is None
     assert [can_confirm(first, left_s) for left_s in (4.0, 5.0)] == [False, True]
 

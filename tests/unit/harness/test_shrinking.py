@@ -63,10 +63,10 @@ def asking(
     fails: Callable[[RecordedSchedule], bool], tried: list[RecordedSchedule]
 ) -> TryCandidates:
     def ask(candidates: Iterable[RecordedSchedule]) -> RecordedSchedule | None:
-        for one in candidates:
-            tried.append(one)
-            if fails(one):
-                return one
+        for candidate in candidates:
+            tried.append(candidate)
+            if fails(candidate):
+                return candidate
         return None
 
     return ask
@@ -102,7 +102,9 @@ def test_nothing_is_kept_that_did_not_fail() -> None:
     """A failure that needs everything stays as it is."""
     begun = schedule(5, 2)
 
-    assert minimise(begun, asking(lambda one: one == begun, []), lambda _: None) == begun
+    assert (
+        minimise(begun, asking(lambda candidate: candidate == begun, []), lambda _: None) == begun
+    )
 
 
 def test_what_is_lost_by_luck_is_found_under_another_seed() -> None:
@@ -152,7 +154,9 @@ def test_shrinking_only_simplifies_a_fault() -> None:
         schedule(0, 0), faults=(fault(0, duration_ns=400_000_000, again=False, nth=1),)
     )
 
-    assert [one.faults[0].value["duration_ns"] for one in plainer_faults(begun)] == [100_000_000]
+    assert [candidate.faults[0].value["duration_ns"] for candidate in plainer_faults(begun)] == [
+        100_000_000
+    ]
 
 
 def results(**checkers: Any) -> dict[str, Any]:
@@ -223,7 +227,7 @@ def test_known_results_survive_a_restart(tmp_path: Path) -> None:
         file.write("0123 torn")
 
     with closing(KnownResults(path, "cause and code")) as again:
-        assert [again.of(one) for one in (small, big, unseen)] == [True, False, None]
+        assert [again.of(candidate) for candidate in (small, big, unseen)] == [True, False, None]
     with closing(KnownResults(path, "other code")) as other:
         assert other.of(small) is None
 
@@ -238,12 +242,21 @@ def test_a_run_written_down_exactly_is_the_same_run(workload: str) -> None:
     run = simulate(scenario)
     exact = scenario_of(schedule_of(make_plan(scenario, Tape(3)), run.history))
     again = simulate(exact).history
-    load = [one for one in run.history if one.process >= 0 and one.time_ns < 1_500_000_000]
+    load = [
+        operation
+        for operation in run.history
+        if operation.process >= 0 and operation.time_ns < 1_500_000_000
+    ]
 
     assert len(load) > 20
     assert [
-        (one.time_ns, one.process, one.type, one.f, one.value) for one in again if one.process >= 0
-    ][: len(load)] == [(one.time_ns, one.process, one.type, one.f, one.value) for one in load]
+        (operation.time_ns, operation.process, operation.type, operation.f, operation.value)
+        for operation in again
+        if operation.process >= 0
+    ][: len(load)] == [
+        (operation.time_ns, operation.process, operation.type, operation.f, operation.value)
+        for operation in load
+    ]
 
 
 def test_a_mix_of_random_faults_is_written_down_as_a_scenario_that_can_run() -> None:

@@ -42,7 +42,7 @@ class TestFolders:
         store = Store(tmp_path)
         first, second, third = (finished(store) for _ in range(3))
 
-        assert [one.start_time for one in (first, second, third)] == [
+        assert [run.start_time for run in (first, second, third)] == [
             START,
             f"{START}-2",
             f"{START}-3",
@@ -56,7 +56,7 @@ class TestFolders:
 
         assert store.latest().path == second.path
         assert (tmp_path / "store" / "latest").readlink() == Path("bank") / second.start_time
-        assert sorted(one.name for one in (tmp_path / "store").iterdir()) == [
+        assert sorted(path.name for path in (tmp_path / "store").iterdir()) == [
             "bank",
             "latest",
             "register",
@@ -77,7 +77,7 @@ class TestFolders:
         finished(store, "c", "20260102T000000.000Z")
         store.create("unborn", "20260104T000000.000Z")
 
-        assert [one.test_name for one in store.runs()] == ["a", "c", "b"]
+        assert [run.test_name for run in store.runs()] == ["a", "c", "b"]
 
     @pytest.mark.parametrize("way", ["link", "real/../real"])
     def test_a_store_may_be_reached_by_a_detour(self, tmp_path: Path, way: str) -> None:

@@ -33,9 +33,11 @@ def test_named_faults_are_part_of_every_run() -> None:
     """Only their pace is drawn, and every pace comes up."""
     drawn = [plan("kill", "partition", "pause", seed=seed).drawn for seed in range(100)]
 
-    assert all(one["nemesis"] == ["kill", "partition", "pause"] for one in drawn)
-    assert {pace for one in drawn for pace in one["nemesis_interval_s"].values()} == {*INTERVALS_S}
-    assert all(list(one["nemesis_interval_s"]) == one["nemesis"] for one in drawn)
+    assert all(settings["nemesis"] == ["kill", "partition", "pause"] for settings in drawn)
+    assert {pace for settings in drawn for pace in settings["nemesis_interval_s"].values()} == {
+        *INTERVALS_S
+    }
+    assert all(list(settings["nemesis_interval_s"]) == settings["nemesis"] for settings in drawn)
 
 
 def test_of_a_group_each_seed_has_its_own_mix() -> None:

@@ -16,13 +16,13 @@ def test_open_settings_differ_from_seed_to_seed() -> None:
     """Nodes, load, timeouts, loss, and faults: of every kind, or storms of one or two."""
     scenarios = [drawn(seed) for seed in range(200)]
 
-    assert {one.nodes for one in scenarios} == {3, 5}
-    assert len({(one.concurrency, one.rate) for one in scenarios}) == 9
-    assert len({one.options["election_timeout_ms"] for one in scenarios}) == 3
-    storms = [one for one in scenarios if one.nemesis != [SURVIVABLE]]
+    assert {scenario.nodes for scenario in scenarios} == {3, 5}
+    assert len({(scenario.concurrency, scenario.rate) for scenario in scenarios}) == 9
+    assert len({scenario.options["election_timeout_ms"] for scenario in scenarios}) == 3
+    storms = [scenario for scenario in scenarios if scenario.nemesis != [SURVIVABLE]]
     assert 60 < len(storms) < 140
-    assert {len(one.nemesis) for one in storms} == {1, 2}
-    assert all(one.options["interval_s"] < 1 for one in storms)
+    assert {len(storm.nemesis) for storm in storms} == {1, 2}
+    assert all(storm.options["interval_s"] < 1 for storm in storms)
 
 
 def test_a_given_setting_stays_and_changes_no_other() -> None:

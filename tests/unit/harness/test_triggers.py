@@ -107,7 +107,7 @@ def test_one_of_several_leaders_changes_when_it_is_replaced(answers, successors)
         asyncio.run(leadership.update())
 
     triggers = [Trigger(event="leader-changed", nth=nth) for nth in (1, 2, 3)]
-    assert [node for one in triggers for _, node in came(one, *events)] == successors
+    assert [node for trigger in triggers for _, node in came(trigger, *events)] == successors
 
 
 def test_the_successor_of_a_killed_leader_of_a_system_is_a_change() -> None:
@@ -192,7 +192,11 @@ def test_a_fault_strikes_where_its_event_happened() -> None:
     assert killed.node == third.node
     assert 0 <= killed.at_ns - third.at_ns < 2_000_000
     assert done.results.checkers["exact-faults"].valid is True
-    asked = [one.f for one in done.history if one.process == NEMESIS and one.f in ("kill", "start")]
+    asked = [
+        operation.f
+        for operation in done.history
+        if operation.process == NEMESIS and operation.f in ("kill", "start")
+    ]
     assert asked[:4] == ["kill", "kill", "start", "start"]
 
 

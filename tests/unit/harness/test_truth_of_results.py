@@ -30,10 +30,10 @@ def result_with(valid, folder):
 @pytest.mark.parametrize("valid", [True, False, "unknown"])
 def test_only_a_pass_is_true(valid, tmp_path):
     """Of results, verdicts and their `valid`, which still compares as before."""
-    for one in (result_with(valid, tmp_path), reprise.Verdict(valid=valid)):
-        assert bool(one) is bool(one.valid) is (valid is True)
-        assert one.valid == valid
-        assert (one.valid is True, one.valid is False) == (valid is True, valid is False)
+    for result in (result_with(valid, tmp_path), reprise.Verdict(valid=valid)):
+        assert bool(result) is bool(result.valid) is (valid is True)
+        assert result.valid == valid
+        assert (result.valid is True, result.valid is False) == (valid is True, valid is False)
 
 
 def test_a_run_that_did_not_finish_is_false(tmp_path):

@@ -72,7 +72,9 @@ def test_stimuli_that_happened_leave_a_pass_a_pass() -> None:
     judged = judge([Says("a", True, facts)], RUN, stimuli=stimuli, harness_facts=NO_ERRORS)
 
     assert judged.valid is True
-    assert [(one.fact, one.needed, one.seen, one.met) for one in judged.stimuli] == [
+    assert [
+        (stimulus.fact, stimulus.needed, stimulus.seen, stimulus.met) for stimulus in judged.stimuli
+    ] == [
         ("crash_points_hit", 3, 3, True),
         ("crash_points_hit/apply.after_set", 1, 1, True),
         ("replays", 2, 2, True),

@@ -30,7 +30,7 @@ def lab():
 
 
 def txn(lab, *operations, **fields):
-    return lab.ask("txn", "", [list(one) for one in operations], **fields).result
+    return lab.ask("txn", "", [list(operation) for operation in operations], **fields).result
 
 
 def test_results_stand_in_the_order_of_the_operations(lab):

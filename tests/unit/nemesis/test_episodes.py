@@ -48,8 +48,8 @@ FAULTS = (
 def drawn(scope: Scope, each: int = 30) -> list[list[str]]:
     draw = Stream("episodes", 0)
     return [
-        draw_program_episode(one, scope, draw)
-        for one in program_openings(scope)
+        draw_program_episode(opening, scope, draw)
+        for opening in program_openings(scope)
         for _ in range(each)
     ]
 
@@ -59,7 +59,7 @@ def run(*steps: str, nodes: int = 3, **more: Any) -> tuple[Any, dict[str, Any]]:
     fault = FaultEntry(f="episode", when=At(time_s=1.0), value={"steps": [*steps]})
     settings = {"workload": "register", "rate": 40.0, "time_limit_s": 2.0, **more}
     finished = simulate(Scenario(nodes=nodes, faults=[fault], **settings))
-    done = [one for one in finished.history if one.f == "episode"][-1]
+    done = [operation for operation in finished.history if operation.f == "episode"][-1]
     assert not done.error
     return finished.results, done.value
 
@@ -98,32 +98,33 @@ def test_drawn_episodes_are_valid_and_have_only_the_faults_allowed(nodes: Any, v
     for steps in drawn(Scope(nodes=nodes, verbs=verbs, maintenance=("compact",)), each=8):
         check_steps({"steps": steps}, nodes)
         words = [shlex.split(step.replace("arm-disk", "arm")) for step in steps]
-        used = {one[0] for one in words if VERBS[one[0]].needs} | {
-            one[2] for one in words if one[0] == "arm"
+        used = {word[0] for word in words if VERBS[word[0]].needs} | {
+            word[2] for word in words if word[0] == "arm"
         }
         assert used <= {*verbs}
-        assert "cut" in verbs or "lead" not in {one[0] for one in words}
+        assert "cut" in verbs or "lead" not in {word[0] for word in words}
 
 
 def test_only_one_node_is_ever_damaged() -> None:
     """A majority must keep good copies."""
-    steps = [step for one in drawn(Scope(nodes=NODES, verbs=FAULTS)) for step in one]
+    steps = [step for episode in drawn(Scope(nodes=NODES, verbs=FAULTS)) for step in episode]
 
     assert {step.split()[1] for step in steps if step.startswith("damage")} == {"n3"}
 
 
 def test_a_cluster_that_needs_all_nodes_to_start_is_never_started_in_parts() -> None:
     """Its method `recover` picks the node with the newest data."""
-    assert any("restore majority" in one for one in drawn(Scope(nodes=NODES)))
+    assert any("restore majority" in episode for episode in drawn(Scope(nodes=NODES)))
     assert not any(
-        "restore majority" in one for one in drawn(Scope(nodes=NODES, starts_in_parts=False))
+        "restore majority" in episode
+        for episode in drawn(Scope(nodes=NODES, starts_in_parts=False))
     )
 
 
 def test_only_a_system_that_survives_partitions_gets_slow_motion() -> None:
     """Delays are faults of the network."""
     steps = [
-        {step for one in drawn(Scope(nodes=NODES, verbs=verbs)) for step in one}
+        {step for episode in drawn(Scope(nodes=NODES, verbs=verbs)) for step in episode}
         for verbs in (FAULTS, ("kill", "pause"))
     ]
 
@@ -132,7 +133,7 @@ def test_only_a_system_that_survives_partitions_gets_slow_motion() -> None:
 
 def test_shrinking_tries_to_leave_out_every_step() -> None:
     """Halves come first."""
-    shorter = [one["steps"] for one in with_fewer_steps({"steps": [*"abcd"]})]
+    shorter = [value["steps"] for value in with_fewer_steps({"steps": [*"abcd"]})]
 
     assert ["".join(steps) for steps in shorter] == ["ab", "cd", "abc", "abd", "acd", "bcd"]
     assert list(with_fewer_steps({"duration_ns": 1})) == []
@@ -242,8 +243,10 @@ def test_slow_motion_outlasts_a_partition_and_ends_with_the_episode() -> None:
     fault = FaultEntry(f="episode", when=At(time_s=1.0), value={"steps": steps})
 
     finished = simulate(Scenario(workload="register", nodes=3, time_limit_s=2.0, faults=[fault]))
-    actions = [one.action for one in finished.trace if isinstance(one, Fault)]
-    _, cut, restored, *_ = seen([one for one in finished.history if one.f == "episode"][-1].value)
+    actions = [event.action for event in finished.trace if isinstance(event, Fault)]
+    _, cut, restored, *_ = seen(
+        [operation for operation in finished.history if operation.f == "episode"][-1].value
+    )
 
     assert actions[:6] == ["degrade", "pause", "cut", "cut", "resume", "heal"]
     assert restored.split()[1] == cut.split()[1]
@@ -259,7 +262,7 @@ def test_an_episode_whose_time_is_up_skips_to_its_last_step() -> None:
 
     history = simulate(Scenario(workload="set", nodes=3, time_limit_s=2.0, faults=[fault])).history
 
-    done = [one for one in history if one.f == "episode"][-1]
+    done = [operation for operation in history if operation.f == "episode"][-1]
     assert done.value["steps"] == ["kill n1", "sleep 600", "await-calm"]
 
 

@@ -32,7 +32,7 @@ def test_no_stored_word_changes_when_it_is_read_again():
     """Otherwise a stored run would replay with another fault."""
     for place, words in (("nemesis", NEMESES), ("operation", OPERATIONS), ("step", VERBS)):
         assert [stored_word(word, place) for word in words] == [*words]
-        assert {getattr(one, place) for one in STORED.values()} <= {*words, ""}
+        assert {getattr(stored, place) for stored in STORED.values()} <= {*words, ""}
     assert [stored_step(shown_step(verb)) for verb in VERBS] == [*VERBS]
 
 

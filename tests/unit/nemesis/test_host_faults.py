@@ -202,7 +202,7 @@ def test_damage_to_a_running_node_is_no_pass() -> None:
         (fault("degrade", "n1", loss_percent=101), "loss_percent"),
         (fault("limit", "n1", cpu_percent=-1), "cpu_percent"),
     ],
-    ids=lambda one: one if isinstance(one, str) else one.f,
+    ids=lambda case: case if isinstance(case, str) else case.f,
 )
 def test_faults_that_make_no_sense_are_refused(entry: FaultEntry, words: str) -> None:
     """A wrong argument is found before the run, and the message names it."""

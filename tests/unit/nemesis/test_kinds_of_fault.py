@@ -44,7 +44,7 @@ def etcd(**fields: Any) -> Scenario:
 def planned(count: int, **fields: Any) -> list[tuple[str, ...]]:
     """Return the first episodes of those of so many seeds that are of the kind episodes."""
     runs = [fresh_attempt(etcd(**fields), number, MIXED).scenario for number in range(count)]
-    return [one.drawn.episodes for one in runs if one.kind == "episodes"]
+    return [run.drawn.episodes for run in runs if run.kind == "episodes"]
 
 
 @pytest.mark.parametrize("world", ["local", "sim"])
@@ -96,7 +96,7 @@ def test_a_single_node_has_every_kind_in_two_runs_and_maintenance_first() -> Non
 def test_no_sync_fails_where_a_power_loss_is_not_survived() -> None:
     """A failed sync ends with a reboot."""
     scope = Scope(nodes=NODES, verbs=("kill", "arm-error"), maintenance=("compact",))
-    steps = [step.split() for one in drawn(scope) for step in one]
+    steps = [step.split() for episode in drawn(scope) for step in episode]
 
     assert {words[2] for words in steps if words[0] == "arm-error"} == {"full"}
 
@@ -105,7 +105,9 @@ def test_no_disk_fails_where_no_node_may_be_stopped() -> None:
     """A node is killed before its full disk is healed."""
     spared = Scope(nodes=NODES, verbs=("pause", "arm-error"), maintenance=("compact",))
 
-    assert "arm-error" not in {step.split()[0] for one in drawn(spared, each=3) for step in one}
+    assert "arm-error" not in {
+        step.split()[0] for episode in drawn(spared, each=3) for step in episode
+    }
     assert "failing_disk" in program_openings(Scope(nodes=NODES, verbs=("kill", "arm-error")))
 
 
@@ -133,8 +135,8 @@ def test_a_search_says_how_to_get_the_faults_and_workloads_that_it_lacked() -> N
 
     never = left_out(scenario, Tarantool(), facts, {"set"})
 
-    missed, not_drawn, _, backups, workloads = (one.words for one in never)
-    assert [one.may_come for one in never] == [True, False, False, False, False]
+    missed, not_drawn, _, backups, workloads = (gap.words for gap in never)
+    assert [gap.may_come for gap in never] == [True, False, False, False, False]
     assert missed == (
         "no node had a clean stop, a crash in a recovery or a crash at a message: search longer"
     )
@@ -194,5 +196,5 @@ def test_a_fault_that_struck_is_not_listed_as_not_drawn() -> None:
         {"set"},
     )
 
-    [not_drawn] = [one.words for one in never if one.words.startswith("faults not drawn")]
+    [not_drawn] = [gap.words for gap in never if gap.words.startswith("faults not drawn")]
     assert ("partition" in not_drawn, "pause" in not_drawn) == (False, True)

@@ -98,8 +98,8 @@ def test_a_kind_of_a_promise_that_only_fails_stops_the_faults(outcome, stopped):
     for outcomes in ({"pay": "ok", "visit": "ok"}, {"pay": outcome, "visit": "ok", "new": "fail"}):
         refusals.count_from(0)
         for f, kind in outcomes.items():
-            for one in ("invoke", kind):
-                refusals.see(Operation(time_ns=1, type=one, f=f, value={"args": []}))
+            for event_type in ("invoke", kind):
+                refusals.see(Operation(time_ns=1, type=event_type, f=f, value={"args": []}))
 
     assert asyncio.run(refusals.stopped_calls(world, 0)) == stopped
     assert not refusals.lasting([], 0)

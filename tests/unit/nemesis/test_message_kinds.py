@@ -95,14 +95,14 @@ def test_a_late_word_tells_the_phases_of_a_commit_apart(head):
 
 def test_data_that_comes_again_makes_no_kinds():
     """Ten customers order again and again."""
-    requests = [f"{verb} {random_word(one)}" for one in range(10) for verb in ("put", "get")]
+    requests = [f"{verb} {random_word(seed)}" for seed in range(10) for verb in ("put", "get")]
 
     assert names(of_client((request.encode(), b"ok") for request in requests * 4)) == ["put", "get"]
 
 
 def test_encrypted_messages_are_one_kind():
     """Some of their words come again by chance."""
-    assert names(of_client((Random(one).randbytes(200), b"") for one in range(200))) == ["other"]
+    assert names(of_client((Random(seed).randbytes(200), b"") for seed in range(200))) == ["other"]
 
 
 def test_prepared_statements_are_known_by_their_answers():
@@ -137,7 +137,7 @@ def test_a_rare_answer_and_one_to_an_unseen_request_keep_a_plain_kind(request_se
 
 def test_turns_carry_over_by_name_and_are_limited_for_each_service():
     """Another service has its own turns at equal messages."""
-    kinds = kinds_in(of_client(for_jobs([(random_word(one), "ok") for one in range(30)])))
+    kinds = kinds_in(of_client(for_jobs([(random_word(seed), "ok") for seed in range(30)])))
     first, *others = SingleTurns().waiting("worker", kinds)
     later = SingleTurns()
 

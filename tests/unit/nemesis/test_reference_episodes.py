@@ -28,7 +28,7 @@ def run(*steps: str, **more: Any) -> tuple[Any, list[str]]:
     options = {"loss_percent": 0, "snapshot_threshold": 0}
     size = {"nodes": 3, "rate": 30.0, "time_limit_s": 1.1, "options": options}
     finished = simulate(Scenario(workload="set", faults=[fault], **size, **more))
-    done = [one for one in finished.history if one.f == "episode"][-1]
+    done = [operation for operation in finished.history if operation.f == "episode"][-1]
     assert not done.error
     return finished, [line.partition(" s: ")[2] for line in done.value["seen"]]
 
@@ -81,9 +81,11 @@ def test_episodes_have_only_the_faults_that_are_named_beside_them() -> None:
     verbs = set()
     for seed in range(4):
         named = Scenario(workload="set", nemesis=["episodes", "pause"], seed=seed, time_limit_s=2.0)
-        for one in simulate(named).history:
+        for operation in simulate(named).history:
             verbs |= (
-                {step.split()[0] for step in one.value["steps"]} if one.f == "episode" else set()
+                {step.split()[0] for step in operation.value["steps"]}
+                if operation.f == "episode"
+                else set()
             )
 
     assert {verb for verb in verbs if not verb.startswith("await")} - {"restore", "sleep"} == {

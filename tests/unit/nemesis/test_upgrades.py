@@ -117,7 +117,9 @@ def test_one_node_can_get_a_version_of_its_own() -> None:
 def drawn(nemesis: str) -> list[str]:
     """The first faults of a nemesis for three versions."""
     package = NEMESES[nemesis]({"nodes": NODES, "versions": ("1", "2", "3")})
-    return [one.f for one in quick(limit(6, package.generator), new_context(1, Draws()))]
+    return [
+        operation.f for operation in quick(limit(6, package.generator), new_context(1, Draws()))
+    ]
 
 
 def test_upgrades_end_at_the_newest_version_and_downgrades_begin_again() -> None:

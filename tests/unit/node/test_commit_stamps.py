@@ -32,7 +32,7 @@ def appended(lab):
 def timestamps(lab):
     """The commit timestamps in the log."""
     data = [data for data in appended(lab) if opcode_of(data) == OPCODE_KV]
-    return [decode_kv(body_of(one)).commit_ts for one in data]
+    return [decode_kv(body_of(entry)).commit_ts for entry in data]
 
 
 def test_the_first_write_leases_a_ceiling():

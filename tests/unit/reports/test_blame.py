@@ -64,7 +64,7 @@ def test_a_crash_never_gets_the_stack_of_another():
 
     stacks = stacks_of_crashes(RunResult(world="sim"), trace, taken)
 
-    found = [(one.time_ns, bool(one.frames), bool(one.why_missing)) for one in stacks]
+    found = [(stack.time_ns, bool(stack.frames), bool(stack.why_missing)) for stack in stacks]
     assert found == [(10, False, True), (20, True, False), (30, False, True)]
 
 

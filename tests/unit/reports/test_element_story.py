@@ -211,7 +211,7 @@ def test_a_part_of_another_number_is_not_the_value(value, named, others):
 def test_each_workload_names_a_recognisable_element(workload, habit, subject, words):
     """Of a stale read it is the value that the read should have had."""
     judgement, run = run_store(Store(habit), workload)
-    failed = next(one for one in judgement.verdicts.values() if one.valid is False)
+    failed = next(verdict for verdict in judgement.verdicts.values() if verdict.valid is False)
 
     card = cards(failed.evidence, Context(history=run.history, trace=[], system=True))[0]
 

@@ -109,13 +109,13 @@ def test_worlds_are_valid_only_together(
 @pytest.mark.parametrize("valid", [False, "unknown"])
 def test_a_failed_job_counts_the_findings_of_its_other_parts(valid, capsys) -> None:
     """It also quotes the first of them."""
-    evidence = [{"checker": "set", "what": f"element {one} is missing"} for one in (7, 8)]
+    evidence = [{"checker": "set", "what": f"element {element} is missing"} for element in (7, 8)]
     other = registry(valid=valid).replace(evidence=evidence)
 
     print_worlds([registry(valid=False), other], ["100 simulated seeds", "3 real processes"])
 
     also = "  also:      3 real processes, 2 findings: element 7 is missing"
-    assert [one for one in capsys.readouterr().out.splitlines() if "also:" in one] == [also]
+    assert [line for line in capsys.readouterr().out.splitlines() if "also:" in line] == [also]
 
 
 @pytest.mark.parametrize("count", [EVIDENCE_MAX - 1, EVIDENCE_MAX])

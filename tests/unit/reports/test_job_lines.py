@@ -117,10 +117,10 @@ def test_a_cause_of_an_earlier_night_casts_no_doubt_on_valid_runs():
 def test_each_tick_that_can_be_broken_has_words_for_that():
     """Those of this test only count, or have their words from the user."""
     sources = [file for top in ("harness", "workloads") for file in (ROOT / top).rglob("*.py")]
-    words = {one for file in sources for one in re.findall(r'Tick\(\s*"(.*?)"', file.read_text())}
+    words = {tick for file in sources for tick in re.findall(r'Tick\(\s*"(.*?)"', file.read_text())}
     words |= {AGREED, REPLAYS, RESTORED, SURVIVED}
 
-    assert {one for one in words if failure_of(one, "it") == failure_of("", "it")} == {
+    assert {word for word in words if failure_of(word, "it") == failure_of("", "it")} == {
         "a node ended on its old files",
         "dequeues without a reply can explain the rest",
         "nodes were killed between apply and snapshot",

@@ -29,7 +29,7 @@ def test_each_completed_operation_counts_once() -> None:
     assert (read.name, write.name) == ("read", "write")
     assert round(sum(read.rate) * seconds) == 2
     assert [us for us in read.median_us if us >= 0] == [100_000, 700_000]
-    assert [one.name for one in series["outcome"]] == ["ok", "fail"]
+    assert [line.name for line in series["outcome"]] == ["ok", "fail"]
 
 
 def test_an_empty_run_has_no_series() -> None:

@@ -108,7 +108,9 @@ def test_of_many_records_few_are_drawn_and_the_rest_is_counted(tmp_path: Path) -
     counts = [re.match(r"left out: ([\d,]+) message", row.text) for row in rows]
     assert len(drawn) <= RECORDS_MAX
     assert "copy 7" in drawn
-    assert len(drawn) + sum(int(one[1].replace(",", "")) for one in counts if one) == len(records)
+    assert len(drawn) + sum(int(count[1].replace(",", "")) for count in counts if count) == len(
+        records
+    )
 
 
 @pytest.mark.slow

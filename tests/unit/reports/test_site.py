@@ -107,17 +107,17 @@ def test_two_runs_are_compared(run: RunFolder) -> None:
 
     found = compare(load(run.path), load(other.path))
 
-    assert [(one.name, one.left, one.right) for one in found.facts] == [
+    assert [(fact.name, fact.left, fact.right) for fact in found.facts] == [
         ("healed at", "5 ns", "2 ms"),
         ("faults struck: cut", "2", "2"),
     ]
-    assert [(one.name, one.left, one.right) for one in found.latencies] == [
+    assert [(latency.name, latency.left, latency.right) for latency in found.latencies] == [
         ("add info", "1", "1"),
         ("read ok", "1", "1"),
         ("read median", "2 µs", "6 µs"),
         ("read 99 %", "2 µs", "6 µs"),
     ]
-    assert [one.differs for one in found.operations] == [False, True, False]
+    assert [operation.differs for operation in found.operations] == [False, True, False]
     assert found.parts_at.startswith("event 1,")
 
 

@@ -188,7 +188,7 @@ def test_rows_that_differ_are_shown():
     """A finding about two states shows key, both values and who wrote them."""
     row = {"key": "set", "expected": [1, 2], "actual": [1], "expected_entry": 9, "actual_entry": 8}
     [card] = cards([{"what": "differs", "rows": [row]}], Context(history=[], trace=[]))
-    assert [(one.key, one.expected, one.actual, one.actual_entry) for one in card.rows] == [
+    assert [(row.key, row.expected, row.actual, row.actual_entry) for row in card.rows] == [
         ("set", "[1,2]", "[1]", 8)
     ]
 

@@ -140,7 +140,7 @@ def test_an_accepted_cause_takes_only_the_tick_of_its_rule(rule: str, ticks: int
     )
 
     assert len(found) == ticks
-    assert not any("twice" in one.words for one in found)
+    assert not any("twice" in item.words for item in found)
 
 
 @pytest.mark.parametrize(("read_s", "is_in_view"), [(14, True), (60, False)])
@@ -193,7 +193,7 @@ def test_only_a_database_is_told_of_other_workloads(workload: str, is_database: 
     scenario = Scenario(workload=workload, system="etcd", nodes=3, nemesis=["kill"])
     facts = {"faults": {"disk-slow": 1}, "faults_struck": {"disk-slow": 1}}
     never = went_through.left_out(scenario, Etcd(), facts, {workload})
-    words = " ".join(one.words for one in never)
+    words = " ".join(gap.words for gap in never)
 
     assert ("workloads not run" in words) is is_database
     assert "disk (I/O errors)" in words
@@ -212,7 +212,7 @@ def test_the_page_of_two_worlds_has_the_sums_of_the_terminal(
     }
     run |= {"run": str(tmp_path), "report": str(tmp_path / "report.html")}
     parts, places = (
-        [Summary.from_json({**run, "valid": one}) for one in verdicts],
+        [Summary.from_json({**run, "valid": verdict}) for verdict in verdicts],
         ["seeds", "processes"],
     )
 
@@ -252,7 +252,7 @@ def test_the_page_of_two_worlds_has_links_that_hold_from_latest(tmp_path: Path) 
     runs = [tmp_path / "registry" / start for start in ("1", "2")]
     for run in runs:
         run.mkdir(parents=True)
-    parts = [Summary(valid=True).replace(run=str(one), report=f"{one}/r.html") for one in runs]
+    parts = [Summary(valid=True).replace(run=str(run), report=f"{run}/r.html") for run in runs]
 
     page = Path(write_worlds_page(parts, ["seeds", "processes"])).read_text()
 

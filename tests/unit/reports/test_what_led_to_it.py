@@ -74,7 +74,9 @@ def test_headline_and_list_name_the_same_read(tmp_path: Path) -> None:
 
 def test_of_many_faults_those_before_the_read_stay_and_the_others_are_counted(tmp_path) -> None:
     """The kill that can have taken the element is the last of all."""
-    kills = [one for n in range(1, 31) for one in crash(110 + 2 * n, 111 + 2 * n, "n1", number=n)]
+    kills = [
+        event for n in range(1, 31) for event in crash(110 + 2 * n, 111 + 2 * n, "n1", number=n)
+    ]
 
     card = card_of(stored_run(tmp_path, events=[*kills, *crash(400, 410, "n2")]))
 
@@ -96,7 +98,7 @@ def test_hints_about_unsynced_files_are_given_where_they_can_explain(
     tmp_path: Path, *, world: str, ms: int, nodes: tuple[str, ...], files: bool
 ) -> None:
     """A read after a power loss shows what survived it."""
-    events = [one for node in nodes for one in crash(ms, ms + 10, node, "power")]
+    events = [event for node in nodes for event in crash(ms, ms + 10, node, "power")]
 
     card = card_of(stored_run(tmp_path, events=events, world=world))
 

@@ -36,7 +36,7 @@ def card_of(calls, checker, trace=(), *, system=True):
         asked = Operation(process=process, f=f, value=["r0", None if f == "read" else value])
         error = "timeout" if outcome == "info" else ""
         events += [asked, replace(asked, type=outcome, value=["r0", value], node=node, error=error)]
-    history = [replace(one, index=at, time_ns=at * 500 * MS) for at, one in enumerate(events)]
+    history = [replace(event, index=at, time_ns=at * 500 * MS) for at, event in enumerate(events)]
     evidence = checker.check(only(history)).evidence
     return cards(evidence, Context(history=history, trace=trace, system=system))[0]
 
@@ -46,7 +46,7 @@ def card_of(calls, checker, trace=(), *, system=True):
 def test_page_and_console_have_the_first_stale_read_and_the_write_of_its_value(case, system):
     """Many crashes do not push them out of the short story."""
     calls, words = CASES[case]
-    trace = [one for at in range(9) for one in crash(2600 + at, 2600 + at, "n1", number=at + 1)]
+    trace = [event for at in range(9) for event in crash(2600 + at, 2600 + at, "n1", number=at + 1)]
     card = card_of(calls, Linearizability(), trace, system=system)
     [source] = [line.text for line in card.lines if line.text.endswith(SOURCE)]
     [wrong] = [line for line in card.lines if line.here]

@@ -21,7 +21,9 @@ pytestmark = pytest.mark.slow
 def test_export_writes_every_frame(old_store: Path, tmp_path: Path, kind: str) -> None:
     """A file per frame, with every row; values are JSON, times in CSV are seconds."""
     run = next(run for run in Store(old_store).runs() if run.start_time == "20261224T012723.591Z")
-    operations = [one for one in run.read_history().operations if one.process >= 0]
+    operations = [
+        operation for operation in run.read_history().operations if operation.process >= 0
+    ]
 
     assert main(["export", str(run.path), "--to", kind, "--out", str(tmp_path)]) == 0
     assert sorted(path.name for path in tmp_path.iterdir()) == [
@@ -37,7 +39,7 @@ def test_export_writes_every_frame(old_store: Path, tmp_path: Path, kind: str) -
         rows = frame.to_dict("records")
         value = json.loads(rows[0]["value"])
         assert frame["invoked"].dtype.kind == "m"
-    assert len(rows) == sum(one.type == "invoke" for one in operations)
+    assert len(rows) == sum(operation.type == "invoke" for operation in operations)
     assert value["dek_id"] == operations[0].value["dek_id"]
 
 

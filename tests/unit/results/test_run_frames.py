@@ -163,11 +163,11 @@ def test_the_questions_of_the_documentation_are_answered(
 
     open_operations: dict[int, Operation] = {}
     pairs = []
-    for one in data.history:
-        if one.process >= 0 and one.type == "invoke":
-            open_operations[one.process] = one
-        elif one.process >= 0:
-            pairs.append((open_operations.pop(one.process), one))
+    for operation in data.history:
+        if operation.process >= 0 and operation.type == "invoke":
+            open_operations[operation.process] = operation
+        elif operation.process >= 0:
+            pairs.append((open_operations.pop(operation.process), operation))
     done = sorted(b.time_ns for _, b in pairs if b.type == "ok")
 
     latencies_s = [(b.time_ns - a.time_ns) / 1e9 for a, b in pairs]

@@ -29,7 +29,7 @@ def write_run(folder, words):
         for word in words
         for process, kind in ((0, "invoke"), (0, "fail"), (-1, "info"), (-1, "info"))
     ]
-    (folder / "history.jsonl").write_text("".join(json.dumps(one) + "\n" for one in events))
+    (folder / "history.jsonl").write_text("".join(json.dumps(event) + "\n" for event in events))
     (folder / "scenario.toml").write_text(f"workload = {json.dumps(words[0])}")
     results = {"valid": True, "workload": words[0], "model": words[0], "counts": {words[0]: 1}}
     (folder / "results.json").write_text(json.dumps(results))

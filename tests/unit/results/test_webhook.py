@@ -129,7 +129,7 @@ def test_the_log_of_a_node_mentions_nobody_and_hides_no_link(chat, path):
     post_summary(f"http://{host}{path}", f"panic: {' '.join(markup)}")
     sent = json.dumps(posts[0][2], ensure_ascii=False)
 
-    assert [one for one in markup if one in sent] == []
+    assert [mark for mark in markup if mark in sent] == []
     assert "@everyone" in sent.replace("\u200b", "")
 
 

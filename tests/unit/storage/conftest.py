@@ -138,7 +138,7 @@ def left_open():
         return [*apsw.connections(), *vfs._openings.values()]
 
     earlier = now_open()
-    return lambda: [one for one in now_open() if one not in earlier]
+    return lambda: [file for file in now_open() if file not in earlier]
 
 
 @pytest.fixture(autouse=True)

@@ -23,12 +23,12 @@ def line(kind: str, *, condition: bool = False, hit: bool = True, must_hit: bool
 
 
 def judged(*lines: bytes, faults: tuple[Fault, ...] = ()) -> Verdict:
-    return verdict_of(*faults, *written(*[(1, one + b"\n") for one in lines]))
+    return verdict_of(*faults, *written(*[(1, line + b"\n") for line in lines]))
 
 
 def written(*writes: tuple[int, bytes], at_ns: int = 5, incarnation: int = 1) -> list[Event]:
     """Return the events of `writes`, each a thread and its bytes."""
-    return [*events_of([Write(at_ns, *one) for one in writes], "n1", incarnation, 0)]
+    return [*events_of([Write(at_ns, *write) for write in writes], "n1", incarnation, 0)]
 
 
 def verdict_of(*trace: Event) -> Verdict:
@@ -129,7 +129,7 @@ def test_a_start_with_a_healed_disk_ends_the_excuse() -> None:
 
     verdict = verdict_of(*trace)
 
-    assert [one["time_ns"] for one in verdict.evidence] == [7]
+    assert [finding["time_ns"] for finding in verdict.evidence] == [7]
     assert verdict.facts["assertions_excused"] == 1
 
 

@@ -208,7 +208,7 @@ def test_a_row_of_mysql_that_holds_no_number_is_a_bad_reply(column_type, call) -
     """PyMySQL decodes a column of integers, and the client one of text."""
 
     def packets(first: int, *bodies: bytes) -> bytes:
-        return b"".join(pack("<HxB", len(one), at) + one for at, one in enumerate(bodies, first))
+        return b"".join(pack("<HxB", len(body), at) + body for at, body in enumerate(bodies, first))
 
     greeting = packets(0, b"\x0a8.0\0" + bytes(13) + b"\0\x82" + bytes(16))
     done, end = b"\0\0\0\2\0\0\0", b"\xfe\0\0\2\0"
@@ -299,10 +299,12 @@ def test_a_bad_reply_is_a_finding_of_every_workload(workload, f, value) -> None:
         return await client.invoke(Operation(process=0, type="invoke", f=f, value=value))
 
     run = Run(nodes=("n1",), history=[asyncio.run(main())], trace=[], options={}, final_state={})
-    [verdict] = [one.check(run) for one in test.checkers if one.name == "answers"]
+    [verdict] = [checker.check(run) for checker in test.checkers if checker.name == "answers"]
     assert connection.checks_types
     assert verdict.valid is False
-    assert [(one["node"], one["what"]) for one in verdict.evidence] == [("n1", f"{f}: {JUNK}")]
+    assert [(finding["node"], finding["what"]) for finding in verdict.evidence] == [
+        ("n1", f"{f}: {JUNK}")
+    ]
 
 
 def test_the_template_does_not_discard_a_line_too_many() -> None:

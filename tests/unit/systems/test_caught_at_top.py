@@ -98,7 +98,7 @@ def test_an_error_that_no_handler_lets_the_script_survive_is_a_crash(script, top
     """The same line follows it, from an exit handler."""
     output = mark_caught(output_of(script, top), source_of_script)
 
-    assert {one.errors[0] for one in uncaught_in(output)} == {"KeyError: 'price'"}
+    assert {uncaught.errors[0] for uncaught in uncaught_in(output)} == {"KeyError: 'price'"}
 
 
 @pytest.mark.parametrize(

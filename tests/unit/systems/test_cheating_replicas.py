@@ -59,7 +59,7 @@ def majority(history, *later, is_promised=True, restarts=True):
 TABLE = {
     "has equal replicas": (replicas(*ORDERS[:2]), "✓ replicas agreed"),
     "applies in another order": (replicas(*ORDERS), "! the nodes hold the same elements in"),
-    "does so where order counts": (replicas(*({"log": one} for one in ORDERS)), "✗ n3 differs"),
+    "does so where order counts": (replicas(*({"log": order} for order in ORDERS)), "✗ n3 differs"),
     "keeps null for a deleted key": (replicas({"b": 1}, {"b": 1, "a": None}), "✗ the nodes differ"),
     "replays once": (replay(appended(1), without_install=["n3"]), "✓ replays changed nothing"),
     "applies overwrites twice": (
@@ -123,6 +123,6 @@ def test_only_a_run_that_could_have_shown_the_cheat_gets_a_tick(store):
 
     lines = [f"{line.mark} {line.words}: {line.evidence}" for line in found]
     mark = "✗" if verdict.valid is False else "!"
-    lines += [f"{mark} {one['what']}" for one in verdict.evidence]
+    lines += [f"{mark} {finding['what']}" for finding in verdict.evidence]
     assert verdict.valid != "unknown" or verdict.evidence[0]["blocks_pass"]
     assert any(line.startswith(expected) for line in lines), lines

@@ -80,7 +80,9 @@ CELLS = [
 
 
 def words(judgement: Judgement) -> str:
-    return "\n".join(one["what"] for each in judgement.verdicts.values() for one in each.evidence)
+    return "\n".join(
+        finding["what"] for each in judgement.verdicts.values() for finding in each.evidence
+    )
 
 
 def test_the_table_is_complete() -> None:
@@ -98,7 +100,7 @@ def test_the_table_is_complete() -> None:
 
 
 @pytest.mark.parametrize(
-    "cell", CELLS, ids=lambda one: "-".join([*one[:2], *one.methods, one.habit])
+    "cell", CELLS, ids=lambda cell: "-".join([*cell[:2], *cell.methods, cell.habit])
 )
 def test_a_store_passes_only_where_the_promise_allows_its_habit(cell: Cell) -> None:
     """As in a search, the first seed that does not pass decides."""
@@ -117,9 +119,11 @@ def test_a_joint_run_judges_each_workload(habit, failing) -> None:
     """All run at once on one store."""
     judgement, _ = run_store(Store(habit), "+".join(sorted(ON_SYSTEMS)))
 
-    invalid = [one for one in judgement.verdicts.values() if one.valid is False]
+    invalid = [verdict for verdict in judgement.verdicts.values() if verdict.valid is False]
     spare_keys = {""}
-    assert {found["workload"] for one in invalid for found in one.evidence} - spare_keys == failing
+    assert {
+        found["workload"] for verdict in invalid for found in verdict.evidence
+    } - spare_keys == failing
     assert judgement.valid is (not failing), words(judgement)
 
 

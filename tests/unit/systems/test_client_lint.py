@@ -151,8 +151,8 @@ class Optimist(Client):
 def lint(client: type[Client]) -> dict[str, str]:
     """The problem of each method of a client, on a store of its own."""
     found = lint_methods(client, "write", "add")
-    assert [(one.method, one.confirmed) for one in found] == [("write", 2), ("add", 2)]
-    return {one.method: one.problem for one in found}
+    assert [(remark.method, remark.confirmed) for remark in found] == [("write", 2), ("add", 2)]
+    return {remark.method: remark.problem for remark in found}
 
 
 def lint_methods(client: type[Client], *methods: str) -> list[MethodLint]:

@@ -92,7 +92,7 @@ def life_with(*, obstacle="", zeros=True, **of_disks):
     planned = [stage.name for stage in STAGES]
     return Life(
         scenario=replace(
-            scenario, faults=[one for one in scenario.faults if one.value["stage"] in planned]
+            scenario, faults=[fault for fault in scenario.faults if fault.value["stage"] in planned]
         ),
         disks={node: disk_with(snapshots[node], **of_disks) for node in NODES},
         history=[
@@ -126,8 +126,8 @@ def state_at(at_ms, loss="kill", **more):
 
 def ended(order, valid=True, *causes, is_accepted=False):  # noqa: FBT002 - as in a record
     seen = tuple(
-        Sighting(cause=one.stored, entry="", is_accepted=is_accepted, signature=one)
-        for one in causes
+        Sighting(cause=cause.stored, entry="", is_accepted=is_accepted, signature=cause)
+        for cause in causes
     )
     about = {"kind": order.kind, "goals": order.goals, "sightings": seen, "what": "no answer"}
     own = () if is_accepted else causes
@@ -170,7 +170,9 @@ def test_a_partial_loss_hits_one_node_and_leaves_zeros_only_if_it_is_meant_to():
         states = [state_at(222, "partial loss", draw=draw, **how) for draw in range(9)]
         files = [state.cluster.nodes["n1"].disk.files.get("snap220") for state in states]
         return {
-            b"".join(data for *_, data in one[2].pieces((0, one[2].size))) for one in files if one
+            b"".join(data for *_, data in file[2].pieces((0, file[2].size)))
+            for file in files
+            if file
         }
 
     assert (snapshots(), snapshots(zeros=True)) == ({b""}, {b"\0"})
@@ -181,8 +183,14 @@ def test_a_state_knows_who_is_a_member():
     """One that joins or leaves need not serve."""
     nodes = [state_at(at_ms).cluster.nodes["n2"] for at_ms in (1900, 2100, 2300, 2700, 3100)]
 
-    assert [one.membership for one in nodes] == ["member", "changing", "out", "changing", "member"]
-    assert [one.has_rejoined for one in nodes] == [False, False, False, True, True]
+    assert [node.membership for node in nodes] == [
+        "member",
+        "changing",
+        "out",
+        "changing",
+        "member",
+    ]
+    assert [node.has_rejoined for node in nodes] == [False, False, False, True, True]
 
 
 def test_an_install_is_another_kind_than_a_local_snapshot_and_comes_first():
@@ -281,7 +289,7 @@ def test_a_recording_that_is_stuck_before_its_control_is_made_again_without_that
 
 def test_the_test_of_a_fix_has_second_lives_only_if_one_has_failed():
     """They take three times as long."""
-    orders = [one for one in tried(survey_of(life_with())) if one.state.crash.kind == INSTALL]
+    orders = [order for order in tried(survey_of(life_with())) if order.state.crash.kind == INSTALL]
 
     for failed, ways in [(orders[0], {"kill"}), (orders[-1], {"kill", "second life"})]:
         aimed = survey_of(replace(life_with(), scenario=failed.scenario), power=False)
@@ -300,7 +308,9 @@ def test_a_state_without_a_verdict_leaves_its_kind_to_the_next_recording():
     """Unknown is not tried."""
     survey = survey_of(life_with())
 
-    first = tried(survey, lambda one: ended(one, one.state.crash.kind != INSTALL or "unknown"))
+    first = tried(
+        survey, lambda order: ended(order, order.state.crash.kind != INSTALL or "unknown")
+    )
     survey.take(life_with())
     second = tried(survey)
 
@@ -316,7 +326,8 @@ def test_a_power_loss_is_tried_although_a_kill_leaves_the_same_disks():
     kill, power_loss = state_at(170), state_at(170, "power loss")
 
     disks = [
-        [node.disk.digest for node in one.cluster.nodes.values()] for one in (kill, power_loss)
+        [node.disk.digest for node in crashed.cluster.nodes.values()]
+        for crashed in (kill, power_loss)
     ]
     assert disks[0] == disks[1]
     assert kill.digest != power_loss.digest
@@ -361,7 +372,7 @@ def test_a_state_is_not_blamed_for_a_cause_of_its_recording(causes, outcome):
     records = [*tried(survey, own).values()]
 
     counts = survey.counts(records)
-    assert {(one.outcome, one.causes) for one in records} == {(outcome, tuple(causes[1:]))}
+    assert {(record.outcome, record.causes) for record in records} == {(outcome, tuple(causes[1:]))}
     assert (counts.failed if causes[1:] else counts.inherited) == counts.states
 
 
@@ -395,7 +406,7 @@ def test_a_night_that_is_continued_remembers_the_crashes_from_before_its_interru
 
     planner = Planner(GIVEN, None, mode, earlier, listed={}, budget_s=600)
 
-    assert planner.for_next_night(earlier)[AGES] == {one.goals[0]: 1 for one in states}
+    assert planner.for_next_night(earlier)[AGES] == {state.goals[0]: 1 for state in states}
     assert planner.states.counts(earlier).recordings == 1
 
 
@@ -474,7 +485,7 @@ def test_a_search_of_a_cluster_without_crash_states_says_why_before_other_gaps(c
 
     assert gaps[0].startswith("no crash states: ")
     assert gaps[0].endswith(gap)
-    assert [one.partition(":")[0] for one in gaps[1:]] == ["no effect", "not yet"]
+    assert [gap.partition(":")[0] for gap in gaps[1:]] == ["no effect", "not yet"]
 
 
 @pytest.mark.slow
@@ -612,7 +623,9 @@ def test_a_recording_is_clean_if_its_stage_took_effect_and_was_tried(
     effects, most, outcome, is_clean
 ):
     """Otherwise it proves no fix, and neither does an accepted cause at the crash that failed."""
-    order = next(one for one in tried(survey_of(life_with())) if one.state.crash.kind == INSTALL)
+    order = next(
+        order for order in tried(survey_of(life_with())) if order.state.crash.kind == INSTALL
+    )
     aim, stages = order.scenario.drawn.states, [replace(STAGES[-1], effects=effects)]
     survey = survey_of(replace(life_with(), scenario=order.scenario), power=False)
     records = [*tried(survey, outcome, most).values()]

@@ -128,9 +128,9 @@ def run(script, seed=0, faults=(PAUSE,), **options):
 def overlaps(spans) -> set[str]:
     """The pairs of kinds that ran at the same time."""
     return {
-        "+".join(sorted(name.partition("_")[0] for name in (one[0], other[0])))
-        for one, other in combinations(spans, 2)
-        if one[1] < other[2] and other[1] < one[2]
+        "+".join(sorted(name.partition("_")[0] for name in (span[0], other[0])))
+        for span, other in combinations(spans, 2)
+        if span[1] < other[2] and other[1] < span[2]
     }
 
 
@@ -150,9 +150,11 @@ def test_each_kind_runs_when_it_may():
         assert all(name.startswith((*DRIVERS, "anytime_")) for name in load)
         assert len(drivers) == 1 or not any("singleton" in name for name in drivers)
         assert last.startswith(LAST)
-        assert [one.f for one in history[healing_position(history) :] if one.type == "invoke"] == [
-            last
-        ]
+        assert [
+            operation.f
+            for operation in history[healing_position(history) :]
+            if operation.type == "invoke"
+        ] == [last]
         seen |= {*names}
         together |= overlaps(spans)
 
@@ -215,7 +217,7 @@ def test_a_driver_is_killed_only_for_an_eventually_command(last, end):
     healed = history[healing_position(history) :]
 
     assert verdict.valid is True
-    assert [one.type for one in healed if one.f == "singleton_driver_a"] == [end]
+    assert [operation.type for operation in healed if operation.f == "singleton_driver_a"] == [end]
 
 
 @pytest.mark.parametrize(("last", "valid"), [("eventually_a", True), ("finally_a", "unknown")])

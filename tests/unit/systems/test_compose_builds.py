@@ -117,7 +117,9 @@ def test_only_what_reprise_has_stored_is_left_out(tmp_path, tmp_path_factory, im
 
     assert built(tmp_path) == before
     assert {*map(Path, loading.load_deployment(tmp_path / "compose.yaml").files)} == files
-    assert {tmp_path / one.relative_to(disk / "app") for one in disk.glob("app/**/*")} == everything
+    assert {
+        tmp_path / path.relative_to(disk / "app") for path in disk.glob("app/**/*")
+    } == everything
 
 
 @pytest.mark.slow

@@ -75,7 +75,10 @@ def test_fixed_addresses_give_the_run_its_subnet():
 
     found = read({"app": {}, "db": fixed}, networks=networks)
 
-    assert [one.address for one in found.containers.values()] == ["10.5.0.3", "10.5.0.2"]
+    assert [container.address for container in found.containers.values()] == [
+        "10.5.0.3",
+        "10.5.0.2",
+    ]
     assert found.notes == ()
     with pytest.raises(ValueError, match=r"ipv4_address: app has 10\.5\.0\.2 too"):
         read({"app": fixed, "db": fixed}, networks=networks)
@@ -88,7 +91,12 @@ def test_a_database_keeps_its_folder_inside_a_mount_of_the_whole_project():
 
     found = read({"app": app, "db": db}).containers.values()
 
-    shared = {mount.target: mount.kept_by for one in found for mount in one.mounts if mount.kept_by}
+    shared = {
+        mount.target: mount.kept_by
+        for container in found
+        for mount in container.mounts
+        if mount.kept_by
+    }
     assert shared == {"/app/data": ("db", "/data"), "/conf": ("app", "/app/conf")}
 
 
@@ -97,7 +105,7 @@ def test_nodes_of_one_network_are_on_one_side_of_a_partition():
     services = {"vpn": {}, "db": {**REDIS, "network_mode": "service:vpn"}, "a": {}, "b": {}}
     shared = SharedNetworks(read(services).containers)
 
-    hit = shared.links_hit([(one, other) for one in ("db", "a") for other in ("vpn", "b")])
+    hit = shared.links_hit([(source, other) for source in ("db", "a") for other in ("vpn", "b")])
 
     assert hit == [("db", "b"), ("vpn", "b"), ("a", "b")]
     assert shared.between_owners(hit) == hit[1:]
@@ -203,4 +211,4 @@ def test_the_cache_drops_the_oldest_images_that_are_not_in_use(tmp_path):
         fcntl.flock(used, fcntl.LOCK_SH)
         make_room(tmp_path, 10)
 
-    assert {one.name for one in tmp_path.iterdir()} == {"used", "new"}
+    assert {path.name for path in tmp_path.iterdir()} == {"used", "new"}

@@ -123,7 +123,9 @@ def test_a_run_keeps_no_secret_of_a_context_or_a_mount(project, mounts):
     record = read_project(run.path)
     assert {"word", "settings/db", ".env"} <= record.files.keys()
     assert ("private/account" in record.files) == ("/app" in mounts)
-    values = {one.name: one.value for one in record.deployment.taken if one.is_stored}
+    values = {
+        variable.name: variable.value for variable in record.deployment.taken if variable.is_stored
+    }
     assert values == {"SYNC": "no", "LEVEL": "debug", "PEERS": "a:1,b:2"}
 
 
@@ -151,7 +153,7 @@ def test_the_files_that_dot_env_lists_are_found_again_without_it(project, tmp_pa
 
     around = Surroundings(Path(choose_copy(run).system))
 
-    assert [one.name for one in around.merged if one.exists()] == ["compose.yaml", "more.yml"]
+    assert [file.name for file in around.merged if file.exists()] == ["compose.yaml", "more.yml"]
     assert os.environ["SIZE"] == "3"
 
 

@@ -80,7 +80,7 @@ def test_groups_follow_the_program(one, other, are_alike):
 def test_groups_follow_the_code_that_one_image_runs(key, value, are_alike):
     """Replicas may have their own data and settings, and `group` has the last word."""
     given = {f"app{number}": value.format(number) for number in (1, 2)}
-    apps = {name: {key: [one] if key == "volumes" else one} for name, one in given.items()}
+    apps = {name: {key: [value] if key == "volumes" else value} for name, value in given.items()}
     joined = {name: {**keys, "x-reprise": {"group": "web"}} for name, keys in apps.items()}
 
     assert (("app1", "app2") in named_groups(stack({"db": SQL, **apps})).values()) == are_alike

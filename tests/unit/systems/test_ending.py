@@ -250,8 +250,8 @@ def test_each_node_answers_for_its_own_set():
 @pytest.mark.parametrize(("unknown", "valid", "excused"), [(1, False, None), (2, True, 2)])
 def test_a_dequeue_of_unknown_outcome_excuses_one_element(unknown, valid, excused):
     """Two are missing."""
-    puts = [("n1", "ok", "enqueue", one) for one in (1, 2, 3)]
-    takes = [("n1", "ok", "dequeue", one) for one in (3, None)]
+    puts = [("n1", "ok", "enqueue", element) for element in (1, 2, 3)]
+    takes = [("n1", "ok", "dequeue", element) for element in (3, None)]
 
     verdict = AcknowledgedQueue().check(
         run_of(*puts, *[("n1", "info", "dequeue", None)] * unknown, *takes)

@@ -28,7 +28,9 @@ def test_the_step_that_matters_keeps_its_time():
     """The sleeps before it become one, and an episode without steps goes."""
 
     def first_failing(candidates):
-        return next((one for one in candidates if "power n1" in str(steps_of(one))), None)
+        return next(
+            (candidate for candidate in candidates if "power n1" in str(steps_of(candidate))), None
+        )
 
     smallest = repeat_passes(SCHEDULE, [EPISODE_STEPS], first_failing)
 

@@ -19,7 +19,8 @@ def pair(key, revision=1):
 
 def message(*pairs, **more):
     return (
-        json.dumps({"result": {"events": [{"kv": one} for one in pairs], **more}}).encode() + b"\n"
+        json.dumps({"result": {"events": [{"kv": pair} for pair in pairs], **more}}).encode()
+        + b"\n"
     )
 
 

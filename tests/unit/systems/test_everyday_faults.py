@@ -103,7 +103,7 @@ def listed(seen=None, **fields):
 
 def in_order_of_the_list(scenario):
     """Return the entries of a seed, without the one that always comes first."""
-    return [one for one in scenario.drawn.entries if not one.endswith(AFTER_FIRST_START)]
+    return [entry for entry in scenario.drawn.entries if not entry.endswith(AFTER_FIRST_START)]
 
 
 def faults_by_service(**fields):
@@ -165,7 +165,7 @@ def test_each_place_that_was_seen_gets_its_faults_and_the_rare_one_first():
 
     faults = [target_and_fault(name)[1] for name in names]
     assert {fault for fault in faults if fault_and_place(fault)[1]} == {
-        *(f"{how} {one}" for how in ("kill", "power loss") for one in places if "at " in one),
+        *(f"{how} {site}" for how in ("kill", "power loss") for site in places if "at " in site),
         f"full disk {LOG}",
         "failing disk at fsync of log while starting",
         "kill of child 2 while busy",
@@ -199,7 +199,7 @@ def test_files_with_random_names_are_one_kind(operations):
 
     found = listed({"relay": places})
 
-    files = {place.files for one in found if (place := fault_and_place(one)[1])}
+    files = {place.files for name in found if (place := fault_and_place(name)[1])}
     assert files == {"tmp?*", "index.new", "state.new", "views.new"}
 
 
@@ -209,7 +209,7 @@ def test_the_name_of_an_entry_is_all_that_its_seed_needs(system, nodes, is_repea
     """That holds for any name of a file, in each phase."""
     phases = ("serving", "starting", "catching up", "running compact")
     odd = "it's: a of b while c"
-    places = {f"at {op} of {odd} while {one}": 1 for one in phases for op in ("write", "fsync")}
+    places = {f"at {op} of {odd} while {phase}": 1 for phase in phases for op in ("write", "fsync")}
     places |= {"at fsync_dir of . while starting after a stop": 1, "of child 8 while busy": 1}
     fields = {"system": system, "workload": "set", "nodes": nodes}
     names = listed(dict.fromkeys(("system", "system follower"), places), **fields)
@@ -264,10 +264,10 @@ def test_after_its_list_an_application_gets_episodes_and_random_entries():
         seeds.append((attempt := search.next_attempt()).scenario)
         finish(search, attempt)
 
-    repeats = [one for one in seeds if one.drawn.is_repeat]
-    assert len({one.drawn.entries for one in repeats}) == len(repeats) > 4
-    assert sum(one.kind == "episodes" for one in seeds) > len(repeats)
-    assert max(one.rate for one in seeds if one.kind == EVERYDAY) <= 20
+    repeats = [seed for seed in seeds if seed.drawn.is_repeat]
+    assert len({plan.drawn.entries for plan in repeats}) == len(repeats) > 4
+    assert sum(seed.kind == "episodes" for seed in seeds) > len(repeats)
+    assert max(seed.rate for seed in seeds if seed.kind == EVERYDAY) <= 20
 
 
 def test_the_next_search_goes_on_where_one_has_stopped_and_begins_anew_after_the_end():
@@ -292,12 +292,12 @@ def test_seeds_that_run_at_once_share_the_list_and_random_kinds_follow():
     seeds = [search.next_attempt().scenario for _ in range(6)]
 
     left = listed()
-    for one in seeds[:4]:
-        assert left[0] in one.drawn.entries
-        assert sorted(in_order_of_the_list(one), key=left.index) == in_order_of_the_list(one)
-        left = [entry for entry in left if entry not in one.drawn.entries]
+    for seed in seeds[:4]:
+        assert left[0] in seed.drawn.entries
+        assert sorted(in_order_of_the_list(seed), key=left.index) == in_order_of_the_list(seed)
+        left = [entry for entry in left if entry not in seed.drawn.entries]
     assert not left
-    assert [one.kind for one in seeds] == [*[EVERYDAY] * 4, "episodes", "episodes"]
+    assert [seed.kind for seed in seeds] == [*[EVERYDAY] * 4, "episodes", "episodes"]
     subject_of(OUTBOX).check(seeds[0])
     assert msgspec.convert(tomllib.loads(dump_scenario(seeds[0])), Scenario) == seeds[0]
 
@@ -317,8 +317,8 @@ def test_what_a_seed_had_no_time_for_comes_next_also_after_an_interruption():
     search = planner()
     record = finish(search, search.next_attempt(), 2)
 
-    for one in (search, planner([record])):
-        assert in_order_of_the_list(one.next_attempt().scenario)[0] == listed()[2]
+    for searching in (search, planner([record])):
+        assert in_order_of_the_list(searching.next_attempt().scenario)[0] == listed()[2]
 
 
 def test_simulated_seeds_do_not_depend_on_the_number_of_jobs():
@@ -394,18 +394,20 @@ def test_on_several_cores_an_entry_at_messages_gets_all_its_kinds_at_once():
     plans = first_plans(planner(cores=2))
 
     at_messages = [
-        one for one in plans if any(name.endswith(("messages", "replies")) for name in one.entries)
+        plan
+        for plan in plans
+        if any(name.endswith(("messages", "replies")) for name in plan.entries)
     ]
     assert len(at_messages) > 1
-    assert [one.messages_tried for one in at_messages] == [
-        {entry: ()} for one in at_messages for entry in one.entries
+    assert [plan.messages_tried for plan in at_messages] == [
+        {entry: ()} for plan in at_messages for entry in plan.entries
     ]
     assert len(plans[0].entries) > 4
 
 
 def test_other_runs_get_only_the_cores_that_the_list_of_an_application_leaves_free():
     """They would slow down the entries."""
-    assert {one.kind for one in first_plans(planner(cores=2))} == {EVERYDAY}
+    assert {plan.kind for plan in first_plans(planner(cores=2))} == {EVERYDAY}
     assert first_plans(planner(cores=32))[-1].kind != EVERYDAY
 
 
@@ -450,7 +452,7 @@ def test_the_faults_of_an_application_end_soon_after_the_time_limit(left_s):
     seeds = [search.next_attempt(left_s).scenario for _ in range(8)]
 
     assert seeds[0].time_limit_s < left_s / 2
-    assert all(0 < one.drawn.budget_s <= one.time_limit_s + 5 for one in seeds)
+    assert all(0 < seed.drawn.budget_s <= seed.time_limit_s + 5 for seed in seeds)
 
 
 def test_entries_end_with_a_wait_for_work_and_strike_busy_and_idle_services():
@@ -563,7 +565,7 @@ def test_each_node_leads_in_a_share_of_a_clusters_seeds():
 
     seeds = [search.next_attempt().scenario for _ in range(12)]
 
-    assert [one.drawn.all_lead for one in seeds if one.kind == "episodes"][:3] == [
+    assert [seed.drawn.all_lead for seed in seeds if seed.kind == "episodes"][:3] == [
         False,
         False,
         True,
@@ -576,7 +578,7 @@ def test_a_low_time_limit_leaves_time_for_one_long_pause():
 
     seeds = [search.next_attempt().scenario.drawn for _ in range(6)]
 
-    pause = next(one for one in seeds if one.entries[0].endswith("long pause"))
+    pause = next(seed for seed in seeds if seed.entries[0].endswith("long pause"))
     assert pause.budget_s > 31
 
 
@@ -627,7 +629,7 @@ def test_a_search_that_goes_on_takes_its_seeds_in_their_order():
     """With several jobs they end in another."""
     search = planner(system="etcd", workload="set", nodes=3)
     attempts = [search.next_attempt() for _ in range(9)]
-    records = [finish(search, one) for one in reversed(attempts)]
+    records = [finish(search, attempt) for attempt in reversed(attempts)]
 
     again = planner(records, system="etcd", workload="set", nodes=3)
 
@@ -709,7 +711,9 @@ def test_a_new_fault_needs_only_its_value(monkeypatch, struck, state):
     etcd = {"system": "etcd", "workload": "set", "nodes": 3}
     search = planner(listed={}, **etcd)
 
-    attempt = next(one for one in iter(search.next_attempt, None) if one.scenario.drawn.entries)
+    attempt = next(
+        attempt for attempt in iter(search.next_attempt, None) if attempt.scenario.drawn.entries
+    )
     subject_of("etcd").check(attempt.scenario)
     finish(search, attempt, struck=struck)
 

@@ -47,11 +47,11 @@ def test_guesses_widen_from_the_finding_to_its_clients_keys_and_workload() -> No
     """Only the last one, the whole run, has anything that came after the finding."""
     *cut, whole = guessed([3, 6])
 
-    written = [[step.value[1] for step in one.steps if step.f == "write"] for one in cut]
+    written = [[step.value[1] for step in guess.steps if step.f == "write"] for guess in cut]
     assert written == 2 * [[1, 2], [0, 1, 2], [0, 1, 2, 3], [0, 1, 2, 3], [0, 1, 2, 3, 4]]
-    assert [[fault.when.time_s for fault in one.faults] for one in cut[4:6]] == [[1], [1, 5]]
+    assert [[fault.when.time_s for fault in guess.faults] for guess in cut[4:6]] == [[1], [1, 5]]
     assert [(step.at_s, step.client) for step in cut[0].steps] == [(0.5, 1), (1.2, 1), (1.5, 2)]
-    assert {one.scenario.workload for one in cut} == {"register"}
+    assert {guess.scenario.workload for guess in cut} == {"register"}
     assert (whole.scenario.workload, whole.size[:2]) == ("append+register", (3, 8))
 
 

@@ -39,12 +39,12 @@ def test_one_seed_of_a_search_begins_with_the_entry_and_only_that_one_distrusts(
 
     seeds = finished_seeds(search, 150)
 
-    (seed,) = [one for one in seeds if ENTRY in one.drawn.entries]
+    (seed,) = [seed for seed in seeds if ENTRY in seed.drawn.entries]
     assert seed.drawn.entries[0] == ENTRY
     assert (seed is seeds[0]) == (world == "local")
     assert seed in seeds[:60]
-    assert any(one.drawn.is_repeat for one in seeds)
-    assert [one for one in seeds if untrusted_nodes(resolve(one))] == [seed]
+    assert any(seed.drawn.is_repeat for seed in seeds)
+    assert [seed for seed in seeds if untrusted_nodes(resolve(seed))] == [seed]
 
 
 def test_a_search_that_is_continued_knows_that_its_first_seed_had_the_entry():
@@ -61,9 +61,9 @@ def test_a_second_try_has_a_seed_of_its_own():
     first = search.next_attempt()
     search.learn_from_seed(AttemptResult(first, record_of({}, valid="unknown"), []))
 
-    entries = [one.drawn.entries for one in finished_seeds(search, 60)]
+    entries = [plan.drawn.entries for plan in finished_seeds(search, 60)]
 
-    assert [one for one in entries if ENTRY in one] == [(ENTRY,)]
+    assert [entry for entry in entries if ENTRY in entry] == [(ENTRY,)]
 
 
 @pytest.mark.parametrize(("completion", "state"), [(LOST, "tried"), ({}, "nothing to strike")])

@@ -90,7 +90,9 @@ def test_the_gap_names_a_second_mapped_file_too():
     """The busiest one need not be at fault."""
     life = mapped_life([])
     operations = life.disks["n2"].recording.operations
-    operations[:] = [replace(one, mapped=one.kind == "write") for one in operations]
+    operations[:] = [
+        replace(operation, mapped=operation.kind == "write") for operation in operations
+    ]
 
     assert life.why_no_kill().startswith("log and snap* are written through memory (name those")
 
@@ -104,7 +106,7 @@ def test_a_file_without_data_is_named_by_a_pattern_for_its_name_or_path(tmp_path
     for path in ("in/lock.mdb", "in/db-shm", "db-shm", "in/clock.mdb"):
         disk.write(path, b"page", flags=0)
 
-    assert [one.path for one in disk.replayed().operations if one.mapped] == [
+    assert [operation.path for operation in disk.replayed().operations if operation.mapped] == [
         "db-shm",
         "in/clock.mdb",
     ]
@@ -121,9 +123,15 @@ def test_only_the_truncate_of_a_file_that_may_be_mapped_can_hide_pages(tmp_path)
     disk.volume.read(handle, 10, 0)
     disk.volume.truncate("lock", 20)
 
-    truncates = [one for one in disk.replayed().operations if one.kind == "truncate"]
+    truncates = [
+        operation for operation in disk.replayed().operations if operation.kind == "truncate"
+    ]
 
-    assert [(one.offset, one.mapped) for one in truncates] == [(0, False), (10, False), (20, True)]
+    assert [(change.offset, change.mapped) for change in truncates] == [
+        (0, False),
+        (10, False),
+        (20, True),
+    ]
 
 
 @pytest.fixture

@@ -69,16 +69,16 @@ def test_twenty_seeds_have_every_kind_of_run(system: str, world: str, kinds: set
         subject_of(system).check(scenario)
         assert msgspec.convert(tomllib.loads(dump_scenario(scenario)), Scenario) == scenario
 
-    assert {one.kind for one in drawn} == kinds
+    assert {plan.kind for plan in drawn} == kinds
 
 
 def test_every_workload_meets_every_kind_of_run() -> None:
     """Also where the number of workloads divides that of the kinds."""
     turns, drawn = WorkloadTurns(WORKLOADS, "redis"), seeds("redis", 100)
 
-    met = {(turns.workload(number), one.kind) for number, one in enumerate(drawn)}
+    met = {(turns.workload(number), plan.kind) for number, plan in enumerate(drawn)}
 
-    assert met == {(workload, one.kind) for workload in WORKLOADS for one in drawn}
+    assert met == {(workload, plan.kind) for workload in WORKLOADS for plan in drawn}
 
 
 def test_turns_are_spread_evenly() -> None:
@@ -111,7 +111,7 @@ def test_the_other_workloads_follow_one_that_failed_the_trial(number: int) -> No
 
 def test_transactions_on_a_single_node_mostly_run_at_full_speed() -> None:
     """Isolation fails under contention; they still meet faults."""
-    kinds = [one.kind for one in seeds("postgresql", 7, workload="append")]
+    kinds = [seed.kind for seed in seeds("postgresql", 7, workload="append")]
 
     assert (kinds.count("full speed"), kinds.count("episodes")) == (5, 2)
 
@@ -123,7 +123,7 @@ def test_only_a_drawn_length_is_shortened_to_fit_the_budget(left_s, length_s) ->
     [given] = seeds("etcd", 1, left_s=left_s, time_limit_s=30.0)
     [named] = seeds("etcd", 1, left_s=left_s, nemesis=["kill"])
 
-    assert [one.time_limit_s for one in (drawn, given, named)] == [length_s, 30, 10]
+    assert [plan.time_limit_s for plan in (drawn, given, named)] == [length_s, 30, 10]
     assert "recovery_timeout_s" not in drawn.options
 
 
@@ -139,9 +139,9 @@ def test_seeds_draw_the_sizes_and_safe_settings_of_the_system() -> None:
     """And large values and slow operations."""
     drawn = seeds("etcd", 60)
 
-    assert {one.nodes for one in drawn} == {*Etcd.sizes}
-    assert {one.options["snapshot_count"] for one in drawn} == {*Etcd.draws["snapshot_count"]}
-    assert {"value_bytes", "slow"} <= {name for one in drawn for name in one.options}
+    assert {plan.nodes for plan in drawn} == {*Etcd.sizes}
+    assert {plan.options["snapshot_count"] for plan in drawn} == {*Etcd.draws["snapshot_count"]}
+    assert {"value_bytes", "slow"} <= {name for plan in drawn for name in plan.options}
 
 
 def test_what_the_user_chose_stays() -> None:
@@ -150,13 +150,13 @@ def test_what_the_user_chose_stays() -> None:
     drawn = seeds("etcd", 13, **chosen)
 
     assert {
-        (one.nodes, one.rate, *one.nemesis, one.options["snapshot_count"]) for one in drawn
+        (plan.nodes, plan.rate, *plan.nemesis, plan.options["snapshot_count"]) for plan in drawn
     } == {(3, 7.0, "kill", 9)}
 
 
 def test_all_nemeses_become_episodes_with_damage() -> None:
     """No seed is without faults then, and a single node is never damaged."""
-    faults = [(one.nodes, check_faults(one)) for one in seeds("etcd", 27, nemesis=["all"])]
+    faults = [(seed.nodes, check_faults(seed)) for seed in seeds("etcd", 27, nemesis=["all"])]
 
     assert all(("damage" in names) == (nodes > 1) for nodes, names in faults)
     assert sum("episodes" in names for _, names in faults) == 26
@@ -205,7 +205,7 @@ def test_a_search_names_what_never_happened() -> None:
     happened, never = went_through(facts, Etcd, 3)
 
     assert happened == {"successful operations": 5, "restarts": 2, "calls of compact": 1}
-    assert {"the leader never changed", "defragment was not called"} <= {one.words for one in never}
+    assert {"the leader never changed", "defragment was not called"} <= {gap.words for gap in never}
 
 
 def test_a_search_says_that_maintenance_was_called_and_failed() -> None:
@@ -214,7 +214,7 @@ def test_a_search_says_that_maintenance_was_called_and_failed() -> None:
 
     _, never = went_through({"episodes": episodes}, Etcd, 3)
 
-    may_come = {one.words: one.may_come for one in never}
+    may_come = {gap.words: gap.may_come for gap in never}
     assert may_come["compact was called 3 times and failed each time"] is False
     assert may_come["defragment was called once and failed"] is True
 
@@ -222,7 +222,9 @@ def test_a_search_says_that_maintenance_was_called_and_failed() -> None:
 @pytest.mark.parametrize("world", ["local", "sim"])
 def test_later_seeds_are_longer(world: str) -> None:
     """They grow up to three times the length of the first."""
-    lengths = [one.time_limit_s for one in seeds("etcd", 50, world=world) if one.kind == "episodes"]
+    lengths = [
+        seed.time_limit_s for seed in seeds("etcd", 50, world=world) if seed.kind == "episodes"
+    ]
 
     assert lengths == sorted(lengths)
     assert lengths[-1] == 3 * lengths[0]
@@ -230,9 +232,9 @@ def test_later_seeds_are_longer(world: str) -> None:
 
 def test_most_simulated_seeds_wait_for_few_writes() -> None:
     """Some do not, for bugs that need much data."""
-    drawn = [one for one in seeds("etcd", 100, world="sim") if "episodes" in one.nemesis]
+    drawn = [seed for seed in seeds("etcd", 100, world="sim") if "episodes" in seed.nemesis]
 
-    assert 0.8 < sum(0 < one.drawn.writes_max <= 100 for one in drawn) / len(drawn) < 0.96
+    assert 0.8 < sum(0 < plan.drawn.writes_max <= 100 for plan in drawn) / len(drawn) < 0.96
 
 
 def test_an_episode_waits_for_no_more_writes_than_its_scope_allows() -> None:
@@ -267,13 +269,13 @@ def test_a_joint_run_meets_every_fault_and_transactions_contend_in_a_cluster() -
     size = subject_of("etcd").usual_size("local")
     scenario = Scenario(workload="append+register+set", system="etcd", world="local", **size)
     drawn = [fresh_attempt(scenario, n, SearchMode(profiles=True)).scenario for n in range(130)]
-    for one in drawn[:20]:
-        subject_of("etcd").check(one)
+    for plan in drawn[:20]:
+        subject_of("etcd").check(plan)
 
-    alone = [one for one in drawn if one.workload != scenario.workload]
-    assert {one.kind for one in alone} == {"full speed", "quiet"}
-    assert any(one.workload == "append" and one.options.get("keys", 9) <= 2 for one in alone)
-    assert {one.drawn.burst for one in drawn} > {1}
+    alone = [plan for plan in drawn if plan.workload != scenario.workload]
+    assert {plan.kind for plan in alone} == {"full speed", "quiet"}
+    assert any(plan.workload == "append" and plan.options.get("keys", 9) <= 2 for plan in alone)
+    assert {plan.drawn.burst for plan in drawn} > {1}
 
 
 def test_shrinking_first_tries_each_workload_alone_with_its_options() -> None:
@@ -281,7 +283,7 @@ def test_shrinking_first_tries_each_workload_alone_with_its_options() -> None:
     options = {"register.keys": 2, "set.read_percent": 5, "length_max": 4, "slow": True}
     scenario = Scenario(workload="append+register+set", system="etcd", options=options)
 
-    smaller = [(one.workload, one.options) for one in smaller_scenarios(scenario)]
+    smaller = [(candidate.workload, candidate.options) for candidate in smaller_scenarios(scenario)]
 
     assert smaller[:4] == [
         ("append", {"length_max": 4, "slow": True}),
@@ -294,10 +296,10 @@ def test_shrinking_first_tries_each_workload_alone_with_its_options() -> None:
 @pytest.mark.parametrize("is_long", [False, True])
 def test_searches_with_time_for_few_seeds_do_not_all_leave_out_the_same(is_long: bool) -> None:
     """Their first seeds differ."""
-    drawn = [one for first in range(19) for one in seeds("etcd", 8, is_long=is_long, seed=first)]
+    drawn = [seed for first in range(19) for seed in seeds("etcd", 8, is_long=is_long, seed=first)]
 
-    assert {one.kind for one in drawn} >= CLUSTER_KINDS
-    assert "between_rounds" in {name for one in drawn for name in one.drawn.episodes}
+    assert {plan.kind for plan in drawn} >= CLUSTER_KINDS
+    assert "between_rounds" in {name for plan in drawn for name in plan.drawn.episodes}
 
 
 def test_a_rate_that_the_user_chose_also_holds_in_waits() -> None:
@@ -316,6 +318,8 @@ def test_only_a_cluster_without_a_leader_has_whole_runs_of_crashes_at_messages()
     size = {"workload": "set", "system": "etcd", "world": "local", "nodes": 3}
     given = [Scenario(seed=number, **size) for number in range(25)]
 
-    kinds = [plan_seed(one, Leaderless(), frozenset(), Place(one.seed)).kind for one in given]
+    kinds = [
+        plan_seed(seeded, Leaderless(), frozenset(), Place(seeded.seed)).kind for seeded in given
+    ]
 
     assert kinds.count("messages") == 6

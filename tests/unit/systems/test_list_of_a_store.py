@@ -35,9 +35,9 @@ def test_the_steps_of_an_install_join_the_list_once_one_was_seen():
     """The first two of them come before all else."""
     before, after = listed(**ETCD), listed(SEEN, **ETCD)
 
-    assert not any("a snapshot" in one for one in before)
+    assert not any("a snapshot" in name for name in before)
     assert {f"system follower: kill {INSTALLING}", LARGE} <= {*after}
-    assert {one.partition(" at ")[0] for one in after[:2]} == {
+    assert {name.partition(" at ")[0] for name in after[:2]} == {
         "system follower: partition",
         "system follower: power loss",
     }

@@ -33,7 +33,7 @@ def entries(scenario=STORE, **attributes):
     listing = replace(scenario, nemesis=["episodes"], drawn=Drawn(kind=EVERYDAY))
     run = resolve(listing)
     vars(run.system).update(attributes)
-    return {one.name: draw_entry(one, "n1", 20.0, DRAW) for one in everyday_list(run, {})}
+    return {fault.name: draw_entry(fault, "n1", 20.0, DRAW) for fault in everyday_list(run, {})}
 
 
 def with_fault(f="episode", **value):
@@ -53,7 +53,7 @@ def test_no_client_works_between_an_operation_and_the_comparison_after_a_restart
 
     for operation in operations:
         before, after = steps[: steps.index(operation)], steps[steps.index(operation) :]
-        silence = after[: next(at for at, one in enumerate(after) if "await-writes" in one)]
+        silence = after[: next(at for at, step in enumerate(after) if "await-writes" in step)]
         assert before[-2] == "hold-clients"
         assert any(step.startswith("kill") for step in silence)
         assert silence[-1] == "await-agreement"
@@ -65,7 +65,7 @@ def test_a_wipe_needs_a_promise_and_follows_an_agreement():
     steps = entries()["system follower: wiped disk"]
     without = replace(STORE, options={"first_members": "one"})
 
-    gaps = [one.words for one in left_out(without, resolve(without).system, {}, {"register"})]
+    gaps = [gap.words for gap in left_out(without, resolve(without).system, {}, {"register"})]
 
     assert steps[steps.index("wipe follower") - 1] == "await-agreement"
     assert not any("wiped" in name for name in entries(without))
@@ -110,7 +110,9 @@ def test_a_seed_with_a_promise_leaves_the_restore_to_another():
     place = Place(5, due={RESTORE: 9, "system: slow joiner": 15})
     promise = replace(STORE, workload="jobs")
 
-    plans = [plan_seed(one, resolve(one).system, set(), place) for one in (STORE, promise)]
+    plans = [
+        plan_seed(scenario, resolve(scenario).system, set(), place) for scenario in (STORE, promise)
+    ]
 
     assert [RESTORE in plan.drawn.entries for plan in plans] == [True, False]
 

@@ -15,7 +15,9 @@ from reprise.nemesis.episodes.everyday import Fault
 def test_no_part_of_a_fault_can_be_left_out(part):
     """Without its effect it would always count as struck."""
     parts = {
-        one.name: getattr(listed_faults.KILL, one.name) for one in fields(Fault) if one.name != part
+        field.name: getattr(listed_faults.KILL, field.name)
+        for field in fields(Fault)
+        if field.name != part
     }
 
     with pytest.raises(TypeError, match=part):

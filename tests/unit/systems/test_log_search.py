@@ -85,7 +85,7 @@ HARMLESS = [
 DECORATIONS: dict[str, Callable[[str], str]] = {
     "plain": lambda text: text,
     "prefix": lambda text: "\n".join(
-        f"2026-01-02T03:04:05Z [n1] {one}" for one in text.split("\n")
+        f"2026-01-02T03:04:05Z [n1] {line}" for line in text.split("\n")
     ),
     "colour": lambda text: f"\x1b[1;31m{text[:5]}\x1b[0m{text[5:]}\r",
     "zeros": lambda text: f"\0\0\0{text}",

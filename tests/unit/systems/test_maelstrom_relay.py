@@ -30,7 +30,9 @@ def relay_of(name: str) -> tuple[Any, list[bytes], list[bytes]]:
 def test_nodes_are_counted_from_zero(tmp_path: Path) -> None:
     """A node may take n0 for its leader."""
     place = {"port": 1, "data": tmp_path, "folder": tmp_path, "runs": lambda _: None}
-    nodes = tuple(Node(f"n{one}", number=one, address=f"10.0.0.{one}", **place) for one in (1, 2))
+    nodes = tuple(
+        Node(f"n{number}", number=number, address=f"10.0.0.{number}", **place) for number in (1, 2)
+    )
     nodes[1].nodes = nodes
 
     assert relay(nodes[1], {})[2:5] == ["n1", "1", "n0=10.0.0.1,n1=10.0.0.2"]

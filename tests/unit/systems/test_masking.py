@@ -43,7 +43,7 @@ def test_only_numbers_and_plain_words_under_plain_names_are_harmless():
     others = ["hunter2", "xKqPzR", "a b c", "redis://db", "4111111111111111", "right-horse-staple"]
     names = ["ADMIN_PW", "dbpass", "MYSQL_PWD", "API_KEY", "PIN", "ERLANG_COOKIE", "CREDS"]
 
-    assert [one for one in (*plain, *others) if is_harmless("PING_MODE", one)] == plain
+    assert [value for value in (*plain, *others) if is_harmless("PING_MODE", value)] == plain
     assert not any(is_harmless(name, "word") for name in names)
 
 
@@ -89,7 +89,7 @@ def test_a_password_is_masked_however_a_real_shell_quotes_it(shell, locale):
     shown = subprocess.check_output([shell, "-c", script], env=secrets | {"LC_ALL": locale})
 
     assert shown.count(b"mQ2v") >= 3 * len(secrets)
-    assert [one for one in Mask(secrets.values()).data(shown).split() if b"mQ2v" in one] == []
+    assert [word for word in Mask(secrets.values()).data(shown).split() if b"mQ2v" in word] == []
 
 
 @pytest.mark.parametrize("user", ["a", "ab", "abc"])

@@ -24,7 +24,7 @@ from reprise.workloads.system_promises import PROMISES
 pytestmark = pytest.mark.slow
 
 ISOLATION = ("strict-serializable", "serializable", "snapshot-isolation", "read-committed")
-PROMISED = [(name, one) for name in ON_SYSTEMS for one in PROMISES.get(name, ISOLATION)]
+PROMISED = [(name, promise) for name in ON_SYSTEMS for promise in PROMISES.get(name, ISOLATION)]
 OPTIONAL = {"register": "delete", "watch": "read"}
 ONLY_UNKNOWN = ("may still be held", "never succeeded")
 """Reasons for which a lasting refusal need not be the fault of the store."""
@@ -53,8 +53,10 @@ def judged(workload: str, promise: str, lie: str, seed: int) -> tuple[bool, str,
     judgement, run = run_store(
         store, workload, methods, random.getrandbits(32), rate=RATE, promise=promise
     )
-    until_ns = next((one.time_ns for one in run.history if one.f == WRITE_AGAIN), inf)
-    said = [one["what"] for each in judgement.verdicts.values() for one in each.evidence]
+    until_ns = next(
+        (operation.time_ns for operation in run.history if operation.f == WRITE_AGAIN), inf
+    )
+    said = [finding["what"] for each in judgement.verdicts.values() for finding in each.evidence]
     assert "the checker itself failed" not in str(said)
     words = f"{lie}, seed {seed}, {store.layout}, {methods}, at {store.subject}: {said}"
     is_possible = could_be_correct(store, workload, promise, until_ns)
@@ -72,7 +74,7 @@ def test_a_lie_is_caught_unless_a_correct_store_could_have_told_it(workload, pro
             is_possible, verdict, words = judged(workload, promise, lie, seed)
             kind = "honest" if lie == "none" else "possible" if is_possible else "impossible"
             counts[f"{kind} {verdict}"] += 1
-            is_excused = verdict == "unknown" and any(one in words for one in ONLY_UNKNOWN)
+            is_excused = verdict == "unknown" and any(phrase in words for phrase in ONLY_UNKNOWN)
             if (verdict == "invalid") == is_possible and not (is_excused and lie in FOR_GOOD):
                 wrong.append(f"{verdict}: {words}")
     print(workload, promise, dict(sorted(counts.items())))  # noqa: T201 - the proof's counts
@@ -105,9 +107,11 @@ def test_no_search_passes_a_lie_about_one_kind_of_operation(workload, thorough):
             store = KindLyingStore(lie, random.choice([*LAYOUTS]), methods, random)
             judgement, _ = run_store(store, workload, methods, random.getrandbits(32))
             passes = judgement.valid is True and not unanswered_kinds([judgement.facts])
-            said = [one for each in judgement.verdicts.values() for one in each.evidence]
+            said = [finding for each in judgement.verdicts.values() for finding in each.evidence]
             assert "the checker itself failed" not in str(said)
-            is_blamed = judgement.valid is False or any(one.get("blocks_pass") for one in said)
+            is_blamed = judgement.valid is False or any(
+                finding.get("blocks_pass") for finding in said
+            )
             lies += store.has_lied
             if passes if store.has_lied else is_blamed:
                 wrong.append(f"{lie} {store.method}, seed {seed}, {store.layout}: {said}")

@@ -34,7 +34,7 @@ def test_a_command_keeps_its_words(folder: Path, command: str, words: list[str])
     """It does so also when the stored scenario is run again from elsewhere."""
     options = absolute_paths({"command": command}, folder)
 
-    assert Maelstrom(**options).command(None) == [one.replace("@", f"{folder}/") for one in words]
+    assert Maelstrom(**options).command(None) == [word.replace("@", f"{folder}/") for word in words]
     assert absolute_paths(options, Path("/elsewhere")) == options
 
 

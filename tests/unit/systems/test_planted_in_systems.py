@@ -130,7 +130,7 @@ def judged(world: Nodes, *, hopeless: bool = False) -> dict[str, Verdict]:
 
 def failing(verdicts: dict[str, Verdict]) -> dict[str, str]:
     """The first finding of each checker that does not pass."""
-    return {name: one.evidence[0]["what"] for name, one in verdicts.items() if not one}
+    return {name: verdict.evidence[0]["what"] for name, verdict in verdicts.items() if not verdict}
 
 
 def test_correct_nodes_pass() -> None:

@@ -7,11 +7,11 @@ from reprise.cluster.worlds.linux.process_tree import ProcessFacts, renumbered, 
 
 def chain(*commands: str) -> list[ProcessFacts]:
     """Each process is the child of the one before; the first has the id 1."""
-    return [ProcessFacts(at + 1, at, tuple(one.split())) for at, one in enumerate(commands)]
+    return [ProcessFacts(at + 1, at, tuple(command.split())) for at, command in enumerate(commands)]
 
 
 def victims(processes: list[ProcessFacts]) -> set[int]:
-    return {one.pid for one in victims_among(processes)}
+    return {victim.pid for victim in victims_among(processes)}
 
 
 @pytest.mark.parametrize(

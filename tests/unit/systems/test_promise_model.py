@@ -49,7 +49,7 @@ class Registers(Promise):
 
 
 def run_of(events):
-    history = [replace(one, index=at, time_ns=at) for at, one in enumerate(events)]
+    history = [replace(event, index=at, time_ns=at) for at, event in enumerate(events)]
     return Run(nodes=(), history=history, trace=(), options={}, final_state={})
 
 
@@ -107,8 +107,8 @@ def test_a_users_register_agrees_with_the_shipped_checker(thorough):
         outcomes = check_model(define(Registers), paired(run_of(events).history))
         is_invalid = shipped.check(run_of(map(as_shipped, events))).valid is False
 
-        assert "unknown" not in [one.valid for one in outcomes]
-        assert any(one.valid is False for one in outcomes) == is_invalid, events
+        assert "unknown" not in [outcome.valid for outcome in outcomes]
+        assert any(outcome.valid is False for outcome in outcomes) == is_invalid, events
         verdicts["invalid" if is_invalid else "valid"] += 1
     print(dict(verdicts))  # noqa: T201 - the proof's counts
 

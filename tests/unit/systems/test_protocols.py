@@ -213,7 +213,10 @@ def test_the_repair_of_postgresql_removes_only_blank_lock_files(tmp_path):
 )
 def test_a_protocol_uses_the_port_that_the_file_states(protocol, command, variables, port):
     """The port in ``x-reprise`` wins."""
-    keys = {"command": command, "environment": dict(one.split("=") for one in variables.split())}
+    keys = {
+        "command": command,
+        "environment": dict(assignment.split("=") for assignment in variables.split()),
+    }
 
     assert system(protocol, **keys).port == port
     assert system(protocol, **keys, **{"x-reprise": {"protocol": protocol, "port": 9}}).port == 9

@@ -84,8 +84,8 @@ def test_a_node_must_serve_again_if_all_did_at_first(at_first, trace, until_s, v
                 read.completed(kind, node=node, error=REFUSED if kind == "fail" else ""),
             ]
     events = [
-        replace(one, time_ns=events[max(0, at - 1)].time_ns) if one.node else one
-        for at, one in enumerate(events)
+        replace(event, time_ns=events[max(0, at - 1)].time_ns) if event.node else event
+        for at, event in enumerate(events)
     ]
     run = Run(nodes=("n1", "n2"), history=events, trace=trace, options={}, final_state={})
 

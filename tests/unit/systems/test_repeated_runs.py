@@ -261,7 +261,10 @@ def test_each_of_three_faults_is_tried_alone_and_left_out_alone(kept: list[int])
     """Whichever of them a failure needs, one step leads there."""
     names = ["kill", "pause", "power-loss"]
 
-    tried = [[fault.f for fault in one.faults] for one in smaller_scenarios(scenario_with(*names))]
+    tried = [
+        [fault.f for fault in candidate.faults]
+        for candidate in smaller_scenarios(scenario_with(*names))
+    ]
 
     assert [names[place] for place in kept] in tried
 
@@ -358,7 +361,7 @@ def test_a_budget_that_is_too_short_is_reported_with_one_that_is_enough(
     with pytest.raises(UserMistake, match=r"0 of \d+ runs .* one run takes 23 s") as short:
         shrunk(long_run, 120.0, runs)
 
-    assert f"in {sum(one.time_limit_s + 3 for one in runs):.0f} s;" in str(short.value)
+    assert f"in {sum(run.time_limit_s + 3 for run in runs):.0f} s;" in str(short.value)
     minutes = int(str(short.value).rpartition("--budget ")[2].removesuffix("m"))
     runs.clear()
     with pytest.raises(UserMistake, match="reprise replay shows how often"):
@@ -391,7 +394,9 @@ def test_the_original_is_not_proved_if_a_smaller_scenario_fails_too_rarely(
     """The result is then the smaller scenario, with the number of its failures."""
     outcomes = iter([True] * 3 + [False, True] * 20)
     original = recorded_failure(long_run, known()).scenario
-    rare = next(one for one in smaller_scenarios(original) if len(one.faults) == 3)
+    rare = next(
+        candidate for candidate in smaller_scenarios(original) if len(candidate.faults) == 3
+    )
     runs = system(lambda scenario: scenario == rare and next(outcomes))
 
     summary = shrunk(long_run, 240.0, runs)
@@ -412,7 +417,9 @@ def test_the_blamed_fault_is_tried_first_and_kept_without_a_proof(
 
     summary = shrunk(failed_run, 12.0, runs)
 
-    assert [([one.f for one in run.faults], run.rate) for run in runs] == [(["power-loss"], 5)] * 2
+    assert [([fault.f for fault in run.faults], run.rate) for run in runs] == [
+        (["power-loss"], 5)
+    ] * 2
     assert (summary["failed"], summary["runs"], summary["proved"]) == (2, 2, False)
     assert "budget used up before a proof" in describe_shrunk(summary)
     assert "the load has 10 operations; the other 0 check" in describe_shrunk(summary)
@@ -426,7 +433,7 @@ def test_a_short_budget_is_used_and_proves_nothing(long_run: RunFolder, system: 
         shrunk(long_run, 45.0, runs)
 
     assert "nothing smaller" not in str(short.value)
-    assert 0.75 * 45 < sum(one.time_limit_s + 3 for one in runs) <= 45
+    assert 0.75 * 45 < sum(run.time_limit_s + 3 for run in runs) <= 45
 
 
 def test_interrupted_shrinking_keeps_its_best_run_and_no_other(

@@ -83,9 +83,9 @@ def test_a_restored_counter_has_each_applied_increment_once(total, valid):
 )
 def test_a_dequeue_after_the_backup_excuses_no_other_message(later, valid):
     """Its own message may come again. An empty queue had none."""
-    calls = [(10 * one, "enqueue", one) for one in (1, 2, 3, 4)]
+    calls = [(10 * element, "enqueue", element) for element in (1, 2, 3, 4)]
     calls += [(110, "dequeue", None, 1), (120, "dequeue", None, 2), (130, "dequeue", None, None)]
-    calls += [(300 + 10 * one, "dequeue", None, one) for one in later]
+    calls += [(300 + 10 * element, "dequeue", None, element) for element in later]
     checker = across_restores(PROMISES["queue"]["at-least-once"]())
 
     assert checker.check(run_of(history(*calls))).valid is valid
@@ -281,7 +281,7 @@ def test_revisions_and_tokens_begin_anew_and_rise_from_there(later, valid):
     """They may be below those in the backup too."""
     numbers = dict(zip((10, 110, 310, 320), (8, 9, *later), strict=True))
     grants = history(*((at, "acquire", None, number) for at, number in numbers.items()))
-    writes = [replace(one, f="write", revision=one.value or 0) for one in grants]
+    writes = [replace(grant, f="write", revision=grant.value or 0) for grant in grants]
 
     assert across_restores(FencedLock()).check(run_of(grants)).valid is valid
     assert across_restores(Revisions()).check(run_of(writes)).valid is valid
@@ -294,7 +294,7 @@ def test_what_was_taken_back_is_still_a_history():
     changed = taken_back(events, [Window(APPLIED, RESTORED)])
 
     assert pair(changed) == pair(events)
-    assert [one.type for one in changed[1::2]] == ["info", "info", "fail", "ok"]
+    assert [operation.type for operation in changed[1::2]] == ["info", "info", "fail", "ok"]
 
 
 @pytest.mark.parametrize(

@@ -158,7 +158,7 @@ def test_the_runs_of_a_search_add_up(found: Any, capsys) -> None:
     printed = capsys.readouterr().out
     assert "6 runs in all: 2 valid, 2 unknown, 2 cut off. These do not count as seeds:" in printed
     assert "cut off by the end of the search" in printed
-    assert [printed.count(f"kept: {one['run']}\n") for one in summary.set_aside] == [1, 1]
+    assert [printed.count(f"kept: {group['run']}\n") for group in summary.set_aside] == [1, 1]
 
 
 @pytest.mark.parametrize(
@@ -319,7 +319,7 @@ def test_a_search_that_is_interrupted_while_it_deletes_a_run_shows_the_next(
     with monkeypatch.context() as patch:
         patch.setattr("shutil.rmtree", interrupted)
         summary, _ = found(
-            True, True, memory=SearchState((), 0.0, lambda one, _: seeds.append(one))
+            True, True, memory=SearchState((), 0.0, lambda record, _: seeds.append(record))
         )
 
     assert (summary.interrupted, summary.seed, seeds[-1].run) == (True, 6, summary.run)

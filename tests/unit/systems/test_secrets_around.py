@@ -39,7 +39,7 @@ keep_variables = ["PEER_TOKEN"]
 
 def test_an_ordinary_shell_has_no_secret():
     """So it changes no log and no cause."""
-    assert secrets_among(one.split("=", 1) for one in ORDINARY.split()) == Secrets()
+    assert secrets_among(assignment.split("=", 1) for assignment in ORDINARY.split()) == Secrets()
 
 
 @pytest.mark.parametrize(
@@ -110,8 +110,8 @@ def test_files_of_variables_count_up_to_the_root_of_the_repository(tmp_path, mon
     (folder := tmp_path / "shop/api/tests").mkdir(parents=True)
     monkeypatch.chdir(folder)
     monkeypatch.setattr(os, "environ", {})
-    for one in folder.parents[:3]:
-        (one / ".env").write_text(f"A=dummy-of-the-{one.name}")
+    for parent in folder.parents[:3]:
+        (parent / ".env").write_text(f"A=dummy-of-the-{parent.name}")
     system = described('[system]\ncommand = ["serve"]\nprotocol = "redis"', folder / "shop.toml")
     assert secrets_of_system(system) == Secrets()
 

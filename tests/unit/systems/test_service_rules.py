@@ -62,7 +62,9 @@ def drawn(system: System, nemesis: str) -> list[dict]:
     """The values of the first faults of a run."""
     scenario = Scenario(workload="set", world="local", nodes=2, nemesis=[nemesis])
     schedule = limit(60, system_faults(resolve(scenario, system)).package.generator)
-    return [one.value for one in quick(schedule, new_context(1, Draws())) if one.value]
+    return [
+        operation.value for operation in quick(schedule, new_context(1, Draws())) if operation.value
+    ]
 
 
 def test_placeholders_list_the_nodes_of_each_service() -> None:
@@ -81,8 +83,8 @@ def test_placeholders_list_the_nodes_of_each_service() -> None:
 @pytest.mark.parametrize("nemesis", ["kill", "partition", "episodes"])
 def test_each_random_fault_is_about_one_service(nemesis: str) -> None:
     """Both get some, unless one is spared."""
-    orders = Counter(tuple(sorted(one["order"])) for one in drawn(system_with(), nemesis))
-    spared = {tuple(sorted(one["order"])) for one in drawn(system_with("faults = []"), nemesis)}
+    orders = Counter(tuple(sorted(value["order"])) for value in drawn(system_with(), nemesis))
+    spared = {tuple(sorted(value["order"])) for value in drawn(system_with("faults = []"), nemesis)}
 
     assert orders.keys() == {NODES[:2], NODES[2:]}
     assert spared == {NODES[:2]}
@@ -92,7 +94,9 @@ def test_episodes_of_a_service_have_only_its_faults() -> None:
     """The own nodes keep theirs."""
     episodes = drawn(system_with('faults = ["pause"]'), "episodes")
     verbs = {
-        (one["order"][0] in NODES[2:], step.split()[0]) for one in episodes for step in one["steps"]
+        (episode["order"][0] in NODES[2:], step.split()[0])
+        for episode in episodes
+        for step in episode["steps"]
     }
 
     assert {(True, "pause"), (False, "kill"), (False, "cut")} <= verbs
@@ -114,7 +118,7 @@ def test_an_episode_undoes_slow_disks_and_clocks_at_another_service() -> None:
 
     asyncio.run(episode())
 
-    rates = [one.args for one in world.clock_rate.await_args_list]
+    rates = [call.args for call in world.clock_rate.await_args_list]
     assert world.disk_heal.await_args_list == [call("etcd-1")]
     assert [node for node, drift_ppm in rates if drift_ppm < 0] == ["etcd-2"]
     assert dict(rates) == {"n1": 0, "n2": 0, "etcd-2": 0}

@@ -205,7 +205,7 @@ def read_mongodb(
             client._reader.feed_data(pack("<i17x", 21 + len(body)) + body)
         return await (client.txn(txn) if txn else client.elements())
 
-    return asyncio.run(main()), [mongodb_documents.decode(one[21:]) for one in sent]
+    return asyncio.run(main()), [mongodb_documents.decode(message[21:]) for message in sent]
 
 
 def test_all_batches_of_mongodb_are_read() -> None:
@@ -220,7 +220,7 @@ def test_all_batches_of_mongodb_are_read() -> None:
     assert found == [1, 2, 3]
     assert write["writeConcern"]["w"] == "majority"
     assert "singleBatch" not in find
-    assert [one["getMore"] for one in more] == [2**40] * 2
+    assert [command["getMore"] for command in more] == [2**40] * 2
 
 
 def test_a_primary_of_mongodb_without_a_majority_does_not_list_the_set() -> None:
@@ -306,7 +306,9 @@ def test_the_source_says_what_the_vendor_does_not_promise(
     assert source == f"{kind.source} (the check exceeds the vendor's promise {ending})"
 
 
-@pytest.mark.parametrize("name", [one.name for one in SHIPPED if one.name != "maelstrom"])
+@pytest.mark.parametrize(
+    "name", [shipped.name for shipped in SHIPPED if shipped.name != "maelstrom"]
+)
 def test_defaults_are_safe(name: str) -> None:
     """No option is unsafe by default, and who does not fsync keeps the power. Unsafe
     values exist.

@@ -62,12 +62,12 @@ def run(tmp_path):
 
 
 def findings(judgement):
-    return [one for each in judgement.verdicts.values() for one in each.evidence]
+    return [finding for each in judgement.verdicts.values() for finding in each.evidence]
 
 
 def causes(judgement):
-    failed = [one for one in judgement.verdicts.values() if one.valid is False]
-    return {rough_cause_in(found).words for one in failed for found in one.evidence}
+    failed = [verdict for verdict in judgement.verdicts.values() if verdict.valid is False]
+    return {rough_cause_in(found).words for verdict in failed for found in verdict.evidence}
 
 
 @pytest.mark.parametrize("layout", ["single", "peers", "replicas", "followers"])
@@ -94,7 +94,7 @@ def test_each_assert_of_a_rule_is_a_cause(run, moved):
 """
     judgement = run(moved + COUNTER + rule)
 
-    assert [cause_in(one).words for one in findings(judgement)] == [
+    assert [cause_in(finding).words for finding in findings(judgement)] == [
         "notes: is-small (assert not wrong)",
         "notes: is-small (assert not wrong [2])",
     ]
@@ -252,7 +252,8 @@ PAYMENTS = """
 
 def search_of(*judgements):
     records = [
-        RunRecord(seed, one.valid, "", one.facts, 0.0) for seed, one in enumerate(judgements)
+        RunRecord(seed, judgement.valid, "", judgement.facts, 0.0)
+        for seed, judgement in enumerate(judgements)
     ]
     return judge(Goals(), records, 1.0)
 
@@ -488,7 +489,7 @@ def test_a_refusal_may_last_if_it_is_declared_or_older_than_the_faults(
 
     assert judgement.valid == valid
     assert valid is True or "refusals=[" in findings(judgement)[0]["what"]
-    used_up = [one.kind for one in used_up_kinds([results(judgement).facts])]
+    used_up = [used.kind for used in used_up_kinds([results(judgement).facts])]
     assert used_up == (["increment"] if valid is True and not declared else [])
 
 
@@ -612,7 +613,7 @@ def workload(options):
     judgement = run("", store, head=text)
 
     assert len(store.calls) > 50
-    assert sorted(one.arguments[0] for one in store.calls) == [*range(len(store.calls))]
+    assert sorted(call.arguments[0] for call in store.calls) == [*range(len(store.calls))]
     assert "final_generator" in findings(judgement)[0]["what"]
 
 

@@ -99,7 +99,7 @@ def test_an_error_is_not_lost_behind_a_warning_of_the_cleanup():
 
 
 def uncaught(log):
-    return [one.errors for one in uncaught_in(log)]
+    return [uncaught.errors for uncaught in uncaught_in(log)]
 
 
 def signer_of(log, exit_code=1):
@@ -262,7 +262,7 @@ def test_a_thread_is_judged_by_the_error_that_ends_it(error, statement, is_repor
     matches = [*find_matches(io.BytesIO(log), len(log), [*LOG_ERRORS])]
 
     expected = [(f"{THREAD.strip()} {error}", error)] if is_reported else []
-    assert [(one.line, one.crash.error) for one in matches] == expected
+    assert [(match.line, match.crash.error) for match in matches] == expected
 
 
 REQUEST = "Exception occurred during processing of request from ('127.0.0.1', 40312)"

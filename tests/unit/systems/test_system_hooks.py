@@ -82,7 +82,7 @@ def test_lint_names_maintenance_that_is_missing_or_that_no_node_does(tmp_path: P
     places = {"address": "", "port": 0, "data": tmp_path, "folder": tmp_path, "runs": print}
     nodes = [Node(f"n{number}", number=number, **places) for number in (1, 2)]
     found = asyncio.run(_lint_hooks(Mine(), nodes, dir(Client)))
-    assert [one.failure for one in found] == [
+    assert [result.failure for result in found] == [
         "the client's compact fails at every node without any fault: no permission",
         "maintenance names vacuum, but the client has no such method",
     ]

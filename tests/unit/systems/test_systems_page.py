@@ -71,4 +71,4 @@ def test_each_generator_gives_what_its_row_says(example: str, operations: str) -
 
     invoked = quick(clients(value), new_context(1, Draws()))
 
-    assert ", ".join(one.f for one in invoked) == operations.strip()
+    assert ", ".join(operation.f for operation in invoked) == operations.strip()

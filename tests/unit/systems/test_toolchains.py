@@ -52,7 +52,7 @@ network/store.Put
 
 
 def are_about_outage(output):
-    return [is_about_outage(one.errors) for one in uncaught_in(output)]
+    return [is_about_outage(uncaught.errors) for uncaught in uncaught_in(output)]
 
 
 @pytest.mark.parametrize("form", [EVENT, FETCH], ids=["event", "fetch"])

@@ -30,7 +30,9 @@ def tried(fails: Callable[[Scenario], bool], budget_s: float, jobs: int) -> Tria
 
 def test_the_first_guess_gets_a_whole_proof_at_once() -> None:
     """Further jobs stay free: their larger scenarios would be of no use once it is taken."""
-    assert [one.scenario for one in begun(Trials(ORIGINAL, [GUESS]), 120, 8)] == [GUESS] * PROOF_MIN
+    assert [trial.scenario for trial in begun(Trials(ORIGINAL, [GUESS]), 120, 8)] == [
+        GUESS
+    ] * PROOF_MIN
 
 
 def test_other_scenarios_get_one_run_each_until_one_fails() -> None:
@@ -49,7 +51,7 @@ def test_a_proved_scenario_is_better_than_a_smaller_one_without_a_proof() -> Non
     """The smaller ones have failed in the last round."""
     trials = tried(lambda _scenario: True, 100, 8)
 
-    assert any(one.failed for one in trials.undecided())
+    assert any(candidate.failed for candidate in trials.undecided())
     assert trials.result().scenario == GUESS
 
 

@@ -42,7 +42,7 @@ def test_a_version_replaces_the_program_of_the_command() -> None:
     """The arguments stay; a list of words is allowed, too."""
     system = etcd(versions={"old": "/bin/true", "new": ["/bin/env", "X=1", "etcd"]})
 
-    commands = [command_of(system, node(one)) for one in ("old", "new")]
+    commands = [command_of(system, node(version)) for version in ("old", "new")]
 
     assert [command[0] for command in commands] == ["/bin/true", "/bin/env"]
     assert commands[0][1:] == commands[1][3:]

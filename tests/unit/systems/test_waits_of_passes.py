@@ -28,7 +28,7 @@ def call(begin_s, end_s, f, outcome="ok", node="n2"):
 
 
 def refused(*times_s):
-    return [one for time_s in times_s for one in call(time_s, time_s, "read", "fail")]
+    return [event for time_s in times_s for event in call(time_s, time_s, "read", "fail")]
 
 
 HEALED = call(0, 1, "catch-up", "fault")

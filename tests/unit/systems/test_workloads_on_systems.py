@@ -119,7 +119,7 @@ def test_registers_become_reads_and_writes() -> None:
 
     done = carried("register", ("read", "write", "cas"), line, read, write, cas)
 
-    assert [(one.type, one.value) for one in done] == [
+    assert [(operation.type, operation.value) for operation in done] == [
         ("ok", ["r0", 5]),
         ("info", ["r0", 6]),
         ("fail", ["r0", [5, 6]]),
@@ -168,7 +168,11 @@ def test_a_dequeue_returns_the_element_that_it_took() -> None:
     line.replies["dequeue"] = unknown("Timeout", "late")
     done += carried("queue", ("enqueue", "dequeue"), line, dequeue)
 
-    assert [(one.type, one.value) for one in done] == [("ok", 4), ("ok", 4), ("info", None)]
+    assert [(operation.type, operation.value) for operation in done] == [
+        ("ok", 4),
+        ("ok", 4),
+        ("info", None),
+    ]
 
 
 @pytest.mark.parametrize(

@@ -63,7 +63,7 @@ class Connection:
 
 def after(delay_ms):
     return lambda store: (
-        ENTRIES + sum(one + delay_ms * MS <= store.time_ns for one in store.writes_ns)
+        ENTRIES + sum(write_ns + delay_ms * MS <= store.time_ns for write_ns in store.writes_ns)
     )
 
 

@@ -98,9 +98,9 @@ def test_a_listed_load_is_all_that_clients_do() -> None:
             ]
         },
     )
-    invoked = [one for one in simulate(scenario).history if one.type == "invoke"]
+    invoked = [operation for operation in simulate(scenario).history if operation.type == "invoke"]
 
-    assert [(one.f, one.process, one.value) for one in invoked] == [
+    assert [(operation.f, operation.process, operation.value) for operation in invoked] == [
         ("write", 1, ["r0", 5]),
         ("read", 0, ["r0", None]),
     ]

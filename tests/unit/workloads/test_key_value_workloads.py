@@ -65,7 +65,7 @@ def with_machine(machine, workload):
 
 
 def invariants(results, checker):
-    return {one["invariant"] for one in results.evidence if one["checker"] == checker}
+    return {finding["invariant"] for finding in results.evidence if finding["checker"] == checker}
 
 
 @pytest.mark.parametrize("workload", ["register", "set"])

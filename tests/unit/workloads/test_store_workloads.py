@@ -127,7 +127,7 @@ def test_a_connection_with_retries_sends_the_same_request_again():
     completed, world = ask(TransactionClient, add, LATE, LATE, done(None), insists=True)
     assert completed.type == "ok"
     assert len(world.asked) == 3
-    assert [one.body["sequence"] for one in world.asked] == [1, 1, 1]
+    assert [request.body["sequence"] for request in world.asked] == [1, 1, 1]
 
 
 def test_a_connection_without_retries_sends_once():
@@ -249,7 +249,7 @@ def test_a_session_names_what_it_has_seen():
     for _ in range(2):
         read = run(client.invoke(Operation(f="read", value=["s0", None])))
         assert read.type == "ok"
-    assert [one.body["at_least"] for one in world.asked] == [0, 7]
+    assert [request.body["at_least"] for request in world.asked] == [0, 7]
 
 
 def test_every_workload_can_be_told_its_options():

@@ -27,7 +27,7 @@ def test_a_file_that_its_owner_cannot_read_is_masked_and_keeps_its_mode(tmp_path
     subprocess.run([sys.executable, "-c", AS_A_USER, tmp_path], env=variables, check=True)
 
     file = tmp_path / "nodes/n1/data/key"
-    assert [one.stat().st_mode & 0o777 for one in (file, file.parent)] == [0o200, 0o300]
+    assert [path.stat().st_mode & 0o777 for path in (file, file.parent)] == [0o200, 0o300]
     file.parent.chmod(0o700)
     file.chmod(0o600)
     assert file.read_text() == "*" * 10

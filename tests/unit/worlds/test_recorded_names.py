@@ -29,4 +29,8 @@ def test_a_write_has_a_path_as_long_as_its_file_has_any_name(tmp_path):
     with (tmp_path / "stream").open("rb") as file:
         operations = read_stream(file).recording.operations
 
-    assert [one.path for one in operations if one.kind == "write"] == ["b", "c", ""]
+    assert [operation.path for operation in operations if operation.kind == "write"] == [
+        "b",
+        "c",
+        "",
+    ]

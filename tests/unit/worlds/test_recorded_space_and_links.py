@@ -21,7 +21,9 @@ def allocate(disk, path, mode, offset, length):
 
 def names_by_file(image):
     numbers = {number for number, _, _ in image.files.values()}
-    return sorted([path for path in image.files if image.files[path][0] == one] for one in numbers)
+    return sorted(
+        [path for path in image.files if image.files[path][0] == number] for number in numbers
+    )
 
 
 @pytest.mark.parametrize("ext4", [True, False])

@@ -137,7 +137,9 @@ def test_a_page_that_the_kernel_writes_back_counts_as_mapped(tmp_path):
     disk.write("mapped", b"page", flags=0)
     disk.write("plain", b"page")
 
-    assert [one.path for one in disk.replayed().operations if one.mapped] == ["mapped"]
+    assert [operation.path for operation in disk.replayed().operations if operation.mapped] == [
+        "mapped"
+    ]
 
 
 def test_a_stream_ends_at_its_limit_while_the_disk_goes_on(tmp_path, monkeypatch):
@@ -148,7 +150,9 @@ def test_a_stream_ends_at_its_limit_while_the_disk_goes_on(tmp_path, monkeypatch
     for path, data in {"zeros": bytes(100), "small": b"12345678", "late": b"abc"}.items():
         disk.write(path, data)
 
-    written = [one.path for one in disk.replayed().operations if one.kind == "write"]
+    written = [
+        operation.path for operation in disk.replayed().operations if operation.kind == "write"
+    ]
 
     assert written == ["zeros", "small"]
     assert "passed the limit" in disk.streamed.cut.reason

@@ -73,7 +73,7 @@ def test_the_clock_jumps_to_timers_which_fire_by_time_and_then_as_they_were_set(
     """One that was cancelled does not fire."""
     scheduler, fired, thread = scheduler_with(draws()), [], thread_of()
     for when_ns, name in ((7, "c"), (5, "a"), (5, "b"), (9, "late")):
-        scheduler.at(when_ns, lambda one: fired.append((scheduler.clock[NOW], one)), name)
+        scheduler.at(when_ns, lambda timer: fired.append((scheduler.clock[NOW], timer)), name)
     scheduler.cancel(scheduler.at(6, fired.append, "cancelled"))
     scheduler.park(thread, 8)
 
@@ -214,7 +214,9 @@ def test_links_are_cut_in_one_direction_until_they_are_cut_anew_or_healed() -> N
     links, names = Links(draws()), ("a", "b", "c", CLIENTS)
 
     def lost() -> set[str]:
-        return {f"{one}>{other}" for one in names for other in names if links.loses((one, other))}
+        return {
+            f"{name}>{other}" for name in names for other in names if links.loses((name, other))
+        }
 
     links.cut([("b", "a")])
     links.cut([("a", "b")])
@@ -296,7 +298,7 @@ def test_the_filter_stops_at_some_calls_only_for_some_arguments(call, passing, s
 
 def test_the_filter_lets_only_the_first_call_of_a_shortcut_pass() -> None:
     """Not its second, not one from another place, and no other call."""
-    passing = [one + 7 for one in SHORTCUTS]
+    passing = [shortcut + 7 for shortcut in SHORTCUTS]
     places = [*range(SHORTCUTS.start - 256, SHORTCUTS.stop + 256), passing[0] + (1 << 32)]
 
     assert [at for at in places if filtered("newfstatat", after=at) == ALLOW] == passing
