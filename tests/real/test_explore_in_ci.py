@@ -370,5 +370,5 @@ def test_passwords_in_the_files_of_the_project_are_not_stored(explore, tmp_path)
     assert "lost as ***" in (cause / "check.log").read_text()
     for _ in ("original", "copy"):
         ending, _ = check_again(cause, record := read_cause(cause))
-        assert fails_alike(cause, record.cause, ending)
+        assert fails_alike(record.cause, ending)
         (tmp_path / "check.sh").unlink(missing_ok=True)
