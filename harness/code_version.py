@@ -1,4 +1,8 @@
-"""Name the code and the library versions that decide how a run goes."""
+"""Compute the versions of Reprise's own code and of the libraries that decide how a run goes.
+
+Results store them, because a seed repeats exactly, and a measured failure rate holds, only with the
+same code.
+"""
 
 import platform
 from functools import cache

@@ -1,8 +1,9 @@
-"""The one name of each fault, and the words under which runs store it.
+"""Translate between the name that users see for each fault and the names under which runs store it.
 
-Nemeses, operations, steps and trace events each have their own word for some faults. Fingerprints
-and signatures depend on these, so they stay in all records. What users write is translated when it
-is read, and what they read when it is printed.
+For some faults, the nemesis, its operation, the step of an episode and the trace event each have
+their own name: a partition is also a ``cut``. Fingerprints and signatures depend on these, so they
+stay in all records. What users write is translated when it is read, and what they read when it is
+printed.
 """
 
 import re

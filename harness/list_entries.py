@@ -1,7 +1,9 @@
-"""The names of the entries on a search's list of faults, and of the places that they strike.
+"""The names of planned faults and of their crash sites: how they are written and parsed.
 
-Scenarios and results store these names, and a name is all that a run needs to carry its entry out.
-It reads ``SERVICE[ ROLE]: FAULT``, and the fault may name a place.
+A *planned fault* is one fault that a search wants to have tried on a system. Its name reads
+``SERVICE[ ROLE]: FAULT``, and may end in a *crash site*: an operation on a kind of file in one
+phase of a node, a child process, or the end of a maintenance operation. Scenarios and results store
+these names, and a name is all that a run needs to inject its fault.
 """
 
 import re

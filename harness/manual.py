@@ -1,4 +1,6 @@
-"""Where the manual is. Texts name its pages as in a checkout; a package has them in its folder."""
+"""Messages refer to pages of the manual as ``docs/NAME.md``. An installed package has these pages
+in its own folder, so this module puts their full paths into a message.
+"""
 
 import re
 from pathlib import Path

@@ -1,4 +1,5 @@
-"""The results of a run, a search and a ``reprise check``.
+"""The typed results of a run (`RunResult`), of a search over many seeds (`Summary`), and of
+``reprise check`` (`CheckResult`): verdict, findings and counts.
 
 ``results.json`` and ``--json`` hold them as flat objects; see `RunResult.as_json`. To store
 something new about a run, add a field with a default to `RunResult`.

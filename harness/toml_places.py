@@ -1,4 +1,4 @@
-"""Find the line of a TOML file that a mistake is about; `tomllib` keeps no positions.
+"""Find the line of a TOML file that an error message is about; `tomllib` keeps no positions.
 
 A message about a file begins with its keys, the outermost first, and quotes the wrong value:
 ``entries[1] 'night': nemesis[0]: 'kil' is unknown; ...``.

@@ -1,5 +1,5 @@
-"""Python files of users: systems, workloads and faults. An exception in one is its author's to
-mend, so messages name the line.
+"""Load the Python files in which users define systems, workloads and faults. An exception in such a
+file is the user's to mend, so the error message names its line.
 """
 
 import sys

@@ -1,4 +1,5 @@
-"""Aim each random fault at a part of the cluster, such as one of its Raft groups.
+"""A wrapper for the generator of a nemesis, which aims each random fault at a part of the cluster,
+such as one of its Raft groups.
 
 The argument ``group`` of an operation says whose leader, members and crash points are meant;
 without it that is group 0.

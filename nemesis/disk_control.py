@@ -1,4 +1,11 @@
-"""The nemesis of the disk control, see `harness.checkers.run.disk_control`."""
+"""The nemesis of the *disk control*, a short run which shows that a system keeps its data on the
+disks that Reprise controls.
+
+It copies the nodes' files before the load, waits for acknowledged writes, kills all nodes, and
+restarts them on the old copies. The data must then be gone; otherwise power losses would test
+nothing. It can also put back the nodes' other folders in place of their disks.
+`harness.checkers.run.disk_control` judges the reads.
+"""
 
 from __future__ import annotations
 

@@ -1,9 +1,10 @@
-"""Single steps for scenario files: exits and partitions.
+"""A nemesis for the faults that a scenario file lists one by one: partitions, and waits for
+crashes.
 
 ``partition`` cuts the targets off from the other nodes, and ``heal`` undoes that. ``await-exit``
-waits until the nodes armed last (`nemesis.reference.exact`) have exited, and ``disarm`` removes all
-crash orders. Nothing is drawn here, and nothing is undone before the end of the run. Killing and
-starting nodes is in `nemesis.process`.
+waits until the nodes on which a crash was armed last (`nemesis.reference.exact`) have exited, and
+``disarm`` removes all armed crashes. Nothing is random here, and nothing is undone before the end
+of the run. Killing and starting nodes is in `nemesis.process`.
 """
 
 from collections.abc import Mapping

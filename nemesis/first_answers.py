@@ -1,6 +1,9 @@
-"""The wait before drawn faults, until each operation of the load has got an answer.
+"""The nemesis waits here before its first random fault, until each kind of client operation has got
+an answer.
 
-What has never worked cannot be said to stop working because of a fault.
+What has never worked cannot be said to stop working because of a fault. If an answer is still
+missing at the limit, the run makes no faults, and `harness.checkers.run.first_answers` gives it the
+verdict unknown.
 """
 
 from collections.abc import Collection

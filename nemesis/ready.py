@@ -1,8 +1,9 @@
-"""Waits of the nemesis, for systems.
+"""The two operations with which the nemesis waits for a system under test, at both ends of the
+faults.
 
-``await-service``, before the first fault, ends when clients have got answers: a fault that
-comes earlier tests nothing. ``catch-up``, between healing all faults and the final reads, ends when
-every node passes its ready check. Both wait no longer than that may take.
+``await-service``, before the first fault, ends when clients have got answers: a fault that comes
+earlier tests nothing. ``catch-up``, between healing all faults and the final reads, ends when every
+node passes its ready check. Both have a time limit.
 """
 
 from collections.abc import Callable, Mapping, Sequence

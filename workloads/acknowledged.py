@@ -1,8 +1,10 @@
-"""`Acknowledged`: what the clients of one workload were promised, for the ending of their run.
+"""`Acknowledged` wraps the client of a built-in workload, and remembers which writes have
+succeeded.
 
-The ending is planned before the load, and a shrunk run lists its operations in place of the load.
-So only the client can tell what there is to read back. Nothing here judges: checkers do that, from
-the history.
+The *ending* of a run, its final reads and writes after all faults are healed, asks it what there is
+to read back, and whether a read that may be stale shows all of that yet. The ending is planned
+before the load, and a shrunk run lists its operations in place of the load, so only the client can
+tell. Nothing here judges: checkers do that, from the history.
 """
 
 from __future__ import annotations

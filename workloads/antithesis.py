@@ -1,6 +1,8 @@
-"""The test commands for Antithesis in the images of a compose file.
+"""A workload for containers that were prepared for Antithesis, another testing platform: its
+operations run the *test commands* that their images contain, and record each exit code.
 
-`workloads.command_order` says when they begin. This module runs them, and says when one is killed.
+`workloads.command_order` says when the commands begin. This module runs them, and says when one is
+killed.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""The calls of a system's client that make up each operation; every function is a `Carry`."""
+"""Translate each operation of the built-in workloads into calls of the client that a system
+provides.
+
+There is one function for each workload: it *carries out* an operation, such as the ``cas`` of a
+register, by calling the client's methods, and returns the value of the completion for the history.
+"""
 
 from contextlib import closing, suppress
 from typing import Any

@@ -1,7 +1,9 @@
-"""Which test commands a run has, and when each may begin. Pure.
+"""The generator for the test commands of Antithesis, scripts in a container's image that serve as
+the workload: which of them a run has, and when each may begin. Pure.
 
-A run is one of Antithesis's timelines: one template, one of its first commands, either a singleton
-or the other drivers, and one last command, which may destroy what it checks.
+The rules are those of Antithesis, where the prefix of a command's name gives its kind. A run has
+one *template* (a folder of commands), one of its first commands, either a singleton or the other
+*drivers*, which make the load, and one last command, which may destroy what it checks.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""The kinds of operation of each workload on systems, for `harness.checkers.run.accounts`."""
+"""List the kinds of operation that a workload can draw in a run, for built-in workloads and for
+user-defined ones (promises).
+
+The checkers in `harness.checkers.run.accounts` demand an answer for each kind, so that one which
+never works cannot pass unnoticed.
+"""
 
 from collections.abc import Collection, Mapping
 from typing import Any

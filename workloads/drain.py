@@ -1,7 +1,9 @@
-"""The end of the workload `queue` on other systems, whose queue may be long and slow.
+"""The final dequeues of the workload `queue` on a system under test, and the checkers that go with
+them.
 
-The queue is drained for as long as a final operation may take. What is still in it then is not
-lost.
+The queue may be long and slow, so it is drained only for as long as a final operation may take.
+What is still in it then is not lost: if elements are missing and the queue was never found empty,
+the verdict is unknown.
 """
 
 import msgspec

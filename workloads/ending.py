@@ -1,4 +1,5 @@
-"""The one ending of the built-in workloads on systems, once all faults are undone.
+"""The *ending* of the built-in workloads on systems: their final operations, once all faults are
+healed.
 
 1. The client that still holds the lock gives it back.
 2. One thread at each node reads all that was acknowledged. It repeats a read that fails for the

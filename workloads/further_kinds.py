@@ -1,6 +1,8 @@
-"""Lets ``write-again`` also try the other kinds that change keys: cas, delete and compact.
+"""Test at the end of a run that cas, delete and compact still work, and not only plain writes.
 
-`harness.checkers.run.accounts` judges the result.
+After all faults are healed, the operation ``write-again`` shows that the system takes writes.
+`FurtherKinds` wraps the client so that this operation also tries these kinds, and lists the last
+error of each. `harness.checkers.run.accounts` judges the result.
 """
 
 from __future__ import annotations

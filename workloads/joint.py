@@ -1,4 +1,5 @@
-"""A *joint* run of a system: several workloads at once, named like ``append+register+set``.
+"""Combine several workloads into one, named like ``append+register+set``, for a *joint* run of a
+system.
 
 Every fault then meets all their checkers. They share the rate and nothing else. Each has threads
 and connections of its own, so one whose calls hang does not starve the others, and one that leaves

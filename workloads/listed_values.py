@@ -1,6 +1,7 @@
-"""The types of the values in operations that a scenario lists, checked before the run starts.
+"""Validate the values of the operations that a scenario file lists one by one, before the run
+starts.
 
-A client that got a value of another type would fail in the middle of the run.
+A client that got a value of the wrong type would fail in the middle of the run.
 """
 
 from collections.abc import Mapping

@@ -1,4 +1,5 @@
-"""Writes with old tokens, for the workload `lock` on systems: only they test the fencing.
+"""Generators for the workload `lock` that write with outdated fencing tokens, which the system must
+refuse. Only such writes test the fencing.
 
 A client writes with a token that it once held, as one would that was paused beyond its lease. It
 does so while it does not hold the lock, and after a write with a newer token was accepted.

@@ -1,8 +1,10 @@
-"""The workloads on other systems: their loads, endings and checkers there.
+"""Assemble a workload for a *system*, any program under test other than Reprise's own reference
+cluster: its load, its final operations and its checkers.
 
-The reference cluster has a client of its own for each workload. Any other system has one client,
-whose methods `workloads.client_calls` calls; `ON_SYSTEMS` lists those that each workload needs.
-Checkers that need the trace of the reference cluster step aside.
+A system has one client, whose methods `workloads.client_calls` calls; `ON_SYSTEMS` lists the
+methods that each workload needs. The system's *promise* is the guarantee that it claims, such as
+``linearizable``, and selects the checker. Checkers that need the internal trace of the reference
+cluster are left out.
 """
 
 from collections.abc import Callable, Collection, Mapping

@@ -1,4 +1,5 @@
-"""Generated values that a search in logs and messages does not take for a port or a length.
+"""Shift the values that workloads write into ranges of their own, so that a report can search logs
+and network messages for a lost value without finding a port or a length.
 
 Each workload has its own range. All lie above the ports, and are exact in a signed column of 24
 bits and in a float of 32.

@@ -1,4 +1,10 @@
-"""Let a built-in workload go on from the history of another run, which a crash has ended. Pure."""
+"""Let a built-in workload continue the history of an earlier run, as if all nodes had crashed in
+it. Pure.
+
+A run on a *crash state* starts its nodes on the disks that a crash at one moment of a recorded run
+could have left. So the recorded history is cut at that moment, and replayed to the client, which
+then knows what to read back. `NewWrites` generates further writes that overwrite nothing of it.
+"""
 
 from __future__ import annotations
 

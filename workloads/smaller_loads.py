@@ -1,5 +1,5 @@
-"""Smaller versions of a listed load, by its keys and clients. Only the operations of registers and
-transactions have keys.
+"""For shrinking: propose subsets of the operations of a failing run, chosen by the keys and clients
+that its counterexample names. Only the operations of registers and transactions have keys.
 """
 
 from collections.abc import Iterable, Sequence

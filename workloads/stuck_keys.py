@@ -1,6 +1,10 @@
-"""The operation ``write-again``: after the final reads of keys or lists, it writes each key that
-once took a write, but not its last one. `harness.checkers.run.stuck_keys` judges the result.
-If no key is in doubt, and in the other workloads, it makes one write: a system may be read-only.
+"""The last operation of a run, ``write-again``, which tests that the system takes writes after its
+faults.
+
+After the final reads of keys or lists, it writes each key that once took a write, but whose last
+write failed: a crash may have left that key locked. If no key is in doubt, and in the other
+workloads, it makes one write, since a system may have become read-only.
+`harness.checkers.run.stuck_keys` judges the result.
 
 No read follows, so these writes are no part of the workload's model.
 """

@@ -1,6 +1,9 @@
-"""The client of a process in the run of a system: it calls the methods of the system's own client.
+"""The adapter between the interpreter and the client that a system under test provides.
 
-Which calls make up an operation is in `workloads.on_systems`; timeouts and revisions are here.
+`SystemClient` is the Jepsen client of one process: it turns an operation into calls of the system's
+own client, and their outcome into ``ok``, ``fail`` or ``info``. `NodeCaller` makes these calls,
+with timeouts, and moves to another node if its own keeps refusing. Which calls make up an operation
+is in `workloads.on_systems`.
 """
 
 from __future__ import annotations

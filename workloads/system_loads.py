@@ -1,8 +1,12 @@
-"""What the load on a system has besides that of its workload: a reader at each node, and spare
-writes.
+"""Generators that adapt the built-in workloads to systems which are seen only through their
+clients.
 
-Three loads differ from those on the reference cluster: the set's, which must stay cheap in long
-runs, the counter's, whose repeats no trace reveals, and that of registers with stale reads.
+`readers` gives each node a client that only reads. `with_spares` adds overwrites and deletes of
+*spare* keys, which belong to no workload, so that replicas can differ in those too.
+
+Three loads differ from those on Reprise's own reference cluster: the set's, which must stay cheap
+in long runs; the counter's, whose distinct amounts show an increment that counts twice; and that of
+registers with stale reads.
 """
 
 from __future__ import annotations

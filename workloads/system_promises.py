@@ -1,6 +1,8 @@
-"""What a system may promise for each workload, and the checker of each promise.
+"""The guarantees that a system may claim for each built-in workload, such as ``linearizable`` or
+``durable``, and the checker of each.
 
-The first promise of a workload is checked unless the system names another.
+Such a claim is the system's *promise*. The first promise of a workload is checked unless the system
+names another.
 """
 
 from collections.abc import Callable, Mapping

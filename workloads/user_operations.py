@@ -1,4 +1,9 @@
-"""How the operations of a user's workload reach the client: each is the method with its name."""
+"""Carry out the operations of a workload that a user has written with generators: each calls the
+client's method with its name.
+
+A method that returns None completes with its argument, as a write does. For reads and final
+operations None is the answer itself.
+"""
 
 from collections.abc import Collection, Iterator
 from typing import Any

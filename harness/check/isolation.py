@@ -1,4 +1,7 @@
-"""Judges the transactions of a request by named consistency models."""
+"""For ``reprise check``: judge the transactions in a history file by the consistency models that
+the user has named, such as snapshot isolation. `harness.checkers.transactions` finds the anomalies,
+in the manner of Elle.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,10 @@
-"""Decide which findings of a run are accepted, and whether the rest of the run proves anything.
+"""Apply the user's list of known bugs (``--accept``) to the findings of a run, so that only new
+bugs fail it.
 
-Each finding is judged by itself, so that an accepted one hides no other with the same signature.
-A checker keeps its verdict; `harness.verdict` leaves it out of that of the run.
+A *cause* is the findings with one signature, and an *entry* is a line of that list. Each finding is
+judged by itself, so that an accepted one hides no other with the same signature. A checker keeps
+its verdict; `harness.verdict` leaves it out of that of the run. If an accepted bug has kept the run
+from testing anything, the run is *masked*, and its verdict is unknown.
 """
 
 from __future__ import annotations

@@ -1,8 +1,8 @@
-"""Put the checkers of a run together, so that each of them is heard.
+"""Combine the built-in checkers of a run with those that the user has added.
 
 Results list checkers by name, and a user cannot know which names are taken. So no checker replaces
 another: the second of a name gets a number. This is also the one place where what a user's checker
-returns is checked; all code behind it can rely on the types.
+returns is validated; all code behind it can rely on the types.
 """
 
 from collections.abc import Collection, Iterable

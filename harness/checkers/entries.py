@@ -1,6 +1,9 @@
-"""The text of an entry, which accepts a cause: ``SIGNATURE`` or ``SIGNATURE; after: FAULT, FAULT``.
+"""Parse and compare the entries of an ``--accept`` file, the user's list of known bugs that must
+not fail a run.
 
-An entry is one printable line, whatever a program has said. Entries are compared in that form.
+An entry is ``SIGNATURE`` or ``SIGNATURE; after: FAULT, FAULT``. The signature names a bug by its
+checker, the broken rule and a message; with faults, the bug is accepted only after all of these. An
+entry is one printable line, whatever a program has logged, and entries are compared in that form.
 """
 
 from __future__ import annotations
@@ -84,7 +87,7 @@ def escaped(text: str) -> str:
 def is_covered(entry: str, entries: Iterable[str]) -> bool:
     """Return whether one of `entries` accepts all that `entry` does."""
     wanted = parse_entry(entry)
-    return any(parse_entry(entry).covers(wanted) for entry in entries)
+    return any(parse_entry(known).covers(wanted) for known in entries)
 
 
 def without_covered(entries: Iterable[str]) -> list[str]:

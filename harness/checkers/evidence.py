@@ -1,7 +1,8 @@
-"""Findings: the evidence of all checkers, in one format.
+"""Helpers with which all checkers build their findings (reported violations) and verdicts.
 
-`finding` builds one, and `LastCrash` adds what happened to the node before. The fields of a finding
-are described in `harness.checkers.finding`.
+`finding` builds a finding, whose fields `harness.checkers.finding` describes. `LastCrash` adds how
+its node had last crashed, and `capped` limits their number. `untested` and `obstructed` return the
+verdict unknown for a run that has proved nothing.
 """
 
 from collections.abc import Sequence

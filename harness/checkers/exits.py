@@ -1,5 +1,9 @@
-"""What the trace says about nodes that end by themselves: with which message, and whether that is
-why they are down.
+"""Helpers for checkers that report a node which has exited by itself, as by a panic or a refused
+start.
+
+They read from the trace with which message, signal and backtrace a process ended, and whether that
+exit is why its node is down. To *sign* an exit is to reduce it to what stays equal between runs, so
+that one bug is reported once.
 """
 
 from collections.abc import Collection, Sequence

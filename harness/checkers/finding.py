@@ -1,4 +1,9 @@
-"""`Finding`: one thing that a checker has found. `harness.checkers.evidence.finding` makes one."""
+"""`Finding`: one violation that a checker reports, or its reason for the verdict unknown.
+
+It is a dict with typed attributes, stored in the ``evidence`` of a run's results. Some fields make
+up its *signature*, by which the findings of one bug are grouped into a *cause*.
+`harness.checkers.evidence.finding` builds one.
+"""
 
 # ruff: noqa: RUF012 - `Record` copies a default whenever it returns it
 from typing import Any, Final

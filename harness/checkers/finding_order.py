@@ -1,8 +1,11 @@
-"""The findings of all checkers, grouped by signature, in the one order that a run's causes have.
+"""Group the findings of all checkers into causes, and sort these. The first is the headline of a
+run.
 
-Wrong or lost data comes first. Then each failing checker is heard once before any is heard again,
-by the gravity of its promise (`harness.checkers.traits.Promise`). Among equals the earliest finding
-leads, because it is nearest to the bug. Accepted causes and mere consequences follow all others.
+A *cause* is the findings with one signature (checker, rule and message), which are taken for one
+bug. Wrong or lost data comes first. Then each failing checker gets one cause before any gets a
+second, by the gravity of what it checks (`harness.checkers.traits.Promise`). Among equals the
+earliest finding leads, because it is nearest to the bug. Causes that the user has accepted, and
+mere consequences of another, follow all others.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence

@@ -1,7 +1,9 @@
-"""Recognise a signature that was written down before a value in its message was masked. Pure.
+"""Compare two signatures of a bug, of which the newer has ``***`` in place of a secret. Pure.
 
-The value itself is gone, and the earlier text has it only without its digits and folders. So the
-stars stand for any text without a space, except a plain word, which tells two errors apart.
+A signature is the text that identifies a bug from run to run, and it may quote a program's error.
+One that was stored or accepted before a value in it was masked must still match. The value itself
+is gone, and the earlier text has it only without its digits and folders. So the stars stand for any
+text without a space, except a plain word, which tells two errors apart.
 """
 
 import re

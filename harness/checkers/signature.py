@@ -1,11 +1,12 @@
-"""The signature of a cause: the one answer to whether two findings show the same bug.
+"""The signature of a finding, which decides whether two violations show the same bug, or *cause*.
 
-It is the checker, the rule that was broken, and a message that tells two violations of that rule
-apart; for a crash also its place. It has nothing that differs between two seeds of one bug: no
-number, node or fault.
+Searches group failures by it, and shrinking and bisection look for it. It is the checker, the rule
+that was broken, and a message that tells two violations of that rule apart; for a crash also its
+location (``place``), the function in which the error arose. It has nothing that differs between two
+seeds of one bug: no number, node or fault.
 
-A stored signature may lack its place or its message. It then stands for every cause that agrees in
-the parts which it has.
+A stored signature may lack its location or its message. It then stands for every cause that agrees
+in the parts which it has.
 """
 
 from __future__ import annotations

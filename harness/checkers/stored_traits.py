@@ -1,4 +1,9 @@
-"""The traits of a checker in the results of a run."""
+"""Write the `Traits` of a checker into the results of a run, and read them back.
+
+Traits are what a checker declares about itself, such as the kind of guarantee that it checks and
+the lines that it prints for a pass. With them, reports and searches can interpret a stored run
+without its checkers.
+"""
 
 from contextlib import suppress
 from functools import cache

@@ -1,6 +1,9 @@
-"""What a checker says about itself, so that no other code has to know it by its name.
+"""`Traits`: what a checker declares about itself, so that no other code has to know it by its name.
 
-Results store the traits of each checker. `harness.checkers.stored_traits` reads them back.
+They say how grave its violations are, whether it can judge an unfinished history, and which *ticks*
+it has: the lines with a check mark that a pass prints, filled in from the *facts* (named counts) of
+the run. Results store the traits of each checker, and `harness.checkers.stored_traits` reads them
+back.
 """
 
 from typing import Final, Literal, NamedTuple, get_args

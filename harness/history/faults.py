@@ -1,4 +1,6 @@
-"""Where the faults of a history are, and where their healing begins."""
+"""Find the operations of the nemesis in a history, and the position at which it begins to heal all
+faults before the final reads.
+"""
 
 from collections.abc import Sequence
 from typing import Final

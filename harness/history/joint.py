@@ -1,7 +1,8 @@
-"""The history of a *joint* run, which has several workloads at once.
+"""Name and split the operations of a *joint* run, in which several workloads run at once.
 
-Each operation has its workload before its name, as in ``set/add``. Those of the nemesis and those
-beside the load have none.
+Each operation has its workload before its name, as in ``set/add``, so that each checker can get the
+part of the history that it understands. Operations of the nemesis, and those that belong to no
+workload, have no prefix.
 """
 
 from collections.abc import Iterable, Sequence

@@ -1,7 +1,8 @@
-"""How the operations of a `reprise.Promise` stand in a history.
+"""The form that the operations of a user-defined workload (a `reprise.Promise`) have in a history.
 
-The value is ``{"args": [7, "a"]}``, and a success adds ``"result"``. Their names are the user's and
-tell nothing, so an operation that changes nothing also has ``"read": true``.
+Each is a *call* of a method of the user's client. The value is ``{"args": [7, "a"]}``, and a
+success adds ``"result"``. The names are the user's and tell nothing, so an operation that changes
+nothing also has ``"read": true``.
 """
 
 from collections.abc import Sequence

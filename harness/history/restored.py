@@ -1,9 +1,10 @@
-"""The history that a restored store must fit. Pure.
+"""Rewrite the history of a run in which a backup was restored, so that the usual checkers can judge
+it. Pure.
 
 A restore may take back all that ended after the backup's node was last known to be up to date. Each
 such write has taken effect before the restore, or never. If a client sees it afterwards, it stays
 as it was acknowledged. The others get an unknown outcome, and the reads of that time none. The
-usual checkers then demand what was in the backup, and find what nobody wrote.
+usual checkers then demand what was in the backup, and find values that no client wrote.
 """
 
 from collections import Counter

@@ -1,6 +1,7 @@
-"""The history of a run with several *stores*, which hold different data.
+"""Split the history of a system with several *stores*, such as a database and a cache, into one
+history for each, so that each can be checked alone.
 
-Each store has client threads of its own, and they tell whose an operation is.
+Each store has client threads of its own, so the process of an operation tells its store.
 """
 
 from collections.abc import Sequence

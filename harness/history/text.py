@@ -1,4 +1,6 @@
-"""Operations in columns as text, and as data for the evidence of a verdict."""
+"""Turn one row of a history in columns (the numeric form that the fast checkers use) back into
+text, such as ``read() -> 7``, or into plain data for the evidence of a verdict.
+"""
 
 from typing import Any, Final
 

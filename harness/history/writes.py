@@ -1,4 +1,9 @@
-"""Which operations of a history write."""
+"""Predicates on the events of a history: is this a read, an acknowledged write, or a write that the
+system failed to serve?
+
+They work for the operations of all workloads. The nemesis uses them to wait for progress, and
+checkers to judge availability.
+"""
 
 from typing import Final
 

@@ -1,3 +1,3 @@
-"""What searches, shrinking and nightly runs store beside their runs. Commands write it, pages read
-it.
+"""The types and files that searches, shrinking, bisection and nightly runs store beside their runs.
+Commands write them, and reports read them.
 """

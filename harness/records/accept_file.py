@@ -1,6 +1,7 @@
-"""The file of ``--accept``: a line for each known cause, and comments after ``#``.
+"""Read and extend the file of ``--accept``: the user's list of known bugs, which do not fail a run.
 
-`AcceptFile` reads and writes the lines, also for ``explore``, whose entries have another form.
+Each line has one *entry*, the signature of a bug, and comments begin with ``#``. `AcceptFile` also
+serves the command ``explore``, whose entries have another form.
 """
 
 from __future__ import annotations

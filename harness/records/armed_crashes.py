@@ -1,4 +1,9 @@
-"""The crashes of a system at a message or at a step of its disk, and their stacks. Pure."""
+"""Match the aimed crashes of a run with the stack traces that were taken at them. Pure.
+
+The nemesis can *arm* a crash, so that a node is killed exactly at a message or at an operation on
+its disk. This module finds these crashes in the trace, and gives each its stack or the reason why
+it has none. The report shows from that which line of the program was interrupted.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,10 @@
-"""What a bisection has found out about a cause: its commit, and the hunks of that. Data only."""
+"""The stored result of ``reprise bisect``, which finds the commit that has introduced a bug. Data
+only.
+
+Each tested commit gets several runs, since the bug (the *cause*) may show only in some. A run is a
+*hit* if it shows the bug, and *clean* if it could have and did not. `Cure` has the fewest hunks of
+the guilty commit whose revert removes the bug.
+"""
 
 from __future__ import annotations
 

@@ -1,9 +1,10 @@
-"""Group runs that are not valid by their cause: a search that finds one bug forty times has found
+"""Group runs that did not pass by their cause: a search that finds one bug forty times has found
 one bug.
 
-The cause of an invalid run is the one that shrinking preserves
-(`harness.records.failure_cause`). Runs whose verdict is unknown are grouped by the checkers
-that returned unknown.
+A *cause* is identified by its signature: checker, broken rule and message. That of an invalid run
+is the one that shrinking preserves (`harness.records.failure_cause`). Runs whose verdict is unknown
+are grouped by the checkers that returned unknown. The summary of a search stores one `CauseGroup`
+for each.
 """
 
 from collections.abc import Collection, Iterable, Mapping

@@ -1,8 +1,9 @@
-"""Whether a cause that a night remembers is one that it sees tonight. Pure.
+"""Decide whether a bug that tonight's nightly run sees is one that earlier nights remember. Pure.
 
-A remembered signature stands for any that agrees in the parts which it has. It may lack the
-function in which the error arose, or quote a value that is masked now
-(`harness.checkers.masked_signatures`). It takes the precise signature at its next sighting.
+Bugs (*causes*) are compared by signature: checker, broken rule, message and function. A remembered
+signature stands for any that agrees in the parts which it has. It may lack the function in which
+the error arose, or quote a value that is masked now (`harness.checkers.masked_signatures`). It
+takes the precise signature when the bug is next seen.
 """
 
 from collections.abc import Sequence

@@ -1,4 +1,10 @@
-"""What has changed between the last night without a cause and the first one with it. Pure."""
+"""The changes of source code that may have brought a new bug, as commits and hunks for the report.
+Pure.
+
+They lie between the last nightly run without the bug and the first one with it. Where it is known
+which lines the failing run has executed, the hunks mark these. A *guilty* hunk is one that a
+bisection has found.
+"""
 
 from __future__ import annotations
 

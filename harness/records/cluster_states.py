@@ -1,4 +1,10 @@
-"""What results store about the crash states of a cluster. Data only."""
+"""What results store about the crash states of a cluster. Data only.
+
+A search records the file operations of one run, the *recording*. A *crash state* is the disks that
+a crash of all nodes at one moment of it could leave, and a further run tests the recovery from
+them. In a *continued run*, more load and restarts follow that recovery. `ClusterCrash` describes
+one such crash, and `StateCounts` how many a search has tried.
+"""
 
 from __future__ import annotations
 

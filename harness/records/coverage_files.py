@@ -1,4 +1,9 @@
-"""The coverage of a search: ``coverage.json`` in the folder of the run that the search shows."""
+"""The file ``coverage.json``, in which a search stores which situations its runs have reached.
+
+A situation is a *cell*, such as a crash at one point in one Raft role (`harness.records.coverage`).
+The file lies in the folder of the run that the search shows, and the page of coverage is rendered
+from it.
+"""
 
 from pathlib import Path
 

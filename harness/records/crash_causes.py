@@ -1,15 +1,18 @@
-"""What an exploration of crash states has found, and the files in which it is stored.
+"""The stored result of ``reprise explore --run``, which tests the crash consistency of one program.
 
-STORE/explore-NAME/TIME/
-    results.json  report.html
-    cause-1/
-        data/        the image on which the check has failed
-        output       what the program had printed until the crash
-        check.log    what the check has printed
-        cause.json   the cause, and the check for `replay`
-        beside/      what lay beside the folder, if anything
-        undamaged/   data and output without a crash, on which the check must pass
-        project/     copies of the user's files, with project.json
+That command records the program's file operations, builds each *crash state* (an image of the files
+that a crash could leave), and runs the user's check on it. Failures are grouped into causes:
+
+    STORE/explore-NAME/TIME/
+        results.json  report.html
+        cause-1/
+            data/        the image on which the check has failed
+            output       what the program had printed until the crash
+            check.log    what the check has printed
+            cause.json   the cause, and the check for `replay`
+            beside/      what lay beside the folder, if anything
+            undamaged/   data and output without a crash, on which the check must pass
+            project/     copies of the user's files, with project.json
 """
 
 from pathlib import Path

@@ -1,4 +1,9 @@
-"""What later runs have found out about a stored failure. Its report tells it."""
+"""`Explanation`: a file in the folder of a failed run, with what later work has found out about it.
+
+Further runs add the stack traces at its crashes, shrinking adds the faults that the failure needs,
+and nightly runs and bisection add the changes of code that may have caused it. The report of the
+run shows all that.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,9 @@
-"""The causes of a run, and whether another run fails for one of them.
+"""Read from the results of a run why it has failed, and decide whether another run fails for the
+same reason. Shrinking, replays and bisection ask that.
 
-`harness.checkers.signature` says what a cause is, `harness.checkers.finding_order` in which order
-causes stand. The first is the main one: the headline names it, and shrinking keeps it.
+A *cause* is the findings with one signature (`harness.checkers.signature`), which are taken for one
+bug. The first in the order of `harness.checkers.finding_order` is the main one: the headline names
+it, and shrinking keeps it.
 
 Some checkers conclude from what is missing at the end of a history, and assume that the workload
 asked for everything. `PRESUMED` has their condition, because shrinking leaves operations out.

@@ -1,7 +1,8 @@
-"""Whether a run that has passed speaks for its program. Pure.
+"""Decide whether a run that has passed is evidence that a known bug (a *cause*) is gone. Pure.
 
-The judge asks this before a night calls a cause fixed, or `bisect` a commit good. A run also
-passes if the faults of the cause never struck, or if nothing evaluated the rule that it broke.
+A run also passes if the faults that the bug needs never fired, or if no checker evaluated the rule
+that it broke. So the counts (*facts*) of the run are compared with those of the run that failed.
+This is asked before a nightly run calls a cause fixed, or `bisect` a commit good.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
-"""A *job* is one ``reprise run`` in several worlds, such as the main job. It has one verdict.
+"""A *job* is one ``reprise run`` that tests in several worlds, such as first the simulator and then
+real processes. It has one verdict.
 
-Each world is a *part* with a run of its own. The results of each of these runs hold the `Job`.
+Each world is a *part* with a run of its own. The results of each of these runs hold the `Job`, so
+that any of their reports can show the whole.
 """
 
 from __future__ import annotations

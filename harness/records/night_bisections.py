@@ -1,4 +1,8 @@
-"""Where nights keep the bisection of each cause, so that the next night can go on with it."""
+"""Store the state of a bisection between nightly runs, in one file for each bug (*cause*).
+
+A nightly run searches for the commit that has introduced a new bug. Its time may not be enough, so
+the next night goes on from the runs that are kept here.
+"""
 
 from __future__ import annotations
 

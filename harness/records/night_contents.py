@@ -1,7 +1,9 @@
-"""What a program consists of, and when two nights have tested different ones. Pure.
+"""`Contents`: the hashes of the files, packages and images of which a program under test consists.
+Pure.
 
-Runs differ in what they open, so a part that only one night knows is no change by itself. A file is
-new or deleted if one night has used it, and the other has seen its folder without it.
+Nightly runs compare them, because a bug can count as fixed only if the program has changed. Runs
+differ in what they open, so a part that only one night knows is no change by itself. A file is new
+or deleted if one night has used it, and the other has seen its folder without it.
 """
 
 from __future__ import annotations

@@ -1,7 +1,12 @@
-"""What the runs of a night have shown about causes. `night_causes` turns it into states.
+"""`Observation`: what the runs of one nightly run have shown about bugs (*causes*), as it is
+stored.
 
-An entry writes one `Observation` for each part of its work: the reproducers that it tries first,
-its search or each of its runs, and the runs that measure the rates of new causes.
+It says which program was tested, which causes were seen, and how many runs were clean.
+`night_causes` derives from all observations whether a cause is new, open or fixed.
+
+Each *entry* of the nightly plan writes one for each part of its work: the reproducers of known
+causes that it tries first, its search or each of its runs, and the runs that measure the rates of
+new causes.
 """
 
 from __future__ import annotations

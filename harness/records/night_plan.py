@@ -1,4 +1,8 @@
-"""The checked plan of a nightly run."""
+"""The plan of a nightly run, as it is after its TOML file has been read and validated. Data only.
+
+A plan is a list of *entries*, each with a budget of time and an expected verdict. An entry is a
+search over many seeds, single runs, or an exploration of one program's crash states.
+"""
 
 from typing import Literal
 

@@ -1,4 +1,8 @@
-"""Read the causes and the program of stored runs and explorations."""
+"""Convert stored results into what a nightly run remembers: the bugs (*causes*) that were seen, and
+the versions, files and options of the program that was tested.
+
+The results are those of runs, or of ``explore``, which tests the crash states of one program.
+"""
 
 from __future__ import annotations
 

@@ -1,8 +1,9 @@
-"""The files of the user's project that took part in a run.
+"""The record of the user's own files that took part in a run, such as the description of the system
+and its client. With it, a failure can be replayed after these files have changed or moved.
 
-RUN/
-    project.json    where they were, and their hashes
-    project/        copies of them, if the run did not pass
+    RUN/
+        project.json    where they were, and their hashes
+        project/        copies of them, if the run did not pass
 """
 
 from __future__ import annotations

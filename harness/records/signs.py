@@ -1,4 +1,8 @@
-"""`Sign`: what a search carries of a finding, so that nobody has to look for it in the results."""
+"""`FindingSummary`: a small digest of one finding (a violation that a checker has reported).
+
+A search keeps these for each failed run in place of its whole results. They are enough to group the
+runs by bug (*cause*), and to tell a cause from what merely follows from it.
+"""
 
 import msgspec
 

@@ -1,6 +1,10 @@
-"""Says which node is stuck on a dead connection, and adds that to the findings that it explains.
+"""Explain why a system has stopped making progress, from the stacks and connections of its threads.
+Pure.
 
-Pure. A dead connection alone blames nobody: it may lie idle in a pool.
+A thread may wait for ever on a *dead* TCP connection, as when its peer has lost power without
+closing it. This module finds such waits in what was seen of the nodes, and adds them to the
+findings about overdue work or refused clients. A dead connection alone blames no node: it may lie
+idle in a pool.
 """
 
 from __future__ import annotations

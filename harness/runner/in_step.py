@@ -1,7 +1,9 @@
-"""Tell a replica with wrong data from one that is behind, in a store with one ordered log.
+"""While replicas differ, tell one with wrong data from one that is only behind, so that the wait
+for equal replicas can end early. This works in a store with one ordered log.
 
-A node that has applied the newest write has applied all others. What it holds may be a checksum, so
-that shows only in its timing: it changes with each of several new writes, and never in between.
+A node that has applied the newest write has applied all others. What it reports of its data may be
+a checksum, so that shows only in its timing: it is *in step* if its state changes with each of
+several new writes, and never in between.
 """
 
 from __future__ import annotations

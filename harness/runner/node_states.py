@@ -1,4 +1,9 @@
-"""Ask each node of a system what it holds, by the method `local_state` of its client."""
+"""Compare the replicas of a system during a run: ask each node for its own copy of the data, by the
+method `local_state` of the client, until all agree or the time is over.
+
+This happens after faults are healed, and at the end of the run. The result goes into the history,
+and `harness.checkers.run.node_agreement` judges it.
+"""
 
 from __future__ import annotations
 

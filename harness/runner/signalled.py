@@ -1,4 +1,9 @@
-"""Generators that follow the `RunSignals` of their run."""
+"""Two wrappers for generators, which react to the `RunSignals`: the flags that the parts of a
+running test share.
+
+`UntilFailed` ends a generator early once the run has failed or is stuck. `ThinInWaits` lowers the
+rate of the load while the run only waits, as for a node to come back.
+"""
 
 from typing import Final
 

@@ -1,7 +1,9 @@
-"""Episodes: short sequences of faults that last until they have had their effect (docs/faults.md).
+"""Episodes: short scripts of faults and waits, such as "cut off the leader, wait for a new one,
+heal". Each lasts until its faults have had their effect (docs/faults.md).
 
-`steps` is their language, `schedule` draws them, and `runner` carries them out: `faults` changes
-the world, `waits` watches clients and leaders, and `crash_points` learns where a program can be
-crashed. `program_schedule` adds the openings of other people's programs, and `nemesis.reference`
-what only the reference cluster has.
+`steps` defines the language of these scripts, `schedule` draws random ones, and `runner` is the
+nemesis that executes them: `faults` changes the world, `waits` watches clients and leaders, and
+`crash_points` learns where a program can be crashed. `program_schedule` adds episodes for programs
+that are seen only from outside, and `nemesis.reference` those for the reference cluster.
+`listed_faults` has the episodes that a search works through one by one.
 """

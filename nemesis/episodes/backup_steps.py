@@ -1,4 +1,10 @@
-"""The steps of episodes that save a backup, and restore it into wiped nodes."""
+"""The steps ``save-backup`` and ``restore-backup`` of episodes (scripts of faults and waits).
+
+The first saves a backup at one node under load, with the system's own hook, and notes which
+acknowledged writes that backup must contain. The second kills and wipes all nodes, restores the
+backup, and tells the clients to forget their later writes. The nemesis that executes episodes calls
+both; checkers judge the restored data after the run.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Wait until clients are served again, once an episode has undone its faults."""
+"""The waits of the step ``await-calm``, which ends an episode (a script of faults and waits).
+
+A *calm* is a time without any fault. Once the nemesis has undone the faults of an episode, it waits
+here until clients are served again at every node. What is still refused after the recovery timeout
+goes into the completion of the episode, where the checkers find it.
+"""
 
 from __future__ import annotations
 

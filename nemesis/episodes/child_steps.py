@@ -1,4 +1,8 @@
-"""The steps of episodes that kill one child process of a node."""
+"""The steps ``kill-process`` and ``kill-child`` of episodes (scripts of faults and waits).
+
+Both kill one child process of a node, such as a worker of a pool, and leave the node's main process
+running. The nemesis then gives the node a moment to react.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""The course of the episode that is under way: the steps to come, and what has happened."""
+"""`EpisodeState`: the state of the episode that the nemesis is executing.
+
+An episode is a short script of faults and waits. Its state is the steps still to come, and a record
+of what has happened: the steps as a replay can repeat them, timed notes and counts. That record
+becomes the value of the episode's completion in the history, which checkers and reports read.
+"""
 
 import shlex
 from collections import Counter, deque

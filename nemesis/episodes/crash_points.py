@@ -1,10 +1,10 @@
-"""Learn the steps of any program from what it does to its disk and writes to its log, and choose
-one at which to crash it. Pure.
+"""Learn where an unmodified program can be crashed, and draw one such crash point. Pure.
 
-A step is a kind of operation on a kind of file, or a kind of log line. It is learned for the
-*phase* in which it happened (under load, at a start, in a maintenance operation), and chosen only
-for that phase, where it can come again. Rare steps are where snapshots are made and logs are cut,
-so they come first.
+The nemesis watches what nodes do to their disks and write to their logs. A *step* of the program is
+a kind of operation on a kind of file, or a kind of log line. It is learned for the *phase* in which
+it happened (under load, at a start, in a maintenance operation), and chosen only for that phase,
+where it can come again. Rare steps are where snapshots are made and logs are cut, so they come
+first.
 """
 
 import re

@@ -1,4 +1,10 @@
-"""Crash the nodes of any program at an operation on their disk or at a line of their log."""
+"""Crash the nodes of an unmodified program at an operation on their disk or at a line of their log.
+
+An episode (a script of faults and waits) first *arms* a crash, such as "kill after the second fsync
+of this file", and then waits until it has fired. `Crashes` does both. It also passes the disk
+operations and log lines of each node to `LearnedSteps`, from which random episodes draw their crash
+points.
+"""
 
 from __future__ import annotations
 

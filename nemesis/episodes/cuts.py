@@ -1,4 +1,8 @@
-"""The partitions in force during an episode, and the links that they cut. Pure."""
+"""Keeps track of the network partitions during an episode (a script of faults and waits). Pure.
+
+Several partitions may overlap, and nodes are reconnected one by one. `Cuts` computes which directed
+links must be cut at any moment, and the nemesis applies them to the network.
+"""
 
 from collections.abc import Sequence
 from typing import NamedTuple

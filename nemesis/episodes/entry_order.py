@@ -1,4 +1,11 @@
-"""The entries that the faults of the list give for a system, in the order of a search. Pure."""
+"""Build the planned faults of a system, and sort them in the order in which a search tries them.
+Pure.
+
+A search makes many runs within a budget of time. A *planned fault* is one thing that it wants to
+have tried: a fault from `listed_faults` at one service or role, perhaps at a *crash site* (a file
+operation, child process or maintenance operation) that earlier runs have seen. The budget may end
+at any time, so cheap faults, and those most likely to find a bug, come first.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,11 @@
-"""The steps of which the faults on the list (`nemesis.episodes.listed_faults`) are made. Pure.
+"""Write the episode of a planned fault: its script of faults and waits, as lines of text. Pure.
 
-An episode ends when the system has done its earlier work, so that the next entry cannot cure what
+A *planned fault* is one fault that a search wants to have tried at one service or role, perhaps at
+a *crash site* such as the rename of one kind of file. The faults in
+`nemesis.episodes.listed_faults` are built from the methods of `PlannedFaultAuthor`, and
+`planned_episodes` is the generator that hands the scripts to the nemesis.
+
+An episode ends when the system has done its earlier work, so that the next fault cannot cure what
 this one has left stuck.
 """
 

@@ -1,7 +1,11 @@
-"""What a fault on the list of a search is made of, and the entries that it gives. Pure.
+"""The types of planned faults: what a search wants to have tried on a system. Pure.
 
-An *entry* is one fault at one service or role, perhaps at a place where it was seen to come.
-`nemesis.episodes.listed_faults` has the faults, and `nemesis.episodes.entry_order` their order.
+A `FaultTemplate` is one fault of a fixed list, such as a power loss: where it applies, its script
+of steps, and how its effect is recognised. A `FaultTarget` is a service of the system, or its
+leader or followers. A `PlannedFault` is one template at one target, perhaps at a *crash site* that
+earlier runs have seen, such as the rename of one kind of file.
+
+`nemesis.episodes.listed_faults` has the templates, and `nemesis.episodes.entry_order` their order.
 """
 
 from __future__ import annotations

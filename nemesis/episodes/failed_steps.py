@@ -1,7 +1,9 @@
-"""Notes the steps of a scenario that worked at no node, unless a fault explains that.
+"""Record the steps of a user's episode that worked at no node, unless a fault explains that.
 
-`harness.checkers.run.missed_faults` makes such a run unknown. Random episodes are left alone:
-nobody has asked for their steps.
+An episode is a script of faults and waits, and a step such as ``maintain`` may fail. If it failed
+at a node that no fault disturbed, the run has not tested what its scenario asks for: `RunningStep`
+notes the error in the episode's completion, and `harness.checkers.run.missed_faults` makes the run
+unknown. Random episodes are left alone, since no user has asked for their steps.
 """
 
 from __future__ import annotations

@@ -1,4 +1,10 @@
-"""The faults in force during an episode, and the nodes that its roles stand for."""
+"""`Faults`: injects the faults of an episode into the cluster, remembers them, and undoes them.
+
+An episode is a script of faults and waits, with steps such as ``cut leader`` or ``kill follower``.
+Each step that makes a fault without waiting for anything is a method here. The class knows which
+nodes are *out* (down, paused or cut off), and resolves the *role* in a step, such as ``leader`` or
+``touched``, to the nodes that have it at that moment.
+"""
 
 from collections import Counter
 from collections.abc import Sequence

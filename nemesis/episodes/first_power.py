@@ -1,7 +1,9 @@
-"""The power loss that takes what a program has written in its first start and never synced.
+"""The step ``first-power``: a power loss right after the first acknowledged write of a run.
 
-Only a run with this step leaves such files un-synced, so its world must know of the step before the
-nodes start. See `cluster.worlds.disks.mounted.first_files`.
+It takes what a program has written in its first start and never synced, such as its identity or its
+first log file. Only a run with this step leaves such files un-synced, so its world must know of the
+step before the nodes start; `services_hit` tells it. See
+`cluster.worlds.disks.mounted.first_files`.
 """
 
 from __future__ import annotations

@@ -1,6 +1,10 @@
-"""Give a recorded episode sleeps in place of its waits for clients. Pure.
+"""For shrinking: replace the waits for clients in recorded episodes by sleeps of the same length.
+Pure.
 
-With fewer operations such waits would last longer, and the faults would miss those that are left.
+An episode is a script of faults and waits, such as "wait for 20 writes, kill the leader". When
+shrinking leaves operations out, such waits would last longer, and the faults would miss the
+operations that are left. So the times are read from the notes in the history of the failing run,
+and fixed.
 """
 
 from collections import deque

@@ -1,4 +1,10 @@
-"""Observe whether a node that was away has come back by a snapshot, and in which steps."""
+"""Observe whether a node that a fault kept away has caught up by installing a snapshot.
+
+The program is seen only from outside, so this is read from its log, or from the *ledger* of its
+disk, the record of all file operations. An episode (a script of faults and waits) can wait for the
+install, and its completion lists each one. The file operations of an install become crash sites for
+later runs.
+"""
 
 from __future__ import annotations
 

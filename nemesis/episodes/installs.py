@@ -1,8 +1,9 @@
-"""Tell from the ledgers of disks whether a node has caught up by a snapshot. Pure.
+"""Decide from file operations alone whether a node has caught up by installing a snapshot. Pure.
 
+The input is the *ledgers* of the node and its peers: the records of all operations on their disks.
 A local snapshot makes the same operations as one that is installed. But a node that installs one
-never writes the entries that it has missed into its *log*, the kind of file that its peers sync
-most often.
+never writes the Raft entries that it has missed into its *log*, the kind of file that its peers
+sync most often. The nemesis uses this to tell whether a fault has caused a snapshot transfer.
 """
 
 from __future__ import annotations

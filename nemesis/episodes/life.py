@@ -1,6 +1,9 @@
-"""The *life* of a cluster: the episodes of a run that is recorded for its crash states. Pure.
+"""The script of a recording: a run of a cluster whose file operations are recorded. Pure.
 
-Each *stage* brings the nodes to code that writes files in a way of its own.
+From that record, a search later builds the disks that a crash at any moment could have left, and
+tests the recovery from each. So the recording should reach all code that writes files. It consists
+of *stages*, such as plain load, restarts, a change of leader or the return of a follower; each is a
+list of steps for the nemesis.
 """
 
 from __future__ import annotations

@@ -1,6 +1,11 @@
-"""The faults of the list that a search works through. Pure.
+"""The fixed list of faults that a search tries on a system, one after the other. Pure.
 
-To add one, add a `Fault` to `FAULTS`.
+Each `FaultTemplate` has a name, the services to which it applies, the steps of its episode (a
+script of faults and waits), the effect by which a run shows that it has fired, and its cost in
+seconds. A template at one service or role, and perhaps at one *crash site* such as the rename of
+one kind of file, is a *planned fault*.
+
+To add a fault, add a `FaultTemplate` to `FAULTS`.
 """
 
 from __future__ import annotations

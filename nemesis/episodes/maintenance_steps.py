@@ -1,4 +1,9 @@
-"""The steps of episodes that ask nodes for a maintenance operation, and wait for its end."""
+"""The steps ``maintain`` and ``await-maintenance`` of episodes (scripts of faults and waits).
+
+A maintenance operation is one that an operator would ask for, such as a snapshot or a compaction.
+``maintain`` starts it at some nodes and does not wait, so that the next step can crash a node in
+the middle of it. ``await-maintenance`` waits for its end.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Wait for a majority to serve. `harness.checkers.run.majority` judges the wait."""
+"""The step ``await-majority`` of episodes (scripts of faults and waits).
+
+While faults keep only a minority of the nodes out, the others must take writes. The nemesis waits
+here, with its faults still in force, until a write succeeds or the recovery timeout is over. It
+gives no verdict: `harness.checkers.run.majority` judges that time from the history.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""The steps of episodes that take a member out of a system's cluster, and wait for its return."""
+"""The steps ``remove`` and ``await-start`` of episodes (scripts of faults and waits).
+
+They test the membership changes of a system. ``remove`` takes a node out of its cluster; when the
+nemesis later undoes that fault, the node is added again with an empty disk, and ``await-start``
+waits until it runs.
+"""
 
 from __future__ import annotations
 

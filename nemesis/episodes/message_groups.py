@@ -1,7 +1,10 @@
-"""Divide a sample of messages by the words in which they differ, wherever these stand. Pure.
+"""Group the network messages of a program by type, without knowing its protocol. Pure.
 
-The first word that differs divides the messages, and each part is divided again. Words that look
-like data are passed over. What no word tells apart stays together as a plain group.
+The nemesis samples what nodes send, so that it can crash a node at each type of message. A message
+is known only by the *words* in its bytes. The first word that differs divides the sample, and each
+part is divided again. Words that look like data (ids, keys, values) are passed over, and what no
+word tells apart stays together. Each group gets a `MessagePoint`, a pattern that matches only its
+messages.
 """
 
 from collections import Counter

@@ -1,4 +1,10 @@
-"""Name the kinds of message in a sample, and order them by what a crash there promises. Pure."""
+"""Name the kinds of network message that a program sends, and rank them as crash sites. Pure.
+
+The nemesis samples the messages of a node, and then crashes it just before or after one of each
+kind. The protocol is unknown, so the `Purpose` of a kind is guessed from its words and from whether
+its requests and answers vary. Kinds that seem to do work come first; reads, polls and heartbeats
+come last.
+"""
 
 import re
 from collections import Counter

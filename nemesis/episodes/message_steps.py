@@ -1,4 +1,11 @@
-"""The steps of episodes that crash nodes at their messages."""
+"""The steps of episodes (scripts of faults and waits) that crash a node exactly at a network
+message.
+
+`MessageSteps` first samples what the nodes send and sorts it into kinds. It then picks a kind, and
+kills a node or cuts its power just before or after it sends such a message; one crash at a kind is
+that kind's *turn*. The history records the pick as an exact step, ``crash-at-send``, so that a
+replay crashes at the same message.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,9 @@
-"""Choose the kind of message at which nodes crash next. Pure.
+"""Choose the kind of network message at which the nemesis crashes a node next. Pure.
 
-Each kind gets its turn, however rare it is. A crash at a random message would mostly hit heartbeats
-and polls.
+A crash at a random message would mostly hit heartbeats and polls. So the messages are sorted into
+kinds, and each kind gets its *turn*, one crash, however rare it is. `LearnedMessages` draws the
+turns of random episodes within one run; `SingleTurns` gives each kind one turn over all runs of a
+search.
 """
 
 from collections import Counter

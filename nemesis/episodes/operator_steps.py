@@ -1,8 +1,11 @@
-"""The steps of the faults on the list that an operator's work brings: maintenance, changes of
-members, wiped disks, backups and upgrades. Pure.
+"""Scripts of faults around an operator's work: maintenance, changes of members, wiped disks,
+backups and upgrades. Pure.
+
+Each function returns the steps, as lines of text, of one fault in `nemesis.episodes.listed_faults`,
+the list that a search works through. Its `author` knows the target and draws the random choices.
 
 A store may note such work in memory alone, or apply it again at the next start. Any later write
-would hide that, so the work is followed by *silence* and a restart.
+would hide that, so the work is followed by *silence*, a time without writes, and a restart.
 """
 
 from __future__ import annotations

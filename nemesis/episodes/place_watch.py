@@ -1,7 +1,13 @@
-"""Observe the places at which the list of faults can strike the nodes of one service.
+"""Collect the crash sites of one service while the nemesis runs its episodes (scripts of faults and
+waits).
 
-An entry must be able to come to its place again. So nodes are watched only in situations that an
-entry brings about itself, and not during a failover, a clean stop or an error of their disk.
+A *crash site* is an operation on one kind of file in one *phase* of a node (serving, starting,
+catching up), or one of its child processes. The counts go into the results of the run, and the
+search then plans a fault for each site.
+
+Such a planned fault must be able to reach its site again. So nodes are watched only in situations
+that its episode brings about itself, and not during a failover, a clean stop or an error of their
+disk.
 """
 
 from __future__ import annotations

@@ -1,9 +1,11 @@
-"""Draw episodes for other people's programs: those of any cluster, and openings of their own.
+"""Draw random episodes (scripts of faults and waits) for programs that are seen only from outside.
 
-A second of such a run costs a second, and nothing but its clients' answers is seen. So these
-openings put what was acknowledged on a *bare majority*, where the mistake of one node becomes a
-loss, and widen the moments between two messages or before the end of a sync, so that a fault can
-fall into them.
+An episode begins with an *opening*, its main fault; each method of `ProgramAuthor` writes the steps
+of one, as lines of text. These come on top of the openings that `schedule` has for any cluster.
+
+Such a run takes real time, and nothing but its clients' answers is seen. So these openings put what
+was acknowledged on a *bare majority*, where the mistake of one node becomes a loss. They also widen
+the moments between two messages or before the end of a sync, so that a fault can fall into them.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""Tell which kinds of file differ only in random letters. Pure."""
+"""Merge the names of files that differ only in random letters, such as temporary files. Pure.
+
+The nemesis counts a program's operations by kind of file, and a search plans a crash at each. A
+name like ``tmp-xkqzw`` never comes again, so no crash could be aimed at it. Here all such names get
+one pattern.
+"""
 
 import re
 from collections import Counter, defaultdict

@@ -1,8 +1,12 @@
-"""What a system goes on refusing when all faults of an episode are undone.
+"""Watch the history for what a system goes on refusing after the nemesis has undone its faults.
 
-The next crash may cure a stuck node or key, and the last episode crashes every node. So a run waits
-here until each refusal has ended, or has lasted for the recovery timeout. An application may
-refuse one kind of call with good reason, so that only stops the faults, and the ending judges it.
+That may be everything at one node, the writes of one key, all writes or one kind of operation, if
+it had worked before. The next crash may cure a stuck node or key, and a run ends with a crash of
+every node. So after each episode (a script of faults and waits) the nemesis waits until each
+refusal has ended, or has lasted for the recovery timeout.
+
+An application may refuse one kind of call with good reason. That only stops the faults, and the
+*ending* of the run, its final reads and writes, decides.
 """
 
 from collections.abc import Collection

@@ -1,4 +1,10 @@
-"""Compare the replicas of a store during an episode, before a later fault can cure them."""
+"""The step ``await-agreement`` of episodes (scripts of faults and waits): compare the replicas.
+
+It holds back the clients' writes, asks each node for its own copy of the data, and waits until all
+are equal. This happens between faults, because a later restart or snapshot could repair a replica
+that has diverged. The comparison goes into the episode's completion, and
+`harness.checkers.run.node_agreement` judges it.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Start a node on an older copy of its disk, or on an empty one."""
+"""The steps ``roll-back`` and ``wipe`` of episodes (scripts of faults and waits).
+
+They start a node on an older copy of its disk, or on an empty one, as after an operator's mistake.
+A system may declare a *demand* for that case: the node must catch up, or it must refuse to run. The
+steps wait for that outcome, and `harness.checkers.run.rollbacks` judges it.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,10 @@
-"""Carry out episodes, step by step. Each ends by undoing its faults."""
+"""The nemesis that executes episodes: short scripts of faults and waits.
+
+The operation ``episode`` has a list of steps, such as ``cut leader`` and ``await-writes 20``. Each
+is a *verb*, often a *role* that stands for some nodes, and further arguments. `_Runner` calls the
+method with the name of the verb, on itself or on one of its parts, and ends each episode by undoing
+its faults. The completion in the history says which steps were taken and what was seen.
+"""
 
 from __future__ import annotations
 

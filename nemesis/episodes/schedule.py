@@ -1,5 +1,6 @@
-"""Draw episodes. Nothing is run here, and nothing is known about a program but what can be done to
-it.
+"""Draw random episodes, short scripts of faults and waits, and the generator that hands them to the
+nemesis. Nothing is executed here. All that is known about the cluster is its `Scope`: what can be
+done to it.
 
 An episode has an *opening*, which is a fault and its effect; sometimes a second fault inside the
 first; and an ending, in which the node that was touched may be hit again while it recovers, and is

@@ -1,8 +1,11 @@
-"""The language of episodes. A step is a verb with arguments, such as ``cut leader`` or
-``await-writes 20``.
+"""The language of episodes, the short scripts of faults and waits that the nemesis executes.
 
-Words are separated and quoted as in a shell. To add a verb, add a row to `VERBS` and a method with
-its name to `nemesis.episodes.runner`, or to `nemesis.episodes.faults` if it waits for nothing.
+A step is a verb with arguments, such as ``cut leader`` or ``await-writes 20``; words are separated
+and quoted as in a shell. This module lists the verbs, checks a user's steps before a run starts,
+and gives shrinking shorter versions of an episode.
+
+To add a verb, add a row to `VERBS` and a method with its name to `nemesis.episodes.runner`, or to
+`nemesis.episodes.faults` if it waits for nothing.
 """
 
 import re

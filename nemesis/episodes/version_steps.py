@@ -1,4 +1,8 @@
-"""The steps of episodes that give nodes another version of their program."""
+"""The steps ``upgrade`` and ``downgrade`` of episodes (scripts of faults and waits).
+
+They restart nodes, one after the other and under load, with the next or the previous version of the
+program under test.
+"""
 
 from __future__ import annotations
 

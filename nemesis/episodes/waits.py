@@ -1,4 +1,9 @@
-"""Wait for the effect of a fault, for as long as the run has shown that such things take."""
+"""What the nemesis needs to wait for the effect of a fault, in place of sleeping for a fixed time.
+
+`wait_until` polls a condition on the clock of the run, which may be simulated. `FailoverTimeout`
+adapts the limit of such waits to the failovers that the run has seen. `ClientProgress` follows the
+history, and counts the reads and writes that have succeeded since a given moment.
+"""
 
 from collections.abc import Callable
 from inspect import isawaitable

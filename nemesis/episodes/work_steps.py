@@ -1,4 +1,9 @@
-"""The steps of episodes that make an application busy, and wait for its work in the background."""
+"""The steps of episodes (scripts of faults and waits) for applications that work in the background.
+
+A *burst* lets clients go as fast as they can, so that the next fault meets a busy system. The
+*backlog* is the work that was acknowledged and whose effect no read has shown yet, such as queued
+jobs. The nemesis can wait until that work has begun, or until it is done.
+"""
 
 from __future__ import annotations
 

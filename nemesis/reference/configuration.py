@@ -1,4 +1,6 @@
-"""The current Raft configuration of the reference cluster."""
+"""Ask the nodes of the reference cluster, Reprise's own Raft store, for the current voters and
+learners of a Raft group. Nemeses use that to change members and to wait for them.
+"""
 
 from reprise.cluster.reference.raft.configuration import Configuration
 from reprise.cluster.worlds.world import World

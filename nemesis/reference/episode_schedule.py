@@ -1,7 +1,9 @@
-"""Draw episodes for the reference cluster: those of any program, and openings of its own.
+"""Draw random episodes (scripts of faults and waits) for the reference cluster, Reprise's own Raft
+store.
 
-Its crash points have names, so they need not be learned. Half of its episodes are two in a row on
-one node.
+An episode begins with an *opening*, its main fault. This module adds the openings that only this
+cluster allows to those of `nemesis.episodes.schedule`. Its crash points have names, so they need
+not be learned. Half of its episodes are two in a row on one node.
 """
 
 from __future__ import annotations

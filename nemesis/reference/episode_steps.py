@@ -1,5 +1,6 @@
-"""Steps that only the reference cluster has: named crash points, changes of members, a hand-over of
-leadership, and damage to its log.
+"""The steps of episodes (scripts of faults and waits) that only the reference cluster, Reprise's
+own Raft store, has: named crash points, changes of members, a transfer of leadership, and damage to
+its log.
 
 No request waits for its outcome, so that the next fault can come while it is on its way.
 """

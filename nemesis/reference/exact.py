@@ -1,7 +1,8 @@
-"""The steps of scenario files that only the reference cluster has, beside `nemesis.exact`.
+"""The faults of scenario files that only the reference cluster, Reprise's own Raft store, has.
 
-``arm`` gives the targets a crash order, and ``dump`` reads the disks of all nodes that are down.
-Nothing is drawn here; random schedules use `crash_replay`.
+``arm`` gives the targets a *crash order*: crash when you reach this named point in your code.
+``dump`` reads the disks of all nodes that are down. Nothing is random here; random schedules use
+`crash_replay`. `nemesis.exact` has the faults that work on any system.
 """
 
 from collections.abc import Mapping, Sequence

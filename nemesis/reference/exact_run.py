@@ -1,4 +1,6 @@
-"""What a run of the reference cluster with exact faults is made of."""
+"""The nemeses and the final healing of a run of the reference cluster (Reprise's own Raft store)
+whose scenario lists *exact* faults, each with its targets and its moment, in place of random ones.
+"""
 
 from collections.abc import Sequence
 

@@ -1,4 +1,9 @@
-"""The reference cluster's crash points, as triggers and steps of episodes name them."""
+"""Check and look up the names of crash points that a scenario uses, before its run starts.
+
+A crash point is a named line in the code of the reference cluster, Reprise's own Raft store, such
+as ``snap.renamed``. A scenario names one in a *trigger*, which starts a fault when a node passes
+the point, or as a shell pattern in a step that arms a crash there.
+"""
 
 import fnmatch
 import shlex

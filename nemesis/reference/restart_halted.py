@@ -1,4 +1,5 @@
-"""The end of a run on real nodes with one Raft group, whose log has got a poison entry.
+"""A nemesis for the end of a run of the reference cluster on real nodes with one Raft group, whose
+log has got a *poison*: an entry at which every replica must halt instead of applying it.
 
 ``restart-halted`` waits until the replicas have halted, and starts them once to show that they halt
 again. A real start takes about a second, so the world starts no node after that.

@@ -1,5 +1,6 @@
-"""Workloads that are stated as a promise: operations, rules and perhaps a model.
+"""Workloads that users define for their own applications, each as a `Promise`: a class with
+operations, rules about their answers, and perhaps a sequential model.
 
-`base` and `parts` are what a user writes with, and `definition` checks what was written. `load` and
-`ending` make the calls. `checker` judges them, with `rules` and `model`.
+`base` and `parts` are what a user writes with, and `definition` validates what was written. `load`
+and `ending` make the calls during a run. `checker` judges the history, with `rules` and `model`.
 """

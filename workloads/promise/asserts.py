@@ -1,7 +1,9 @@
-"""Names the assert of a rule that has failed, so that each assert is a cause of its own.
+"""Name the ``assert`` that has failed in a rule of a user-defined workload (a `Promise`), so that
+each assert is reported as a bug of its own.
 
-The name is its condition, which stays when lines move and when the message is reworded. An assert
-that fails ends its rule, so this also tells whether it may have kept another from running.
+The name is its condition, read from the source, which stays when lines move and when the message is
+reworded. An assert that fails ends its rule, so this also tells whether it may have kept another
+from running.
 """
 
 from __future__ import annotations

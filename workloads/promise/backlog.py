@@ -1,7 +1,9 @@
-"""Follows, while the load goes on, whether the eventual rules of a promise have come to hold.
+"""Track, during a run, whether an application has done the work that it has acknowledged.
 
-Nothing here gives a verdict: a rule may hold only when nothing is written. A run whose work stands
-still makes no further fault, and its ending decides.
+A user-defined workload (a `Promise`) may have *eventual* rules, such as "every order is shipped".
+The *backlog* is the writes for which these do not hold yet, and the nemesis waits for it between
+faults. Nothing here gives a verdict: a rule may hold only when nothing is written. A run whose work
+stands still makes no further fault, and its final reads decide.
 """
 
 from __future__ import annotations

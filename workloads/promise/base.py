@@ -1,4 +1,9 @@
-"""`Promise`, the class from which a user derives what an application promises."""
+"""`Promise`, the public base class of user-defined workloads.
+
+A subclass declares the operations of an application's client, and rules that their answers must
+meet, always or eventually. From that, Reprise builds the generator of the load, the final reads and
+the checker.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""`Call`, an operation as rules see it, and `CallLog`, which knows the calls before any moment."""
+"""The history as the rules of a user-defined workload (a `Promise`) see it.
+
+A `Call` is one operation with its arguments and result, and `CallLog` holds all that have not
+failed. `CallView` answers what a rule may ask about the call that it judges: which calls were
+acknowledged before it began, and which may have taken effect before it ended.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,10 @@
-"""The checker of the rules and the model of a promise."""
+"""The checker of a user-defined workload (a `Promise`): it evaluates the user's rules on the
+history.
+
+An *always* rule must hold for every answer, and an *eventual* one must come to hold in the final
+reads, after all faults are healed. If the promise has a sequential *model*, the history must also
+be linearizable with respect to it. Each rule has its own *tick*, a line in the output of a pass.
+"""
 
 from __future__ import annotations
 

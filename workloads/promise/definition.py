@@ -1,4 +1,8 @@
-"""`Definition`: the operations, rules and model of a promise, collected from its class."""
+"""Collect and validate what a user's subclass of `Promise`, a user-defined workload, declares.
+
+The resulting `Definition` has its operations (*actions*) and the rules about their answers. The
+load, the final reads and the checker of the workload are all built from it.
+"""
 
 from __future__ import annotations
 

@@ -1,13 +1,17 @@
-"""The ending of a promise, once all faults are undone. It follows `workloads.ending`.
+"""The final operations of a user-defined workload (a `Promise`), once all faults are healed.
+
+They give its *eventual* rules, such as "every order is shipped", the time to come true:
 
 1. One thread at each node makes every read, and polls it until its eventual rules hold.
-2. Each kind of write must get an answer at some node, also for each listed value that has stalled.
+2. Each kind of write must get an answer at some node. If it takes an argument from a short list,
+   that holds also for each value with which it has stopped working.
 3. With eventual rules or a ``settle_s``, step 1 is repeated: only new work shows a dead worker.
    The newest reads are then made several times, because a rule must go on holding.
 4. If it did not, work in the background gets time to end, and step 3 is repeated.
 
 A job whose worker crashed may run a second time when its lease ends, long after all jobs are done.
-So where a rule could see that, step 3 waits until `watch_ns` is over.
+So where a rule could see that, step 3 waits until `watch_ns` is over. `workloads.ending` does the
+same for the built-in workloads.
 """
 
 from __future__ import annotations

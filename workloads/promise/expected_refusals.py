@@ -1,4 +1,9 @@
-"""Knows the refusals that are answers of an application, such as "sold out"."""
+"""In a user-defined workload (a `Promise`), tell a refusal that is a proper answer of the
+application, such as "sold out", from a failure to serve.
+
+Only the second kind may count against the system's availability. A refusal is expected if the user
+has declared it, or if it had become the lasting answer before the first fault.
+"""
 
 from __future__ import annotations
 

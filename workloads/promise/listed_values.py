@@ -1,4 +1,9 @@
-"""Knows the listed values for which a write has worked, and has then stopped working."""
+"""In a user-defined workload (a `Promise`), track the argument values for which a write has worked,
+and has then stopped working.
+
+This concerns arguments that are drawn from a short list, such as ten accounts. One of them may be
+stuck while all others work, so the final writes of the run try these *stalled* values again.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,8 @@
-"""`Load` draws the operations of a promise, carries them out, and lists what there is to read back.
+"""The generator and the client side of a user-defined workload (a `Promise`).
 
-It learns the calls while it carries them out, because a shrunk run lists its operations and draws
-none. Nothing here judges.
+`PromiseLoad` draws operations and their arguments from the user's declarations, calls the user's
+client, and lists what the final reads must ask for. It learns the calls while it makes them,
+because a shrunk run lists its operations and draws none. Nothing here judges.
 """
 
 from __future__ import annotations

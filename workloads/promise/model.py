@@ -1,7 +1,8 @@
-"""Checks a history against a user's sequential class, with the search for linearizations.
+"""Check that the history of a user-defined workload (a `Promise`) is linearizable with respect to
+its *model*: a plain Python class with a method for each operation. Each key is checked by itself.
 
-The search needs states that never change and can be hashed, and a user's model is neither. So each
-step runs on a copy, and the search sees only a number for each distinct state.
+The search for a linearization needs states that never change and can be hashed, and a user's model
+is neither. So each step runs on a copy, and the search sees only a number for each distinct state.
 """
 
 from __future__ import annotations

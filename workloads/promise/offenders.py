@@ -1,6 +1,8 @@
-"""Finds the values that a failed assertion is about, so that the report can follow one of them.
+"""When an ``assert`` fails in a rule of a user-defined workload, find the written values that it is
+about, such as the id of a lost order. The report then follows one of them through history and logs.
 
-The operands of the assert are evaluated once more, which is harmless because a rule only judges.
+The operands of the assert are evaluated once more, which is harmless because a rule changes
+nothing.
 """
 
 from __future__ import annotations

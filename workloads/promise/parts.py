@@ -1,6 +1,8 @@
-"""The parts that a promise is written with: operations, their arguments, and rules.
+"""The public functions with which users declare their own workload, in a subclass of `Promise`.
 
-A mistake raises TypeError at once, so that its message gets the user's line.
+`operation` and `read` declare calls of the client; `unique`, `argument_of` and `result_of` say
+where their arguments come from; `always` and `eventually` mark the methods that are rules about the
+answers. A mistake raises TypeError at once, so that its message gets the user's line.
 """
 
 from __future__ import annotations

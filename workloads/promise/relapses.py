@@ -1,7 +1,9 @@
-"""Finds eventual rules that hold after the faults, and are then broken again and again.
+"""Find *relapses*: an eventual rule of a user-defined workload (a `Promise`) holds in one final
+read, and is broken again in a later one, with no write in between.
 
-One relapse proves nothing: work in the background may begin after the first good answer. The ending
-of a run and its checker both follow the final answers with a `Relapses`.
+One relapse proves nothing: work in the background may begin after the first good answer. Repeated
+ones are a violation. The generator of the final reads and the checker both follow the answers with
+a `Relapses`.
 """
 
 from __future__ import annotations

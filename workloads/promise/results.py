@@ -1,7 +1,8 @@
-"""Stores the result of a call as JSON, so that it comes back with its Python types.
+"""Encode the result of a call in a user-defined workload as JSON for the history, so that it comes
+back with its Python types.
 
-A run that was cut off is judged from its file. If a set had become a list there, or the key 1 the
-text "1", a rule would judge that run differently.
+A run that was stopped early is judged from its file. If a set had become a list there, or the key 1
+the text "1", the user's rules would judge that run differently.
 """
 
 from collections.abc import Callable

@@ -1,7 +1,9 @@
-"""Evaluates the rules of a promise, and decides how long an eventual one is waited for.
+"""Evaluate one rule of a user-defined workload (a `Promise`), and decide how long to wait for an
+*eventual* rule, which need only come to hold after the faults.
 
-The ending of a run and its checker both show the final answers to a `Polling`. So the checker
-reports a rule exactly where the ending has waited long enough.
+A rule is a method of the user with ``assert`` statements about an answer. The generator of the
+final reads and the checker both show the final answers to a `Polling`. So the checker reports a
+rule exactly where the run has waited long enough.
 """
 
 from __future__ import annotations

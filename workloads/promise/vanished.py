@@ -1,7 +1,9 @@
-"""Finds work that an answer has shown as done, and a later answer no longer shows.
+"""For the checker of a user-defined workload (a `Promise`): find work that one final read has shown
+as done, and a later read at the same node no longer shows.
 
 If every write makes a new item, none can make an old item pending again. One such answer then
-breaks an eventual rule. For other promises it takes several, see `workloads.promise.relapses`.
+breaks an *eventual* rule, such as "every order is shipped". For other promises it takes several,
+see `workloads.promise.relapses`.
 """
 
 from __future__ import annotations

@@ -1,7 +1,10 @@
-"""The faults that the workload ``registry`` aims at its guarantees, after the load.
+"""Three scripted faults that the workload ``registry`` of the reference cluster adds after its
+load: a power loss, a snapshot and a kill, each at the moment at which it tests one guarantee.
 
-Random faults exercise a guarantee only by chance. That suits many simulated seeds, but not the one
-run that real nodes get. Each function returns its fault, followed by the generator `then`.
+That workload *registers* writers of encrypted data with rising epochs, through the Raft log. Random
+faults exercise a guarantee only by chance. That suits many simulated seeds, but not the one run
+that real nodes get. Each function returns a generator of its fault, followed by the generator
+`then`.
 """
 
 from __future__ import annotations

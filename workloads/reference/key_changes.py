@@ -1,7 +1,9 @@
-"""The operations that change the data keys of a cluster, and their administrative requests.
+"""The operations that change the encryption keys (*data keys*) of the reference cluster, and the
+administrative request that a client sends for each.
 
-``bootstrap`` [storage key, raft key], ``rotate`` [purpose, key], and the cutovers
-``enable-storage`` and ``enable-raft``. Each is harmless if it is repeated before the next one.
+``bootstrap`` [storage key, raft key] installs the first keys, and ``rotate`` [purpose, key]
+replaces one. The *cutovers* ``enable-storage`` and ``enable-raft`` turn on the encryption of values
+and of log entries. Each is harmless if it is repeated before the next one.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
-"""The end of a run with a *poison*: an entry that bypasses the leader's check.
+"""The end of a run of the workload ``registry`` with a *poison*: an invalid log entry that is
+proposed past the leader's check, such as one that lowers the epoch of an encryption writer.
 
-Every replica must halt at it, and again after a restart; one of them may be crashed while it halts.
-Nodes with several Raft groups must then serve the others, which a last write shows.
-`workloads.reference.rollbacks` draws the poison that is a rollback.
+Every replica of the reference cluster must halt at it, and again after a restart; one of them may
+be crashed while it halts. Nodes with several Raft groups must then serve the others, which a last
+write shows. `workloads.reference.rollbacks` draws the poison that lowers an epoch.
 """
 
 from __future__ import annotations

@@ -1,11 +1,13 @@
-"""Data keys in the workload ``registry``: how they come about, and which has which age in the end.
+"""The generator that creates and rotates the encryption keys (*data keys*) of the reference cluster
+in the workload ``registry``, which tests the epochs that nodes register under such keys.
 
-The cluster gets its first two keys during the load, and one of them is rotated. After the load the
-same purpose is rotated once more. So the run ends with keys of all three ages: the other purpose
-still has its *first* key, the last rotation has made a *newer* one, and two are *retired*.
+The cluster gets its first two keys during the load, one for each *purpose* (stored values, log
+entries), and one of them is rotated. After the load the same purpose is rotated once more. So the
+run ends with keys of all three *ages*: the other purpose still has its *first* key, the last
+rotation has made a *newer* one, and two are *retired*.
 
-Options: `data_key` is the age of the key under which the run rolls back, `rotated` the purpose, and
-`cutovers` says whether nothing (0), values (1) or also log entries (2) are encrypted.
+Options: `data_key` is the age of the key under which the run tries to lower an epoch, `rotated` the
+purpose, and `cutovers` says whether nothing (0), values (1) or also log entries (2) are encrypted.
 """
 
 from __future__ import annotations

@@ -1,4 +1,9 @@
-"""Single operations of the workload ``registry``, and how its ending retries them."""
+"""Building blocks for the scripted end of the workload ``registry`` on the reference cluster.
+
+`registration` builds the operation that registers a *writer* (a node that encrypts) with an epoch
+under a data key. `retried` and `after_acknowledged` are generators that repeat an operation until
+it succeeds.
+"""
 
 from __future__ import annotations
 

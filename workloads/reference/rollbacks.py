@@ -1,7 +1,9 @@
-"""The rollback at the end of the workload ``registry``, drawn from the rows that its load has made.
+"""The *rollback* at the end of the workload ``registry``: a log entry that lowers the epoch of a
+writer in the reference cluster's registry of encryption writers. Every replica must halt at it.
 
-A rollback halts the cluster, so a run has only one. The seeds differ in its row, its epoch, and in
-what the replicas go through between the row's last change and the rollback.
+It is drawn from the rows that the load has made. A rollback halts the cluster, so a run has only
+one. The seeds differ in its row, its epoch, and in the faults that the replicas get between the
+row's last change and the rollback.
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""All seeded bugs by id. Add a new module of bugs to `_ALL`."""
+"""All seeded bugs by id: the deliberate mistakes that a run can switch on in the reference cluster,
+to show that the checkers find them. Add a new module of bugs to `_ALL`.
+"""
 
 from reprise.cluster.reference.bugs import (
     apply_bugs,

@@ -1,6 +1,8 @@
-"""Hazards of nodes with several Raft groups: what one group does to the others of its node.
+"""Seeded bugs of nodes with several Raft groups: what one group does to the others of its node.
 
-Each class behaves as elastickv does at one place (docs/reference-cluster.md#data-keys).
+A seeded bug is a deliberate mistake that a run can switch on, to show that the checkers find it.
+Each class here overrides one part of the correct node, and behaves there as elastickv does, the
+open-source store whose design the reference cluster follows (docs/reference-cluster.md#data-keys).
 """
 
 from collections.abc import Sequence

@@ -1,7 +1,10 @@
-"""Hazards of the public design of data keys, each as one small override of the repaired rules.
+"""Seeded bugs in the handling of encryption keys (*data keys*): deliberate mistakes that a run can
+switch on, to show that the checkers find them.
 
-Each class behaves as elastickv does at one place (docs/reference-cluster.md). `original_parts` has
-all of them together, which is what ``--compat original`` means for nodes with data keys.
+Each class is one small override of the correct rules, and behaves there as elastickv does, the
+open-source store whose design the reference cluster follows (docs/reference-cluster.md).
+`original_parts` has all of them together, which is what ``--compat original`` means for nodes with
+data keys.
 """
 
 from collections.abc import Callable, Sequence

@@ -1,6 +1,6 @@
-"""Known bugs of other systems that cannot be planted here yet, each with what is missing.
-
-Data only.
+"""A list of known bugs of other systems that cannot yet be *seeded* in the reference cluster, that
+is, switched on as deliberate mistakes for the checkers to find. Each says what is missing. Data
+only.
 """
 
 from reprise.cluster.reference.bugs.bug import Pending

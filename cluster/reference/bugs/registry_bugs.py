@@ -1,7 +1,10 @@
-"""Seeded bugs of the writer registry and its applier, each a small override of one part.
+"""Seeded bugs of the writer registry: deliberate mistakes that a run can switch on, to show that
+the checkers find them.
 
-Each class or function is wrong in one way, as the registry that this one models once was or could
-be. `BUGS` says with which replay mode and guard each one shows.
+The registry is a replicated table of the nodes that encrypt with each key, and their epochs; a log
+entry that lowers an epoch must halt the replica. Each class or function overrides one part and is
+wrong in one way, as the registry that this one models once was or could be. `BUGS` says with which
+replay mode and guard each one shows.
 """
 
 import msgspec

@@ -1,4 +1,6 @@
-"""`EncryptionApplier`: applies committed encryption entries to the writer registry.
+"""`EncryptionApplier`: applies committed log entries to the *writer registry*, the replicated table
+of the nodes that encrypt with each data key. A node registers a higher *epoch* for each of its
+processes, which keeps nonces unique; an entry that would lower one halts the replica.
 
 For a registration it reads one row, decides (`decide`), computes the new row (`row_after`) and
 writes it. Each entry is one call, and the caller serialises the calls. Bootstrap and rotation halt

@@ -1,8 +1,10 @@
-"""`KeyApplier`: applies bootstraps, rotations and cutovers to the replicated keystore.
+"""`KeyApplier`: applies the committed log entries that change a cluster's encryption keys: the
+first keys (*bootstrap*), a new one (*rotation*), and the start of encryption (*cutover*).
 
-Order of durable writes: the rows of the writers and the row of the keystore in one batch, then the
-sidecar; the applied index moves last. Everything is checked before the first of them.
-An invalid entry is rejected, the same on every replica; only a failure of this replica halts it.
+Order of durable writes: the registry rows of the nodes that use the keys and the row of the
+replicated keystore in one batch, then the *sidecar*, the node's own file of keys; the applied index
+moves last. Everything is checked before the first of them. An invalid entry is rejected, the same
+on every replica; only a failure of this replica halts it.
 """
 
 from collections.abc import Sequence

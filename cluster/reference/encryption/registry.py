@@ -1,9 +1,10 @@
-"""Storage of the writer registry: two reads and one durable write.
+"""Storage of the *writer registry*, the replicated table of the nodes that encrypt with each data
+key, and their epochs: two reads and one durable write.
 
-`WriterRegistryStore` is the interface, `StateStoreRegistry` the implementation
-on a `StateStore`, and `writer_registry_for` creates it. `applier` decides what to write. Every
-failure of the store becomes `RegistryStorageFailed`, which halts the replica. The crash points
-``reg.*_error`` and ``reg.row_corrupt`` inject such failures here.
+`WriterRegistryStore` is the interface, `StateStoreRegistry` the implementation on a `StateStore`,
+and `writer_registry_for` creates it. `applier` decides what to write. Every failure of the store
+becomes `RegistryStorageFailed`, which halts the replica. The crash points ``reg.*_error`` and
+``reg.row_corrupt`` inject such failures here.
 """
 
 from typing import Protocol

@@ -1,4 +1,8 @@
-"""Read and replace the sidecar on the disk of a node."""
+"""Read and atomically replace the *sidecar* ``keys.json``: the file beside a node's store with its
+wrapped encryption keys, which the node needs before it can open the store.
+
+Each step of a replacement is a crash point, at which a test can kill the node.
+"""
 
 from collections.abc import Callable
 from contextlib import closing, suppress

@@ -1,8 +1,9 @@
-"""The public admin methods of encryption, which refuse every change on a node without keys.
+"""The answers of a node that runs without encryption to the admin methods of encryption.
 
-A mutator checks leadership, then the gate, then its arguments. This gate is always closed:
-every mutator is refused before its arguments are checked, so no client can put an
-encryption entry into the log. Every answer is definite: nothing was proposed.
+A method that changes something (a *mutator*) checks leadership, then a *gate* that allows changes,
+then its arguments. Here the gate is always closed: every mutator is refused before its arguments
+are checked, so no client can put an encryption entry into the log. Every answer is definite:
+nothing was proposed.
 """
 
 from collections.abc import Callable

@@ -1,10 +1,11 @@
 """The leader's check that a registration, if proposed now, would not halt the cluster.
 
-A committed epoch rollback or identity collision halts every replica. The leader therefore predicts
-the registry row, from the stored row and all unapplied registrations in its log (one writer may
-have two in flight), and refuses a registration that would halt. A refusal is definite: nothing was
-proposed. An admitted registration follows exactly these entries in the log, so it cannot halt when
-it is applied.
+A *registration* is a log entry by which a node declares its epoch under an encryption key. A
+committed one that lowers an epoch, or whose node id collides with another's, halts every replica.
+The leader therefore predicts the registry row, from the stored row and all unapplied registrations
+in its log (one writer may have two in flight), and refuses a registration that would halt. A
+refusal is definite: nothing was proposed. An admitted registration follows exactly these entries in
+the log, so it cannot halt when it is applied.
 
 The check is valid only on the leader, after it has applied the no-op of its own term. Before that
 the caller raises `NotReady`.

@@ -1,7 +1,9 @@
-"""`SealedRows`: a store whose values are in envelopes, seen as if they were not.
+"""`SealedRows`: encryption at rest for the state machine. It wraps the store, encrypts (*seals*)
+the values of clients when they are written, and decrypts them when they are read.
 
-Versions are encrypted behind their header, which tells whether they are, and bound
-to header, key and timestamp. Other rows have no header and begin with `SEALED`.
+An encrypted value is an *envelope*: key id, nonce, ciphertext and tag. In a store with versions it
+stands behind the version's header, which tells whether it is encrypted, and is bound to header, key
+and timestamp. Other rows have no header and begin with `SEALED`.
 """
 
 from collections.abc import Iterable, Sequence

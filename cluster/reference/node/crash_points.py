@@ -1,6 +1,10 @@
-"""The probe that strikes at crash points; `cluster.crash_points` lists them.
+"""`NodeProbe`: lets a test crash a node of the reference cluster at a named line of its code, a
+*crash point*. `cluster.crash_points` lists them.
 
-What a strike does is up to the world, which provides a `Strike`.
+The nemesis *arms* a point with an order, such as "kill at the third pass", and the probe counts the
+passes until the order fires. How the node then ends or stalls is up to the simulator or the real
+process, which provides a `CrashAction`. The probe also checks what the node claims to be durable
+against its disk.
 """
 
 from collections.abc import Callable

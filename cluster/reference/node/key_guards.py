@@ -1,9 +1,11 @@
-"""The checks of data keys before a node opens its groups, and the keys that they load.
+"""Load a node's encryption keys at its start, and refuse to start if they are unsafe or do not fit
+its disk.
 
-A refusal changes nothing on the disk. Where a check of the original would keep a healthy node down,
-it is made elsewhere: whether the sidecar is behind the store, and whether this node's epochs are,
-is decided when the store is open (`key_applier`), and an epoch begins with the first nonce
-(`node_keys`).
+The wrapped keys and the node's epochs are in its *sidecar*, the file ``keys.json``. A refusal
+changes nothing on the disk. Some checks of elastickv, whose design this follows, would keep a
+healthy node down, so they are made elsewhere: whether the sidecar is behind the store, and whether
+this node's epochs are, is decided when the store is open (`key_applier`), and an epoch begins with
+the first nonce (`node_keys`).
 """
 
 from collections.abc import Callable, Iterable

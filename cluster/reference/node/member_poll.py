@@ -1,4 +1,5 @@
-"""`MemberPoll`: before a cutover, the leader asks every member whether it can encrypt.
+"""`MemberPoll`: before a *cutover*, the log entry that turns encryption on, the leader asks every
+member whether it can encrypt.
 
 A member without data keys would halt at the first encrypted entry, and one that cannot be reached
 may be started without them. So the change is refused, with no effect, unless every voter and

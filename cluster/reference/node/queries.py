@@ -1,4 +1,6 @@
-"""Read requests to a state machine."""
+"""`Query`: a client's read of one key, or its read-only transaction, which a replica answers from
+its state machine without a log entry.
+"""
 
 from typing import Any
 

@@ -1,7 +1,8 @@
-"""Replace the data keys once after a start, when this node leads.
+"""Rotate the cluster's encryption keys once after a node's start, as soon as this node leads.
 
-An administrator inside the node's process: it asks the node over its own port, as anybody would. If
-another node leads, the wish stays in memory until this one does or its process ends.
+This is a client inside the node's process: it sends the admin requests over the node's own port, as
+an operator would. If another node leads, it waits until this one does or its process ends; nothing
+is stored.
 """
 
 import asyncio

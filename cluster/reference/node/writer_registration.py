@@ -1,9 +1,10 @@
-"""A node registers its own epochs, so that no other process can use the same nonces unnoticed.
+"""A node that encrypts registers its *epoch* in the replicated log. The epoch rises with each
+process and is part of every nonce, so no other process can use the same nonces unnoticed.
 
-After each start, rotation and cutover the node's row for the active data key must have the epoch
-that the process uses. A leader proposes the registration itself, another node asks the leader, both
-again and again until the row is applied here: an attempt whose outcome is unknown may have
-succeeded.
+After each start, key rotation and start of encryption, the node's registry row for the active data
+key must have the epoch that the process uses. A leader proposes the registration itself, another
+node asks the leader, both again and again until the row is applied here: an attempt whose outcome
+is unknown may have succeeded.
 """
 
 from typing import Final

@@ -1,4 +1,10 @@
-"""`Judge`, the record of one model of `reprise check`, and the functions that make records."""
+"""`Judge`: the definition of one model of ``reprise check``, the command that checks a history
+file.
+
+A model, such as ``cas-register``, names its operations and the function that returns a verdict. The
+functions here build the three usual kinds: linearizable objects, checkers that look at all keys
+together, and checkers that judge each key alone.
+"""
 
 from __future__ import annotations
 

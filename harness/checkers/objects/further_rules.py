@@ -1,4 +1,10 @@
-"""Rules for answers of systems that the usual model of their workload leaves unjudged."""
+"""Further rules for the workloads set, append, bank and register, which catch what their usual
+checkers allow.
+
+For example, a weak consistency model allows one node to lack an acknowledged element for ever, and
+no model looks at a compare-and-set that failed. Each rule is a function from a finished run to
+findings, and `WithRule` runs one after the usual checker.
+"""
 
 from bisect import bisect_left
 from collections import Counter, defaultdict

@@ -1,7 +1,9 @@
-"""Rules that find a write from before a restore which takes effect after it.
+"""Rules for runs in which a backup was restored: they find a write from before the restore that is
+missing at first, and takes effect later.
 
-A linearizable model finds that by itself once `harness.history.restored` has put the write back in
-its place. These rules are for models without real time, and for amounts, which no read names.
+A linearizability checker finds that by itself, in the history that `harness.history.restored`
+prepares. These rules are for models without real time, and for amounts, which no read names.
+`LATE_WRITES` has one for each workload.
 """
 
 from collections import Counter, defaultdict

@@ -1,4 +1,6 @@
-"""What the findings of the reference cluster mean: the guarantee or property that each has broken.
+"""Plain sentences for the findings of the reference cluster, Reprise's own Raft store: which
+guarantee each broken invariant stands for, such as "synced writes must survive". Output and reports
+show them before the details.
 
 docs/reference-cluster.md#invariants has the exact rules. A new invariant needs a row here.
 """

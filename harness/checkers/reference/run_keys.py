@@ -1,7 +1,8 @@
-"""The keys of test runs, and values that only their holder can read.
+"""The encryption keys that tests of the reference cluster use, and client values in which a leak of
+cleartext shows.
 
-They are computed, not stored: worlds give the key-encryption key to their nodes, clients wrap data
-keys with it, and checkers decrypt entries, but no run folder contains a key.
+The keys are computed, not stored: worlds give the key-encryption key to their nodes, clients wrap
+data keys with it, and checkers decrypt entries, but no run folder contains a key.
 
 A client of a run with data keys sends `hidden` values. The history names the values themselves, so
 a hidden one that is found in a run folder was stored by a node in cleartext.

@@ -1,7 +1,9 @@
-"""One account for each kind of operation that a workload of a system declares.
+"""Two checkers which make sure that each kind of client operation was really tested.
 
-Checkers of data see only what has succeeded. `Accounts` counts the definite answers of each kind,
-which a search demands over all its seeds. `WorksAgain` demands one after the faults.
+Checkers of data see only what has succeeded, so an operation that always fails would go unnoticed.
+`AnswerCounts` counts the definite answers of each kind that the workload declares; a search demands
+one over all its seeds. `WorksAgain` demands that a kind of write which had worked gets an answer in
+the *ending*, the final operations after all faults are healed.
 """
 
 import re
@@ -192,7 +194,7 @@ def unanswered_kinds(facts_of_runs: Iterable[Mapping[str, Any]]) -> list[Unanswe
                 answered.add((name.removesuffix(ANSWERED), kind))
             elif name.endswith(UNANSWERED) and isinstance(entry, Mapping) and entry:
                 reasons[name.removesuffix(UNANSWERED), kind] = max(entry, key=entry.__getitem__)
-    return [Unanswered(*call, reason) for call, reason in reasons.items() if call not in answered]
+    return [Unanswered(*key, reason) for key, reason in reasons.items() if key not in answered]
 
 
 def used_up_kinds(facts_of_runs: Iterable[Mapping[str, Any]]) -> list[Unanswered]:
@@ -206,7 +208,7 @@ def used_up_kinds(facts_of_runs: Iterable[Mapping[str, Any]]) -> list[Unanswered
         if name.endswith(USED_UP)
         for kind, counts in table.items()
     }
-    return [Unanswered(*call, words) for call, words in refusals.items()]
+    return [Unanswered(*key, message) for key, message in refusals.items()]
 
 
 class WorksAgain:

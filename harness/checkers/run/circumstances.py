@@ -1,5 +1,5 @@
-"""Adds to the findings about a system where their operations ran, and which faults lay between
-them.
+"""Add context to the findings (reported violations) about a system: at which nodes their operations
+ran, and which faults lay between them. No verdict changes here.
 
 Of the files that were not fsynced, those are named that explain the finding best: a majority of the
 nodes lost changes with their power after the data was last seen and before it was missed, or a node

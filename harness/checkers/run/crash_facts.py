@@ -1,7 +1,9 @@
-"""Counts faults, crashes and their consequences in a run. Always valid.
+"""A checker that only counts: the faults, crashes, elections and snapshot installs in a run's
+trace.
 
-Scenarios name some of these facts as required stimuli, so that a pass rests on faults that really
-happened.
+The counts are *facts*, named numbers in the results. A scenario may require some of them to be
+above zero, so that a pass rests on faults that really happened. The functions read from such facts
+which kinds of fault have fired, and which were tried without effect.
 """
 
 from collections import Counter

@@ -1,7 +1,10 @@
-"""What can be said about a run that a search cut off before its end.
+"""The verdict of a run that was *cut off*: stopped before its end, because its search ran out of
+time.
 
-It never passes. But a violation of safety in its history is one, whatever would have followed; and
-a run that had long waited for a node or a key is no healthy one that merely lacked time.
+Such a run never passes: the checker `Unfinished` returns unknown. But a violation of safety in its
+history counts, whatever would have followed. And a run that had long waited for a node or a key,
+without any fault, may be stuck and not merely short of time; `longest_wait` finds that wait in the
+history.
 """
 
 from collections.abc import Iterator, Sequence

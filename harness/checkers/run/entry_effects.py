@@ -1,4 +1,10 @@
-"""Counts what the episodes of a run achieved, and which faults of the list took effect."""
+"""A checker that only counts: what the episodes of a run achieved, and which planned faults fired.
+
+An episode is a script of faults and waits, and its completion in the history says what happened. A
+*planned fault* is an episode that a search wants to have tried. It counts as tried only if the run
+shows its `ExpectedEffect`, such as a crash at the intended file operation. The search reads these
+counts to decide what is left to do.
+"""
 
 import shlex
 from collections import Counter, defaultdict

@@ -1,4 +1,9 @@
-"""The names under which episodes report what they have achieved (`nemesis.episodes`)."""
+"""The keys under which episodes (scripts of faults and waits) report what they have achieved.
+
+The nemesis writes *fields* into the completion of an episode. Checkers sum them up as *facts*, the
+named counts in a run's results, from which a search learns which of its planned faults have fired.
+Results store these keys, so their values must not change.
+"""
 
 LAST_EPISODE = "last_episode_at_ns"
 """The fact for when the last episode began. That may be long after the time limit."""

@@ -1,7 +1,8 @@
-"""Checks that every exact fault of the scenario was injected, and has struck.
+"""Checks that every fault which the scenario lists was injected, and has fired.
 
-An exact fault waits for a time or an operation. If the run ends before that, or the fault then hits
-nothing, a pass would mean nothing: the verdict is unknown. Other checkers judge what the fault did.
+Such an *exact* fault waits for a time or an operation. If the run ends before that, or the fault
+then hits nothing, a pass would mean nothing: the verdict is unknown. Other checkers judge what the
+fault did.
 """
 
 from collections.abc import Sequence

@@ -1,4 +1,5 @@
-"""Checks that test commands end with exit code 0.
+"""Checks that the test commands of an image made for Antithesis end with exit code 0. In such a
+run, these commands are the workload.
 
 An operation has the name of its command, and its completion the exit code, unless the command did
 not begin or the run killed it. A pass needs a command that ended between the first fault and the

@@ -1,4 +1,9 @@
-"""Reads which faults of a run had no effect, from what its world has seen (`cluster.effects`)."""
+"""Find the faults of a run that had no effect, such as a partition between nodes that never talk.
+
+Checkers leave these *idle* faults out of their counts, so that a pass does not rest on them. The
+input is what the world, which runs the nodes, has observed of each (`cluster.effects`): its peers,
+its disk operations, and the faults that it never met.
+"""
 
 from collections import Counter
 

@@ -1,7 +1,8 @@
-"""Checks that a system has worked before its first drawn fault.
+"""Checks that each kind of client operation got an answer before the first random fault.
 
-If it has not, the run makes no fault (`nemesis.first_answers`). That clients are not served later
-on says nothing about recovery then.
+If one did not, the run makes no fault (`nemesis.first_answers`), and the verdict is unknown, with
+advice about timeouts or the client. That clients are not served later on says nothing about
+recovery then.
 """
 
 from collections.abc import Iterator, Sequence

@@ -1,4 +1,9 @@
-"""The times in which faults keep a minority out, and leave all other nodes alone. Pure."""
+"""Replay the faults in a run's trace to find when a healthy majority of the nodes existed. Pure.
+
+That is a time in which faults keep a minority out (down, paused or cut off), and leave all other
+nodes alone. The checker `harness.checkers.run.majority` demands that writes succeed then.
+`undisturbed` names the nodes at which no fault can excuse a failure.
+"""
 
 from collections import deque
 from collections.abc import Collection, Iterable, Iterator

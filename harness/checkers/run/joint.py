@@ -1,4 +1,9 @@
-"""The checkers of a joint run: each judges the part of the history that is its workload's."""
+"""Wrappers for the checkers of a *joint* run, in which several workloads run at once on one
+cluster.
+
+Each wrapper gives a checker only the operations of one workload, marks its findings with that
+workload, and merges the verdicts: the worst one counts.
+"""
 
 from collections.abc import Mapping
 from typing import Any

@@ -1,4 +1,9 @@
-"""`Kind`: what a workload of a system declares about one kind of its operations."""
+"""`OperationKind`: what a workload declares about one kind of its operations, such as ``add``.
+
+Checkers use it to demand that each kind gets an *answer* at all, and again after the faults. An
+answer is a success, or a refusal that belongs to the workload, such as a compare-and-set that found
+another value. The *ending* is the final operations of a run, after all faults are healed.
+"""
 
 import msgspec
 

@@ -1,7 +1,8 @@
-"""Checks that no container has stopped serving unnoticed.
+"""Checks that no container of a compose project has stopped serving unnoticed.
 
-One that offers no port may end with exit code 0 under load, and one with several may close one of
-them. Only its user can tell whether that was a job or a setup, or a server that has given up.
+A container that offers no port may end with exit code 0 under load, and one with several ports may
+close one of them. Only its user can tell whether that was a one-off job or a setup, or a server
+that has given up. So the verdict is unknown, and says how to declare which it is.
 """
 
 from collections.abc import Iterator

@@ -1,7 +1,8 @@
-"""Adds to a finding the messages at which nodes had crashed before it.
+"""Add to each finding (a violation that a checker reports) the last network message at which the
+nemesis had crashed a node before it.
 
-A job that a crash has lost or repeated shows much later, so the faults near the finding do not
-explain it. The words are for readers of the JSON; headlines leave them out (`where_it_showed`).
+A job that such a crash has lost or repeated shows much later, so the faults near the finding do not
+explain it. The note is for readers of the JSON; headlines leave it out (`where_it_showed`).
 """
 
 from collections.abc import Sequence

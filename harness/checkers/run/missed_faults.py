@@ -1,9 +1,12 @@
-"""Says whether a fault that the nemesis has begun did strike.
+"""Decide for each operation of the nemesis whether its fault really fired, and explain why not.
 
 Many faults wait for something: a crash point, a write, a message. Others need a node that runs, or
-a link that is used. The nemesis completes them all the same, so only the record of the faults that
-took effect can tell. A step that asks the system for something, or waits for it, reports its own
-failure (`nemesis.episodes.failed_steps`).
+a link that is used. The nemesis completes them all the same, so its operations are matched here
+with the record of the faults that took effect. Checkers use this to return unknown for a run that
+has not had its faults.
+
+In an episode (a script of faults and waits), a step that asks the system for something, or waits
+for it, reports its own failure (`nemesis.episodes.failed_steps`).
 """
 
 import shlex

@@ -1,7 +1,8 @@
-"""Finds a read of acknowledged data that was refused as missing, and succeeded later.
+"""Find a read of acknowledged data that the system refused as "not found", although a later read
+found it.
 
-No checker of data sees a failed read. Other refusals, such as those of a busy node, claim nothing
-about the data.
+No checker of data sees a failed read, so the run would pass; with such a read its verdict is
+unknown. Other refusals, such as those of a busy node, claim nothing about the data.
 """
 
 from collections import defaultdict

@@ -1,8 +1,8 @@
 """Checks that every nemesis that the user named has made a fault.
 
 A pass after `--nemesis kill,partition` says that the system survives both. If one of them never
-made one, the verdict is unknown and names it. So it is if its faults cannot have an effect on this
-system. One that had none by chance is only left out of the count.
+made a fault, the verdict is unknown and names it. The same holds if its faults cannot have an
+effect on this system. A fault that had none by chance is only left out of the count.
 """
 
 from collections.abc import Collection, Mapping

@@ -1,8 +1,10 @@
-"""Checks that all replicas of a system hold the same, each by its own copy.
+"""Checks that all replicas of a system hold the same data, each asked for its own local copy.
 
-Episodes compare them at every calm (`nemesis.episodes.replica_steps`), and the operation
-``compare`` does in the end (`harness.runner.node_states`). Both wait for equal nodes, and record
-the keys that still differ.
+The comparisons are made during the run, and this checker reads them from the history. The nemesis
+makes one whenever it has healed its faults (`nemesis.episodes.replica_steps`), and the operation
+``compare`` makes the last (`harness.runner.node_states`). Both wait for equal nodes, and record the
+keys that still differ. A finding names the node that differs from most, and the faults that it has
+had since it last agreed.
 """
 
 import reprlib

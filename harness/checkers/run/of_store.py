@@ -1,7 +1,8 @@
-"""The checkers of a run with several stores: each judges the history of one.
+"""A wrapper for the checkers of a system with several stores, such as a database and a cache: each
+checker sees only the history of one store.
 
-They are named like ``redis/linearizable``. So each store has its own ticks and causes, and what is
-accepted for a cache is not accepted for the database.
+They are named like ``redis/linearizable``. So each store has its own lines in the verdict and its
+own bugs, and a bug that the user accepts for the cache is not accepted for the database.
 """
 
 import re

@@ -1,6 +1,9 @@
-"""The faults of a trace, each with the event that has ended it.
+"""Pair each fault in a run's trace with the event that has ended it: a partition with its heal, a
+kill with the next start.
 
-To give a new fault its kind, add a word of its name to `_KIND_OF_WORD`.
+Checkers and reports use the pairs to tell which faults were in force at some time. Each fault also
+has a kind, such as ``network`` or ``processes``; to give a new fault its kind, add a word of its
+name to `_KIND_OF_WORD`.
 """
 
 from collections.abc import Iterable

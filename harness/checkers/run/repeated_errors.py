@@ -1,4 +1,5 @@
-"""Adds to a finding about progress the backtrace that a node has logged again and again.
+"""When a checker finds that a system no longer serves, add to its finding the backtrace that a node
+has logged again and again.
 
 A program that catches an error goes on, so the error alone is no finding. But it often tells why no
 client was served.

@@ -1,4 +1,9 @@
-"""Say whether a replica that differs is late, stuck or wrong. Pure."""
+"""Explain a replica whose data differs from that of its peers: is it late, stuck or wrong? Pure.
+
+After a failed comparison the run watches the nodes a little longer, and makes one more write.
+`outlook` turns what it saw into sentences for the finding, and `complaints` picks the line of each
+node's log that may tell the reason.
+"""
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,4 +1,8 @@
-"""What one replica has gone through, for a finding about it."""
+"""List the faults that one node has had in a span of time, from the trace of a run.
+
+When a replica differs from its peers, the finding names what happened to it since it last agreed,
+such as "a partition, a kill". The other functions tell which nodes crashed or lost their disks.
+"""
 
 import re
 from itertools import groupby

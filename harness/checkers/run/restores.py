@@ -1,4 +1,9 @@
-"""Judges a run in which backups were restored, and counts the restores that prove something."""
+"""Check a run in which the nemesis has restored all nodes from a backup.
+
+A restore rightly takes acknowledged writes back, which would fail any checker of data.
+`across_restores` wraps such a checker, so that it demands only what the backup must contain. The
+checker `Restores` counts the restores that prove something, for the report of a pass.
+"""
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence

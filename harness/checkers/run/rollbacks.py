@@ -1,7 +1,8 @@
-"""Checks that a node which starts on an older copy of its disk, or on a wiped one, does what its
-system declares.
+"""Checks that a node which the nemesis starts on an older copy of its disk, or on a wiped one, does
+what its system declares: refuse to run, or catch up.
 
-One that must catch up is judged like any other node, so it is only counted here.
+A node that must refuse has to exit, with the declared message. One that must catch up is judged by
+the other checkers like any node, so it is only counted here.
 """
 
 import re

@@ -1,4 +1,5 @@
-"""Finds the workloads of a joint run that share data: one reads a value that only another wrote.
+"""Checks that workloads which run at once on one cluster (a *joint* run) do not share data by
+mistake: one reads a value that only another wrote.
 
 That happens if a client's ``elements`` lists a table that its ``write`` fills too. The checker of
 the reader then fails although the system is right. Nothing less than such a value shows it: a

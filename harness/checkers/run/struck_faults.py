@@ -1,8 +1,8 @@
-"""The record of the faults that took effect in a run.
+"""List the faults that *fired* in a run, that is, really took effect, from the events of its trace.
 
-Results store it as ``faults_struck``. The counts of faults, the chart of the report and the rule
-for exact faults all come from it. Undoing a fault is no fault, and neither is one that its world
-has seen to change nothing (`fault_effects`).
+Results store this record as ``faults_struck``. The counts of faults, the chart of the report and
+the check that a scenario's listed faults happened all come from it. Undoing a fault is no fault,
+and neither is one that was seen to change nothing (`fault_effects`).
 """
 
 from collections import Counter

@@ -1,7 +1,8 @@
-"""Checks that power losses could take something: the nodes have files on their disks.
+"""Checks that the power losses of a run could take something: the nodes have files on the disks
+that Reprise controls. Otherwise the verdict is unknown.
 
-It also says whether the pass of a run rests on these disks. Whether the data is really there is
-shown by the disk control (`harness.checkers.run.disk_control`), which such a pass needs.
+It also says whether the pass of a run rests on these disks. Such a pass needs the *disk control*, a
+separate run which shows that the data is really there (`harness.checkers.run.disk_control`).
 """
 
 from collections import Counter, defaultdict

@@ -1,6 +1,8 @@
-"""Name the waits that a run has sat out to their limit, although it passes. Pure.
+"""Find the waits in the history of a passing run that lasted until their timeout. Pure.
 
-Such a wait has proved nothing, and it costs the same time in every further seed and crash state.
+An example is a final read that a node refused for the whole recovery timeout. Such a wait has
+proved nothing, and it costs the same time in every further run of a search. So it is named, and the
+user can shorten or avoid it.
 """
 
 from collections.abc import Iterator, Sequence

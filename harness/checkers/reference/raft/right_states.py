@@ -1,4 +1,5 @@
-"""Says which state is right where the replicas differ after one entry. Pure.
+"""Where replicas have different state hashes after one log entry, decide which hash is right, so
+that the finding blames the right node. Pure.
 
 A majority is no proof: after a crash of most nodes, most may have replayed an entry twice. A
 *witness* has applied the entry to the right state, without a restart in between. Only witnesses

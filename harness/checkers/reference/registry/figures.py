@@ -1,5 +1,9 @@
-"""The lines that the registry has in a verdict, and its counts of replays and halts.
+"""The counts that the checker of the writer registry reports, and the lines that it prints for a
+pass.
 
+The writer registry is a table in the reference cluster's state machine, with the epoch of each node
+under each encryption key. The counts show what a run has exercised: log entries that were replayed
+after a restart, and halts at a *poison*, an entry that no replica may apply.
 `harness.checkers.reference.registry.checker` judges the events; nothing here does.
 """
 
