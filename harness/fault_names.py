@@ -14,7 +14,7 @@ Place = Literal["nemesis", "operation", "step", "event"]
 
 
 class _Stored(NamedTuple):
-    """The word for a fault in each place; empty where it has none, or several."""
+    """The word for a fault in each kind of record; empty where it has none, or several."""
 
     nemesis: str
     operation: str
@@ -50,7 +50,7 @@ _NOTED_VERB: Final = re.compile(r"(?<=\d s: )\S+(?= \S*$)")
 
 
 def fault_name(word: str) -> str:
-    """Return the name of the fault that `word` stands for in any place."""
+    """Return the name of the fault that `word` stands for in any record."""
     return _NAMES.get(word, word)
 
 
@@ -64,15 +64,15 @@ def listed_needs(abilities: Iterable[str]) -> str:
     return listed_faults(_OF_ABILITIES.get(ability, ability) for ability in abilities)
 
 
-def shown_word(word: str, place: Place) -> str:
-    """Return the name for a `word` that `place` stores. Any other may be the user's own."""
-    return fault_name(word) if stored_word(word, place) == word else word
+def shown_word(word: str, record: Place) -> str:
+    """Return the name for a `word` that `record` stores. Any other may be the user's own."""
+    return fault_name(word) if stored_word(word, record) == word else word
 
 
-def stored_word(word: str, place: Place) -> str:
-    """Return what `place` stores for the fault that `word` stands for."""
+def stored_word(word: str, record: Place) -> str:
+    """Return what `record` stores for the fault that `word` stands for."""
     stored = STORED.get(fault_name(word))
-    return (getattr(stored, place) if stored else "") or word
+    return (getattr(stored, record) if stored else "") or word
 
 
 def stored_nemeses(words: Iterable[str], existing: Container[str]) -> list[str]:

@@ -65,25 +65,25 @@ class MaintenancePlace(NamedTuple):
 Place = FilePlace | ChildPlace | MaintenancePlace
 
 
-def fault_and_place(words: str) -> tuple[str, Place | None]:
-    """Return the parts of what follows the colon in the name of an entry."""
-    if found := _AT_FILES.fullmatch(words):
+def fault_and_place(text: str) -> tuple[str, Place | None]:
+    """Return the parts of what follows the colon in the name of a planned fault."""
+    if found := _AT_FILES.fullmatch(text):
         return found[1], FilePlace(found[2], found[3], found[4])
-    if found := _OF_CHILD.fullmatch(words):
+    if found := _OF_CHILD.fullmatch(text):
         return found[1], ChildPlace(int(found[2]), found[3])
-    if found := _AFTER_MAINTENANCE.fullmatch(words):
+    if found := _AFTER_MAINTENANCE.fullmatch(text):
         return found[1], MaintenancePlace(found[2])
-    return words, None
+    return text, None
 
 
-def place_from(words: str) -> Place | None:
-    """Return the place that is written as `words`."""
-    return fault_and_place(f"fault {words}")[1]
+def place_from(text: str) -> Place | None:
+    """Return the crash site that is written as `text`."""
+    return fault_and_place(f"fault {text}")[1]
 
 
-def is_in_install(place: Place | None) -> bool:
-    """Return whether `place` is a step in the install of a snapshot."""
-    return isinstance(place, FilePlace) and place.phase == INSTALLING
+def is_in_install(site: Place | None) -> bool:
+    """Return whether `site` is a step in the install of a snapshot."""
+    return isinstance(site, FilePlace) and site.phase == INSTALLING
 
 
 def target_name(service: str, role: str = "") -> str:
@@ -91,12 +91,12 @@ def target_name(service: str, role: str = "") -> str:
     return f"{service} {role}".strip()
 
 
-def entry_name(target: str, fault: str, place: Place | None = None) -> str:
-    """Return the name of an entry."""
-    return f"{target}: {fault} {place}" if place else f"{target}: {fault}"
+def entry_name(target: str, fault: str, site: Place | None = None) -> str:
+    """Return the name of a planned fault."""
+    return f"{target}: {fault} {site}" if site else f"{target}: {fault}"
 
 
-def target_and_fault(entry: str) -> tuple[str, str]:
-    """Return what comes before and after the colon in the name of an entry."""
-    target, _, fault = entry.partition(": ")
+def target_and_fault(name: str) -> tuple[str, str]:
+    """Return what comes before and after the colon in the name of a planned fault."""
+    target, _, fault = name.partition(": ")
     return target, fault

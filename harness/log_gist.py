@@ -28,12 +28,12 @@ class _Clause(NamedTuple):
     is_at_an_end: bool
 
 
-def gist(line: str) -> str:
-    """Return `line` as people should see it. A short one of plain text stays as it is."""
-    line = line[:_LINE_MAX]
-    message, fields = read_record(line).message or line, fields_of(line)
+def gist(near: str) -> str:
+    """Return `near` as people should see it. A short one of plain text stays as it is."""
+    near = near[:_LINE_MAX]
+    message, fields = read_record(near).message or near, fields_of(near)
     if not fields:
-        return line if len(line) <= MESSAGE_MAX else reason_in(message)
+        return near if len(near) <= MESSAGE_MAX else reason_in(message)
     further = [
         pair
         for key, value in fields.items()
@@ -52,16 +52,20 @@ def reason_in(message: str) -> str:
     if len(message) <= MESSAGE_MAX:
         return message
     clauses = [*_clauses(message)]
-    places = range(len(clauses))
-    troubles = [place for place in reversed(places) if _is_trouble(clauses[place].text)]
-    reasons = [line for place in troubles for line in places[place : place + 1 + _AFTER_TROUBLE]]
-    if all(clauses[place].is_at_an_end for place in reasons):
+    positions = range(len(clauses))
+    troubles = [position for position in reversed(positions) if _is_trouble(clauses[position].text)]
+    reasons = [
+        near
+        for position in troubles
+        for near in positions[position : position + 1 + _AFTER_TROUBLE]
+    ]
+    if all(clauses[position].is_at_an_end for position in reasons):
         return _both_ends(message, _END)
-    ends = [place for place in reversed(places) if clauses[place].is_at_an_end]
+    ends = [position for position in reversed(positions) if clauses[position].is_at_an_end]
     kept: set[int] = set()
-    for place in (places[0], places[-1], *reasons, *ends):
-        if len(_joined(clauses, kept | {place})) <= GIST_MAX:
-            kept.add(place)
+    for position in (positions[0], positions[-1], *reasons, *ends):
+        if len(_joined(clauses, kept | {position})) <= GIST_MAX:
+            kept.add(position)
     return _joined(clauses, kept)
 
 
@@ -86,7 +90,10 @@ def _is_trouble(clause: str) -> bool:
 
 
 def _joined(clauses: Sequence[_Clause], kept: set[int]) -> str:
-    parts = [(", " if place - 1 in kept else _GAP) + clauses[place].text for place in sorted(kept)]
+    parts = [
+        (", " if position - 1 in kept else _GAP) + clauses[position].text
+        for position in sorted(kept)
+    ]
     return "".join(parts).removeprefix(_GAP)
 
 

@@ -178,7 +178,7 @@ class RunResult(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def is_complete(self) -> bool:
-        """Whether the faults that it needed struck, and all checkers have judged its data."""
+        """Whether the faults that it needed fired, and all checkers have judged its data."""
         return self.is_read_back and all(
             result.valid != "unknown" for result in self.checkers.values()
         )
@@ -309,13 +309,13 @@ class Summary(RunResult, frozen=True, kw_only=True):
     gaps: list[str] | None = None
     """The sentences of `never` that `everyday` does not say too; None if nothing tells."""
     thin: dict[str, Any] = {}
-    """Of a valid search that ended before each of its kinds of fault had struck: the ``missing``
+    """Of a valid search that ended before each of its kinds of fault had fired: the ``missing``
     kinds, and a ``budget`` that should do. It may also have the ``untried`` entries, lack
     ``crash_states``, and say what took the ``time``.
     """
     everyday: dict[str, dict[str, str]] = {}
-    """The list of faults: service, perhaps with a role -> fault, perhaps with a place -> ``tried``,
-    ``tried earlier``, ``in part``, ``not yet``, ``never completed``, ``no effect`` or
+    """The planned faults: service, perhaps with a role -> fault, perhaps with a crash site ->
+    ``tried``, ``tried earlier``, ``in part``, ``not yet``, ``never completed``, ``no effect`` or
     ``nothing to strike``.
     """
     crash_states: dict[str, Any] = {}

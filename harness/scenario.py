@@ -172,16 +172,16 @@ class Drawn(
     """What the search of a system has planned for one seed, beside the usual keys."""
 
     kind: str = ""
-    """The kind of run. Its faults were not asked for, so they need not all strike."""
+    """The kind of run. Its faults were not asked for, so they need not all fire."""
     episodes: tuple[str, ...] = ()
     """The kinds of its first episodes; further ones are random."""
     entries: tuple[str, ...] = ()
-    """In place of these: its part of the list of faults, see `nemesis.episodes.everyday`."""
+    """In place of these: the names of its planned faults, see `nemesis.episodes.everyday`."""
     is_repeat: bool = False
     """Whether these have had their turn, so that their details are left to chance."""
     messages_tried: dict[str, tuple[str, ...]] = {}
-    """Entry -> the kinds of message at which earlier seeds have crashed its service. This seed
-    takes all the others.
+    """Planned fault -> the kinds of message at which earlier seeds have crashed its service. This
+    seed takes all the others.
     """
     all_lead: bool = False
     """Whether each node leads once before the closing crash."""

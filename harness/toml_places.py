@@ -31,21 +31,21 @@ class Place(NamedTuple):
 
 def located(message: str, path: Path | str, text: str) -> str:
     """Return `message` about the file `path`, which holds `text`, with the file and the line."""
-    place = place_of(message, text)
-    if place is None:
+    location = place_of(message, text)
+    if location is None:
         return f"{path}: {message}"
-    if invisible := invisible_in(place.keys[-1] + place.text):
+    if invisible := invisible_in(location.keys[-1] + location.text):
         message += f"; this line has {invisible}"
-    return f"{path}: line {place.line}: {message}"
+    return f"{path}: line {location.line}: {message}"
 
 
 def place_of(message: str, text: str) -> Place | None:
-    """Return the innermost place in `text` that `message` names; for a missing key, its table."""
+    """Return the innermost key in `text` that `message` names; for a missing key, its table."""
     try:
         parse_toml(text)
     except NotToml:
         return None
-    places = [*_Scanner(text).places()]
+    locations = [*_Scanner(text).locations()]
     found, position = None, 0
     head = message.partition("; ")[0]
     is_missing = "this key is missing" in head
@@ -55,27 +55,31 @@ def place_of(message: str, text: str) -> Place | None:
         if is_missing and not _KEYS.match(head, position):
             keys = keys[:-1]
         for key in keys:
-            matches = [place for place in _inside(found, places) if place.keys[-1] == key]
+            matches = [
+                location for location in _inside(found, locations) if location.keys[-1] == key
+            ]
             if not matches:
                 break
-            found = min(matches, key=lambda place: len(place.keys))
+            found = min(matches, key=lambda location: len(location.keys))
     for quoted in _QUOTED.findall(head):
-        matches = [place for place in _inside(found, places) if _has(place, quoted)]
+        matches = [location for location in _inside(found, locations) if _has(location, quoted)]
         # The name of an entry only tells which entry is meant.
         if matches and f"] {quoted}: " not in head:
             return matches[0]
     return found
 
 
-def _inside(outer: Place | None, places: list[Place]) -> list[Place]:
+def _inside(outer: Place | None, locations: list[Place]) -> list[Place]:
     keys = outer.keys if outer else ()
-    return [place for place in places if place.keys[: len(keys)] == keys != place.keys]
+    return [
+        location for location in locations if location.keys[: len(keys)] == keys != location.keys
+    ]
 
 
-def _has(place: Place, quoted: str) -> bool:
+def _has(location: Place, quoted: str) -> bool:
     if quoted.startswith("{"):  # a placeholder
-        return quoted in place.text
-    words = (place.keys[-1], place.text, shown_step(place.text))
+        return quoted in location.text
+    words = (location.keys[-1], location.text, shown_step(location.text))
     return quoted in map(repr, filter(None, words))
 
 
@@ -90,7 +94,7 @@ class _Scanner:
         self._lengths: Counter[_Keys] = Counter()
         """How many tables each ``[[list]]`` has had so far."""
 
-    def places(self) -> Iterator[Place]:
+    def locations(self) -> Iterator[Place]:
         table: _Keys = ()
         while self._skip("\n"):
             if self._next == "[":

@@ -118,8 +118,10 @@ def _objection(value: object, kind: Any, problem: str) -> str:
 
 def _in_words(kind: Any) -> str:
     """Return what a type allows. A pattern needs a `description` in its `msgspec.Meta`."""
-    if get_origin(kind) is Annotated and (words := getattr(get_args(kind)[1], "description", "")):
-        return str(words)
+    if get_origin(kind) is Annotated and (
+        description := getattr(get_args(kind)[1], "description", "")
+    ):
+        return str(description)
     forms = [form for form in _forms(kind) if form is not NoneType] or [NoneType]
     each = (
         ", ".join(map(str, get_args(form)))

@@ -89,7 +89,7 @@ def allow_imports_from(folder: Path) -> None:
     if _FINDER not in sys.meta_path:
         sys.meta_path.insert(0, _FINDER)
     found = dict(_FINDER.found)
-    if any(_is_outdated(name, place, folder) for name, place in found.items()):
+    if any(_is_outdated(name, location, folder) for name, location in found.items()):
         _FINDER.found.clear()
         for name in found:
             module = sys.modules.pop(name, None)
@@ -107,7 +107,9 @@ def source_of(frame: FrameType) -> UserSource | None:
 def importable_beside(file: Path) -> list[Path]:
     """Return the modules and packages beside `file`."""
     folder = file.resolve().parent
-    imported = [folder / name for name, place in _FINDER.found.copy().items() if place == folder]
+    imported = [
+        folder / name for name, location in _FINDER.found.copy().items() if location == folder
+    ]
     try:
         entries = sorted(folder.iterdir())
     except OSError:
@@ -128,11 +130,11 @@ def hidden_module(name: str, source: UserSource) -> Path | None:
     return None if getattr(module, "__file__", "") == str(own) else own
 
 
-def _is_outdated(name: str, place: Path, folder: Path) -> bool:
+def _is_outdated(name: str, location: Path, folder: Path) -> bool:
     loader = getattr(sys.modules.get(name), "__loader__", None)
     if isinstance(loader, UserSource) and loader.has_changed():
         return True
-    return place != folder and _place_of(name, folder) is not None
+    return location != folder and _place_of(name, folder) is not None
 
 
 def _importer() -> UserSource | None:

@@ -74,7 +74,7 @@ class Row(msgspec.Struct, frozen=True):
     nemesis: type[ListedNemesis] | str
     name: str = ""
     schedule: Callable[[Mapping[str, Any]], Package] | None = None
-    strikes: Collection[str] = ()
+    fault_operations: Collection[str] = ()
     """The operations that count as faults of the schedule, if not all of the class do."""
     survivable: bool = True
     """False where a node may refuse to start or halt: a failing disk, data of a newer version."""
@@ -116,7 +116,7 @@ CATALOGUE = (
     Row(ProcessNemesis, "power", power, {"power-loss"}),
     Row(RealtimeNemesis, "realtime", realtime, {"bump-clock", "strobe-clock"}),
     _reference_row(
-        ProcessNemesis, "reconfigure", "reconfigure:reconfigure", strikes={"reconfigure"}
+        ProcessNemesis, "reconfigure", "reconfigure:reconfigure", fault_operations={"reconfigure"}
     ),
     Row(ProcessNemesis, "restart-loop", restart_loop, {"restart-loop"}),
     Row(DiskNemesis, "short-reads", short_reads, {"short-reads"}),
@@ -200,7 +200,7 @@ def strikes_of(name: str, options: Mapping[str, Any]) -> frozenset[str]:
     """Return the operations that are faults of a nemesis: all operations of a user's own."""
     for row in CATALOGUE:
         if row.name == name:
-            return frozenset(row.strikes or row.load().faults) - {row.ending}
+            return frozenset(row.fault_operations or row.load().faults) - {row.ending}
     return frozenset(NEMESES[name](options).nemesis.fs)
 
 

@@ -67,7 +67,7 @@ class DiskCrashNemesis(ListedNemesis):
 
     async def invoke(self, world: World, operation: Operation) -> Operation:
         """Crash the targets; the completion has their exit codes, None where nothing happened, and
-        the operations at which they were `struck`.
+        the operations at which they were ``struck``.
 
         With `rejoin` it also says whether the `others_served`, and why targets are `not_ready`.
         """
@@ -91,9 +91,9 @@ class DiskCrashNemesis(ListedNemesis):
         for node in targets:
             exits[node] = await world.wait_exit(node, max(0, deadline_ns - world.now_ns()))
             await disks.arm_disk(node, None)
-        struck = {node: at for node in targets if (at := disks.crashed_at(node))}
-        done = {**value, "nodes": targets, "exits": exits, "struck": struck}
-        if value.get(REJOIN) and struck and not is_majority(struck, world.nodes, or_half=True):
+        fired = {node: at for node in targets if (at := disks.crashed_at(node))}
+        done = {**value, "nodes": targets, "exits": exits, "struck": fired}
+        if value.get(REJOIN) and fired and not is_majority(fired, world.nodes, or_half=True):
             crashed_ns = world.now_ns()
             done["others_served"] = await until(
                 world, lambda: cast("ReadyChecks", world).succeeded_since(crashed_ns)

@@ -17,7 +17,7 @@ from reprise.harness.runner.client import Nemesis, watchers_of
 from reprise.nemesis.fault_arguments import FaultKind
 
 OPENING_GAP_NS = SECOND_NS // 10
-"""Mean time between the first faults of nemeses that must all strike."""
+"""Mean time between the first faults of nemeses that must all fire."""
 
 
 class ListedNemesis:
@@ -112,7 +112,7 @@ class Composed:
 def compose(packages: Sequence[Package], first: Collection[str] = ()) -> Package:
     """Combine `packages` into one; each keeps its own interval.
 
-    Those named in `first` strike once each, one after the other, before the random schedule begins:
+    Those named in `first` fire once each, one after the other, before the random schedule begins:
     a long fault of one nemesis could otherwise leave no time for another.
     """
     openings = [package.opening for package in packages if package.name in first]

@@ -41,13 +41,13 @@ class _OneOf(msgspec.Struct, frozen=True):
     def operation(self, context: Context) -> Answer:
         """See `Generator`."""
         drawn = _draw_service(context, len(self.parts)) if self.has_begun else 0
-        for place in dict.fromkeys([drawn, *range(len(self.parts))]):
-            answer = self.parts[place].operation(context)
+        for position in dict.fromkeys([drawn, *range(len(self.parts))]):
+            answer = self.parts[position].operation(context)
             if answer is PENDING:
                 return answer
             if answer is not None:
                 item, left = answer
-                parts = (*self.parts[:place], left, *self.parts[place + 1 :])
+                parts = (*self.parts[:position], left, *self.parts[position + 1 :])
                 return item, _OneOf(parts, True)
         return None
 

@@ -1,4 +1,4 @@
-"""Faults that only a simulation can time: they strike right after one system call of a node.
+"""Faults that only a simulation can time: they fire right after one system call of a node.
 
 ``timed-fault`` waits for the `number`-th `moment` of one of its targets, and then that node is
 
@@ -44,7 +44,7 @@ _IN_ELECTIONS = (
 _UNDER_LOAD = (("send", "hold"), ("send", "kill"), ("receive", "stall"), ("sync-begins", "stall"))
 _ALONE = (("sync-begins", "stall"), ("sync-begins", "kill"), ("sync", "kill"))
 _KINDS = {"kill": "kill", "hold": "kill", "cut": "partition"}
-"""What strikes -> the nemesis with that kind of fault."""
+"""The fault -> the nemesis with that kind of fault."""
 
 
 class _Timed(Arguments, kw_only=True):
@@ -57,14 +57,14 @@ class _Timed(Arguments, kw_only=True):
 
 
 class TimedNemesis(ListedNemesis):
-    """Strike a node at one of its system calls."""
+    """Inject a fault into a node at one of its system calls."""
 
     faults: ClassVar = {
         "timed-fault": FaultKind({"moments"}, untargeted=drawn(_Timed), targeted=_Timed)
     }
 
     async def invoke(self, world: World, operation: Operation) -> Operation:
-        """Strike the first target that reaches the moment; the completion has it as `struck`, or
+        """Hit the first target that reaches the moment; the completion has it as ``struck``, or
         ``""``.
         """
         value = operation.value
@@ -76,18 +76,18 @@ class TimedNemesis(ListedNemesis):
             waiting = [node for node in world.nodes if node not in targets]
             await world.cut(between(targets, waiting))
         moment = Moment(fault.moment, fault.then, fault.number, fault.duration_ns)
-        struck = await cast("Moments", world).strike_at(waiting, moment, fault.wait_ns)
-        if struck and fault.then == "cut":
-            await world.cut(between([struck], [node for node in world.nodes if node != struck]))
-        elif struck and fault.then != "stall":
-            await world.start(struck)
+        fired = await cast("Moments", world).strike_at(waiting, moment, fault.wait_ns)
+        if fired and fault.then == "cut":
+            await world.cut(between([fired], [node for node in world.nodes if node != fired]))
+        elif fired and fault.then != "stall":
+            await world.start(fired)
         if fault.election and fault.then != "cut":
             await world.heal()  # the old leader may find a node that has forgotten the election
-        await world.sleep(fault.duration_ns if struck else 0)
+        await world.sleep(fault.duration_ns if fired else 0)
         if fault.election or fault.then == "cut":
             await world.heal()
-        late = dict(await until_ready(world, [struck] if struck else []))
-        done = {"nodes": targets, "struck": struck, "not_ready": late}
+        late = dict(await until_ready(world, [fired] if fired else []))
+        done = {"nodes": targets, "struck": fired, "not_ready": late}
         return operation.completed("info", {**value, **done})
 
     async def undo(self, world: World) -> None:
@@ -99,7 +99,7 @@ class TimedNemesis(ListedNemesis):
 
 
 def timed(options: Mapping[str, Any]) -> Package:
-    """Strike at random moments, two times of three in an election.
+    """Inject faults at random moments, two times of three in an election.
 
     The option ``kinds`` names the nemeses whose kinds of fault the system must survive; by default
     all.

@@ -82,8 +82,8 @@ class UpgradeNemesis(ListedNemesis):
 
 def next_version(versions: tuple[str, ...], present: str, step: int) -> str:
     """Return the version that is `step` places newer, or else the last in that direction."""
-    place = versions.index(present) + step
-    return versions[min(max(place, 0), len(versions) - 1)]
+    position = versions.index(present) + step
+    return versions[min(max(position, 0), len(versions) - 1)]
 
 
 def upgrade(options: Mapping[str, Any]) -> Package:

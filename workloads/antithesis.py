@@ -1,8 +1,8 @@
-"""A workload for containers that were prepared for Antithesis, another testing platform: its
-operations run the *test commands* that their images contain, and record each exit code.
+"""The test commands for Antithesis in the images of a compose file.
 
-`workloads.command_order` says when the commands begin. This module runs them, and says when one is
-killed.
+Antithesis is another testing platform, and *test commands* are scripts that an image contains for
+it. Here they are the workload: each operation runs one in its container, and records the exit code.
+`workloads.command_order` says when they begin. This module runs them, and says when one is killed.
 """
 
 from __future__ import annotations
@@ -120,11 +120,11 @@ class _Commands:
                 return f"it was killed for {last}"
             return TOO_SLOW if world.now_ns() > calm_since_ns + self._timeouts.final_ns else ""
 
-        code, words = await world.commands.run(node, f"{FOLDER}/{self._template}/{name}", why_stop)
+        code, output = await world.commands.run(node, f"{FOLDER}/{self._template}/{name}", why_stop)
         self._begun[name] = self._begun.get(name, True) and code is not None
         if code is None:
-            return operation.completed("info", error=words, node=node)
-        error = f"exit code {code}: {words[:_WORDS_MAX]}".removesuffix(": ") if code else ""
+            return operation.completed("info", error=output, node=node)
+        error = f"exit code {code}: {output[:_WORDS_MAX]}".removesuffix(": ") if code else ""
         return operation.completed(
             "fail" if code else "ok", {EXIT_CODE: code}, error=error, node=node
         )

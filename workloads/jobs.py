@@ -1,9 +1,9 @@
-"""The workload ``jobs``, for task queues and applications with workers: each acknowledged job takes
-effect exactly once, or at least once, and none is invented.
+"""Jobs take effect exactly once, or at least once, and none is invented.
 
-The client's ``submit(job)`` hands in a job with a unique number. Its ``effects()`` lists the number
-of each job once for every time that it took effect. Both guarantees are written as a `Promise`, the
-class with which users define workloads too.
+This is the workload ``jobs``, for task queues and applications with workers. The client's
+``submit(job)`` hands in a job with a unique number. Its ``effects()`` lists the number of each job
+once for every time that it took effect. Both guarantees are written as a `Promise`, the class with
+which users define workloads too.
 """
 
 from collections import Counter

@@ -153,36 +153,36 @@ class _Qualified(msgspec.Struct, frozen=True):
 
 class SharedLoad(msgspec.Struct, frozen=True):
     """Takes `burst` operations from one of `loads`, then draws another. One whose `threads` are all
-    busy is passed over. `left` operations are still to come from the load at `place`.
+    busy is passed over. `left` operations are still to come from the load at `position`.
     """
 
     loads: tuple[Generator, ...]
     threads: tuple[range, ...]
     burst: int
-    place: int = 0
+    position: int = 0
     left: int = 0
 
     def operation(self, context: Context) -> Answer:
         count = len(self.loads)
-        first = self.place if self.left else context.random.below(count)
-        for place in [*range(first, count), *range(first)]:
-            own = self.threads[place]
+        first = self.position if self.left else context.random.below(count)
+        for position in [*range(first, count), *range(first)]:
+            own = self.threads[position]
             if not context.free & mask_of([*own]):
                 continue
             # The run's turn mostly lies outside these threads, and would favour the first.
             turn = 1 + own[context.random.below(len(own))]
-            answer = self.loads[place].operation(replace(context, turn=turn))
+            answer = self.loads[position].operation(replace(context, turn=turn))
             if answer is not None and answer is not PENDING:
-                loads = (*self.loads[:place], answer[1], *self.loads[place + 1 :])
+                loads = (*self.loads[:position], answer[1], *self.loads[position + 1 :])
                 left = (self.left or self.burst) - 1
-                return answer[0], SharedLoad(loads, self.threads, self.burst, place, left)
+                return answer[0], SharedLoad(loads, self.threads, self.burst, position, left)
         return PENDING
 
     def update(self, context: Context, event: Operation) -> Generator:
         if event.process == NEMESIS:
             return self
         loads = tuple([load.update(context, event) for load in self.loads])
-        return SharedLoad(loads, self.threads, self.burst, self.place, self.left)
+        return SharedLoad(loads, self.threads, self.burst, self.position, self.left)
 
 
 class _JointClient:

@@ -85,7 +85,7 @@ from reprise.workloads.lock import load_with_old_tokens, load_without_writes
 from reprise.workloads.old_tokens import LastOldToken
 from reprise.workloads.promise.checker import PromiseChecker, definition_in
 from reprise.workloads.promise.definition import Definition
-from reprise.workloads.promise.ending import Ending, patience_ns, watch_ns
+from reprise.workloads.promise.ending import Ending, wait_limit_ns, watch_ns
 from reprise.workloads.promise.load import Load
 from reprise.workloads.recognisable import BASE_OF_PROMISES, with_large_values
 from reprise.workloads.stuck_keys import KeyWrites, LastWrite
@@ -403,7 +403,7 @@ def _as_promise(
     is_eventual = any(rule.is_eventual for rule in definition.rules)
     if clients.signals and is_eventual:
         clients.signals.backlogs.append(load.backlog)
-    wait_ns = patience_ns(limits.recovery_ns, limits.settle_ns)
+    wait_ns = wait_limit_ns(limits.recovery_ns, limits.settle_ns)
     rules = PromiseChecker(definition, wait_ns)
     checkers = (
         WithCircumstances(rules),

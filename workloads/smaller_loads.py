@@ -25,10 +25,10 @@ def loads_around(named: Sequence[Operation], steps: Sequence[ExactStep]) -> list
     clients = {step.client for step in own}
     needed: set[int] = set()
     previous: dict[int, int] = {}
-    for place, step in enumerate(steps):
+    for position, step in enumerate(steps):
         if step.at_ns in times_ns:
-            needed |= {place, previous.get(step.client, place)}
-        previous[step.client] = place
+            needed |= {position, previous.get(step.client, position)}
+        previous[step.client] = position
     on_keys = [at for at, step in enumerate(steps) if not keys or keys & {*keys_of([step])}]
     of_clients = [at for at in on_keys if steps[at].client in clients]
     writes = [at for at in on_keys if plain_name(steps[at].f) != "read"]

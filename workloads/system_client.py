@@ -81,8 +81,8 @@ _PLAIN = Clients()
 class Unsuccessful(Exception):
     """A call did not succeed: `kind` is ``fail`` or ``info``."""
 
-    def __init__(self, kind: Any, words: str) -> None:
-        super().__init__(words)
+    def __init__(self, kind: Any, message: str) -> None:
+        super().__init__(message)
         self.kind = kind
 
 

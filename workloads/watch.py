@@ -87,15 +87,15 @@ async def _all_events(caller: NodeCaller, newest: int) -> dict[str, Any]:
     """
     after = caller.watched = 0
     events: list[Any] = []
-    told: dict[str, int] = {}
+    compaction: dict[str, int] = {}
     waited_ns = 0
     while caller.watched < newest and waited_ns <= caller.patience_ns:
         before, began_ns = caller.watched, caller.world.now_ns()
         got = await _next_events(caller, before)
         if "compacted" in got:
-            told = {"compacted": max(got["compacted"], told.get("compacted", 0))}
+            compaction = {"compacted": max(got["compacted"], compaction.get("compacted", 0))}
             if events:
-                return {"after": after, "events": events, **told}
+                return {"after": after, "events": events, **compaction}
             after = got["after"]
         events += got["events"]
         if caller.watched > before:
@@ -104,7 +104,7 @@ async def _all_events(caller: NodeCaller, newest: int) -> dict[str, Any]:
             caller.require_healthy_node()
             await caller.world.sleep(_POLL_NS)
             waited_ns += caller.world.now_ns() - began_ns
-    return {"after": after, "events": events, "until": newest, **told}
+    return {"after": after, "events": events, "until": newest, **compaction}
 
 
 OPTIONS: dict[str, Any] = {

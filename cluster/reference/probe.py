@@ -5,7 +5,7 @@ report. It holds the protocol, an implementation that does nothing, and the exce
 crash.
 
 A *crash point* is a named line of node code (such as ``reg.after_set``; the list is
-`cluster.reference.node.crash_points`). Passing one costs one call. An armed crash point strikes:
+`cluster.reference.node.crash_points`). Passing one costs one call. An armed crash point fires:
 
 * `kill`  – the process is gone; written data stays in the page cache;
 * `power` – data that was not fsynced is lost too;
@@ -49,7 +49,7 @@ class Probe(Protocol):
         """
 
     def armed(self, point: str) -> bool:
-        """Return whether the *next* `reach(point)` would strike, so that the log can write half a
+        """Return whether the *next* `reach(point)` would fire, so that the log can write half a
         record first.
         """
 
@@ -71,7 +71,7 @@ class SilentProbe:
     tracing = False
 
     def reach(self, point: str) -> None:
-        """Never strike."""
+        """Never fire."""
 
     def armed(self, point: str) -> bool:
         return False

@@ -52,13 +52,13 @@ class FailedWrites:
         if not seen:
             return found
         read, write = (as_data(self._columns, row) for row in seen)
-        words = (
+        message = (
             f"{read['words']} of process {read['process']} saw the value of {write['words']} of "
             f"process {write['process']}, which was recorded as failed at event {write['returned']}"
         )
         return found | {
-            "what": f"{found['what']}\n{words}",
-            "summary": words,
+            "what": f"{found['what']}\n{message}",
+            "summary": message,
             "failed_write": write,
         }
 

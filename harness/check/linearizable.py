@@ -234,12 +234,12 @@ class RunHistory:
         """Return the finding for a key. With keys, operations have f, value, node and time."""
         columns = self._columns
         operations = [as_data(columns, row) for row in sorted(result.rows)]
-        place = None if result.wrong is None else sorted(result.rows).index(result.wrong)
+        position = None if result.wrong is None else sorted(result.rows).index(result.wrong)
         if not self._keyed:
             found = finding(NAME, "linearizability", result.what, operations=operations)
             unknown = self._encoded.rows[crashed_removals(self._encoded.calls)]
-            if place is not None:
-                found["contradicts"] = place
+            if position is not None:
+                found["contradicts"] = position
             elif np.isin(result.rows, unknown).any():
                 # Reports blame the last operation to end, which may be a removal that timed out.
                 ends = [
@@ -258,28 +258,30 @@ class RunHistory:
                 "time_ns": event.time_ns,
             }
         name = columns.keys[key]
-        fields = _contradiction(name, operations, place) if operations else {}
+        fields = _contradiction(name, operations, position) if operations else {}
         return finding(NAME, "linearizability", f"key {name}: {result.what}", key=name, **fields)
 
 
-def _contradiction(key: Any, operations: list[dict[str, Any]], place: int | None) -> dict[str, Any]:
+def _contradiction(
+    key: Any, operations: list[dict[str, Any]], position: int | None
+) -> dict[str, Any]:
     """Return the fields of a finding that name the operation which contradicts the others: the one
-    at `place`, or else the one that saw a replaced value, or else the last one to begin.
+    at `position`, or else the one that saw a replaced value, or else the last one to begin.
     """
-    if place is None:
+    if position is None:
         stale = find_stale_read(operations)
-        place = max(range(len(operations)), key=lambda at: int(operations[at]["invoked_ns"]))
+        position = max(range(len(operations)), key=lambda at: int(operations[at]["invoked_ns"]))
     else:
-        stale = replaced_before(operations[place], operations)
+        stale = replaced_before(operations[position], operations)
     if stale is None:
-        last = operations[place]
+        last = operations[position]
         return {
             "summary": f"{last['words']} at {last['node'] or 'an unknown node'} fits no order "
             "of the "
             f"operations on {key}",
             "time_ns": last["time_ns"],
             "node": last["node"],
-            "contradicts": place,
+            "contradicts": position,
             "operations": operations,
         }
     read, write = stale.read, stale.write

@@ -111,7 +111,7 @@ class Acceptance(msgspec.Struct, frozen=True):
             plain = self._sighting(found.replace(is_stuck=False, signed_place=""), faults)
             if plain.is_accepted:
                 return plain
-            to_blame &= {REPAIR}  # its place tells more than the faults before it
+            to_blame &= {REPAIR}  # its location tells more than the faults before it
         weaknesses = self.weaknesses.get(found.node or found.store, ())
         known = max(
             known_as(str(_entry(name, to_blame)), weaknesses) for name in (signature, by_line)

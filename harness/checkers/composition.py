@@ -46,14 +46,14 @@ def compose_checkers(
     """
     composed = [*map(_require_checker, checkers)]
     ours: dict[str, int] = {}
-    for place, checker in enumerate(composed):
+    for position, checker in enumerate(composed):
         if not is_user_defined(checker) and checker.name not in OWN:
-            ours.setdefault(checker.name, place)
+            ours.setdefault(checker.name, position)
     taken = {*OWN, *reserved, *ours}
-    for place, checker in enumerate(composed):
-        if ours.get(checker.name) != place:
-            composed[place] = Added(checker, free_name(checker.name, taken))
-            taken.add(composed[place].name)
+    for position, checker in enumerate(composed):
+        if ours.get(checker.name) != position:
+            composed[position] = Added(checker, free_name(checker.name, taken))
+            taken.add(composed[position].name)
     return tuple(composed)
 
 

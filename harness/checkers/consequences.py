@@ -35,11 +35,11 @@ def mark_consequences(found: Mapping[Promise, Sequence[Finding]], trace: Sequenc
         down = down_at(finding)
         if exit_that_keeps_down(trace, finding.node, finding.time_ns or 0):
             # Where programs may exit, this finding is the only one with the reason.
-            told = [
+            explained = [
                 error_and_place(other) for other in found["nodes"] if other.node == finding.node
             ]
             follows = finding.node in down and (
-                not finding.message or error_and_place(finding) in told
+                not finding.message or error_and_place(finding) in explained
             )
         else:
             # It may wait for the nodes that are down, but not if the system serves without them.

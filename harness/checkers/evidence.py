@@ -108,12 +108,12 @@ def capped(evidence: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
     """
     if len(evidence) <= EVIDENCE_MAX:
         return [*evidence]
-    places = range(len(evidence))
-    firsts = {cause_in(evidence[place]).signature: place for place in reversed(places)}
+    positions = range(len(evidence))
+    firsts = {cause_in(evidence[position]).signature: position for position in reversed(positions)}
     half = EVIDENCE_MAX // 2
-    spread = [places[-1 - step * (len(places) - half) // half] for step in range(half)]
-    kept = [*dict.fromkeys([*sorted(firsts.values()), *places[:half], *spread])][:EVIDENCE_MAX]
-    return [evidence[place] for place in sorted(kept)]
+    spread = [positions[-1 - step * (len(positions) - half) // half] for step in range(half)]
+    kept = [*dict.fromkeys([*sorted(firsts.values()), *positions[:half], *spread])][:EVIDENCE_MAX]
+    return [evidence[position] for position in sorted(kept)]
 
 
 def finding(

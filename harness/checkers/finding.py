@@ -19,13 +19,13 @@ class Finding(Record):
 
     checker: str = ""
     what: str = ""
-    """The finding in words, for people; its first line can stand alone."""
+    """The finding as text, for people; its first line can stand alone."""
     summary: str = ""
     """A sentence that is shown in place of that line."""
     meaning: str = ""
     """The guarantee or property that it has broken, such as ``synced writes must survive``."""
     guarantee: str = ""
-    """The words of the tick that it takes away, unless that is its checker's only one."""
+    """The text of the tick that it takes away, unless that is its checker's only one."""
     advice: str = ""
     """Of a wait in vain: the option with which Reprise waits longer. For a node that does not
     recover it is shown only if that was still getting on, see `reports.node_past`.
@@ -83,7 +83,7 @@ class Finding(Record):
     node: str = ""
     group: int = 0
     index: int | None = None
-    """The place of an entry in the Raft log."""
+    """The index of an entry in the Raft log."""
     time_ns: int | None = None
     row: str = ""
     """Of an applied registration: the row of the registry that it is about."""

@@ -73,7 +73,7 @@ def signed_causes(
     """Yield each finding that is a cause or is accepted, and a copy with the signature that results
     give it.
     """
-    numbered = [{**found, "place": place} for place, found in enumerate(findings)]
+    numbered = [{**found, "place": position} for position, found in enumerate(findings)]
     for signed in in_order(checker, numbered, traits):
         if is_cause(signed) or signed.is_accepted:
             yield Finding.of(findings[signed["place"]]), signed

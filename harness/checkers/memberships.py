@@ -75,4 +75,4 @@ def joined_by_change(trace: Sequence[Event]) -> dict[tuple[str, int], None]:
     for event in rare_events(trace):
         if type(event) is Reconfigured:
             first.setdefault((event.node, event.group), event)
-    return {place: None for place, event in first.items() if not event.voters}
+    return {replica: None for replica, event in first.items() if not event.voters}

@@ -34,7 +34,7 @@ UNNAMED: Final = "violation"
 EXPLORE: Final = "reprise explore"
 """The checker of a cause that an exploration has found. Its anomaly is the crash, with its kind."""
 BEFORE_MESSAGE: Final = "; message: "
-"""What follows that crash in words."""
+"""What follows that crash in the text of a cause."""
 _EXIT: Final = CODES["no-unexpected-failure"]
 
 
@@ -94,9 +94,9 @@ class Cause(msgspec.Struct, frozen=True):
         return f"{self.checker}: {anomaly}{message}{after}"
 
 
-def with_place(message: str, place: str) -> str:
-    """Return both in words."""
-    return f"{message}, in {place}" if place else message
+def with_place(message: str, location: str) -> str:
+    """Return both as one text."""
+    return f"{message}, in {location}" if location else message
 
 
 def signed_error(error: str, nodes: Collection[str] = ()) -> str:
@@ -107,12 +107,12 @@ def signed_error(error: str, nodes: Collection[str] = ()) -> str:
 
 def signed_fields(line: str, crash: Crash | None, nodes: Collection[str]) -> dict[str, Any]:
     """Return the fields that sign a finding with a program's `line`, and the `crash` behind it."""
-    error, place = crash or (line, "")
+    error, location = crash or (line, "")
     fields = {"message": without_particulars(rough_line(line, crash), nodes)}
     message = signed_error(error, nodes)
     if message != fields["message"]:
         fields["signed_message"] = message
-    return {**fields, "signed_place": place} if place else fields
+    return {**fields, "signed_place": location} if location else fields
 
 
 def error_and_place(fields: Mapping[str, Any]) -> tuple[str, str]:
@@ -130,7 +130,7 @@ def cause_in(fields: Mapping[str, Any]) -> Cause:
 
 
 def rough_cause_in(fields: Mapping[str, Any]) -> Cause:
-    """Return the cause of one finding with the line that the program printed, and no place."""
+    """Return the cause of one finding with the line that the program printed, and no location."""
     found = Finding.of(fields)
     anomaly, message = found.signed_as or found.invariant, found.message
     if not anomaly:

@@ -70,8 +70,8 @@ def _finding(given: Any, checker: str, nodes: Collection[str]) -> Finding:
     for name, value in fields.items():
         found[name if _fits(name, value) else f"given_{name}"] = value
     is_named = found.invariant or found.signed_as
-    words = found.message or ("" if is_named else found.what.partition("\n")[0])
-    if (signed := signed_message(words, nodes)) != without_particulars(words, nodes):
+    text = found.message or ("" if is_named else found.what.partition("\n")[0])
+    if (signed := signed_message(text, nodes)) != without_particulars(text, nodes):
         found.update(signed_message=signed)
     if (general := without_particulars(found.message, nodes)) != found.message:
         found.update(given_message=found.message, message=general)

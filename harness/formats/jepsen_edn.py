@@ -197,7 +197,9 @@ class _Forms:
         fields = form.value if isinstance(form, Tagged) else form
         if isinstance(fields, list) and MINIMUM <= len(fields) <= len(POSITIONS):
             fields = dict(zip(POSITIONS, fields, strict=False))
-            flaws = {POSITIONS[min(place, len(fields) - 1)]: flaws[place] for place in flaws}
+            flaws = {
+                POSITIONS[min(position, len(fields) - 1)]: flaws[position] for position in flaws
+            }
         elif isinstance(fields, dict):
             self._add_shape(tuple(fields))
         else:

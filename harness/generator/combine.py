@@ -59,18 +59,18 @@ class _AnyOf(msgspec.Struct, frozen=True, gc=False):
     def operation(self, context: Context) -> Answer:
         candidates: list[Candidate] = []
         pending = False
-        for place, child in enumerate(self.generators):
+        for position, child in enumerate(self.generators):
             answer = child.operation(context)
             if answer is PENDING:
                 pending = True
             elif answer is not None:
-                candidates.append((answer[0], answer[1], place, 1))
-            elif self.led and place == 0:
+                candidates.append((answer[0], answer[1], position, 1))
+            elif self.led and position == 0:
                 return None
         if not candidates:
             return PENDING if pending else None
-        item, left, place, _ = earliest(candidates, context.random)
-        return item, _AnyOf(_replaced(self.generators, place, left), self.led)
+        item, left, position, _ = earliest(candidates, context.random)
+        return item, _AnyOf(_replaced(self.generators, position, left), self.led)
 
     def update(self, context: Context, event: Operation) -> Generator:
         generators = self.generators
@@ -82,30 +82,32 @@ class _AnyOf(msgspec.Struct, frozen=True, gc=False):
 
 
 class _Mix(Deaf, frozen=True, gc=False):
-    """`place` is the position of the next generator, None before the first draw."""
+    """`position` is the position of the next generator, None before the first draw."""
 
     generators: tuple[Generator, ...]
-    place: int | None = None
+    position: int | None = None
 
     def operation(self, context: Context) -> Answer:
         generators, random = self.generators, context.random
-        place = random.below(len(generators)) if self.place is None else self.place
+        position = random.below(len(generators)) if self.position is None else self.position
         pending = False
         tried = 0
         while tried < len(generators):
-            answer = generators[place].operation(context)
+            answer = generators[position].operation(context)
             if answer is None:
-                generators = generators[:place] + generators[place + 1 :]
+                generators = generators[:position] + generators[position + 1 :]
                 if generators:
-                    place = place % len(generators) if pending else random.below(len(generators))
+                    position = (
+                        position % len(generators) if pending else random.below(len(generators))
+                    )
             elif answer is PENDING:
                 # Another generator may have an operation whose completion ends the wait.
                 pending = True
                 tried += 1
-                place = (place + 1) % len(generators)
+                position = (position + 1) % len(generators)
             else:
                 item, left = answer
-                following = _replaced(generators, place, left)
+                following = _replaced(generators, position, left)
                 return item, _Mix(following, random.below(len(following)))
         return PENDING if pending else None
 
@@ -170,15 +172,15 @@ class _Synchronize(Wrapper, frozen=True, gc=False):
 
 class _FlipFlop(Deaf, frozen=True, gc=False):
     generators: tuple[Generator, Generator]
-    place: int = 0
+    position: int = 0
 
     def operation(self, context: Context) -> Answer:
-        answer = self.generators[self.place].operation(context)
+        answer = self.generators[self.position].operation(context)
         if answer is None or answer is PENDING:
             return answer
         first, second = self.generators
-        left = (answer[1], second) if self.place == 0 else (first, answer[1])
-        return answer[0], _FlipFlop(left, 1 - self.place)
+        left = (answer[1], second) if self.position == 0 else (first, answer[1])
+        return answer[0], _FlipFlop(left, 1 - self.position)
 
 
 class _UntilOk(msgspec.Struct, frozen=True, gc=False):
@@ -289,6 +291,6 @@ def until_ok(inner: Generatorish) -> Generator:
 
 
 def _replaced(
-    generators: tuple[Generator, ...], place: int, child: Generator
+    generators: tuple[Generator, ...], position: int, child: Generator
 ) -> tuple[Generator, ...]:
-    return (*generators[:place], child, *generators[place + 1 :])
+    return (*generators[:position], child, *generators[position + 1 :])

@@ -100,30 +100,30 @@ class _Reserve(msgspec.Struct, frozen=True, gc=False):
     def operation(self, context: Context) -> Answer:
         candidates: list[Candidate] = []
         pending = False
-        for place, mask in enumerate(self.masks):
+        for position, mask in enumerate(self.masks):
             restricted = context.restricted(mask)
-            answer = self.generators[place].operation(restricted)
+            answer = self.generators[position].operation(restricted)
             if answer is PENDING:
                 pending = True
             elif answer is not None:
-                candidates.append((answer[0], answer[1], place, restricted.all.bit_count()))
+                candidates.append((answer[0], answer[1], position, restricted.all.bit_count()))
         if not candidates:
             return PENDING if pending else None
-        item, left, place, _ = earliest(candidates, context.random)
-        return item, self._with(place, left)
+        item, left, position, _ = earliest(candidates, context.random)
+        return item, self._with(position, left)
 
     def update(self, context: Context, event: Operation) -> Generator:
         bit = context.thread_of(event.process) + 1
-        for place, mask in enumerate(self.masks):
+        for position, mask in enumerate(self.masks):
             if mask >> bit & 1:
-                child = self.generators[place]
+                child = self.generators[position]
                 updated = child.update(context.restricted(mask), event)
-                return self if updated is child else self._with(place, updated)
+                return self if updated is child else self._with(position, updated)
         raise AssertionError("the masks cover every thread")
 
-    def _with(self, place: int, child: Generator) -> Generator:
+    def _with(self, position: int, child: Generator) -> Generator:
         generators = self.generators
-        return _Reserve(self.masks, (*generators[:place], child, *generators[place + 1 :]))
+        return _Reserve(self.masks, (*generators[:position], child, *generators[position + 1 :]))
 
 
 def on_threads(threads: Iterable[int] | Callable[[int], bool], inner: Generatorish) -> Generator:

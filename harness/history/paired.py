@@ -78,7 +78,7 @@ def other_ends(operations: Sequence[Operation]) -> list[int]:
 
 
 def place_of(operation: Operation) -> str:
-    """Return the words by which an error names `operation`."""
+    """Return the phrase by which an error names `operation`."""
     return (
         f"operation {operation.index} ({operation.type} {operation.f!r} of process "
         f"{operation.process})"
@@ -144,7 +144,7 @@ def _joined(called: int, invoked: Operation, returned: int, completed: Operation
 
 
 def failed_words(write: Paired) -> str:
-    """Return the words that name a failed write whose value was read all the same."""
+    """Return the phrase that names a failed write whose value was read all the same."""
     return (
         f"its {write.f} by process {write.process} was recorded as failed at event {write.returned}"
     )

@@ -82,7 +82,7 @@ def _program(stored: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def _seen_cause(stored: Mapping[str, Any]) -> dict[str, Any]:
-    """A signature that was stored only in words may also lack its message."""
+    """A signature that was stored only as text may also lack its message."""
     cause = stored.get("cause") or signature_of_night(stored["signature"], stored.get("world", ""))
     was_text = "cause" not in stored or stored.get("is_from_text") or stored.get("is_rough")
     return {**stored, "cause": cause, "is_partial": bool(was_text)}

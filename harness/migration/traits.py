@@ -130,8 +130,8 @@ def migrated_traits(name: str, checker: Mapping[str, Any]) -> dict[str, Any]:
     return {**traits, "ticks": ticks} if ticks else dict(traits)
 
 
-def _tick(words: str, evidence: str, *later: Any) -> list[Any]:
+def _tick(label: str, evidence: str, *later: Any) -> list[Any]:
     """A tick did not name its counter. That was the fact with which its evidence begins."""
     first = _FIRST_FACT.match(evidence)
     fields = (*later, *_LATER_FIELDS[len(later) :])[: len(_LATER_FIELDS)]
-    return [words, _COUNTER_NAMED_TWICE.sub(r"\1", evidence), *fields, first[1] if first else ""]
+    return [label, _COUNTER_NAMED_TWICE.sub(r"\1", evidence), *fields, first[1] if first else ""]

@@ -40,10 +40,10 @@ def lines_without_place(seen: SeenCause) -> Sequence[str]:
     """Return the lines that accept the error of `seen` from any function."""
     if not seen.cause.place:
         return seen.accept_lines
-    words = replace(seen.cause, place="").words
+    text = replace(seen.cause, place="").words
     if seen.cause.checker == EXPLORE:
-        return [words for _ in seen.accept_lines]
-    return [str(Entry(escaped(words), parse_entry(line).faults)) for line in seen.accept_lines]
+        return [text for _ in seen.accept_lines]
+    return [str(Entry(escaped(text), parse_entry(line).faults)) for line in seen.accept_lines]
 
 
 def has_lines(seen: SeenCause, lines: Sequence[str]) -> bool:

@@ -96,12 +96,14 @@ def hunks_of(
             if len(_code(before[old_first:old_end])) > len(_code(after[first:end])):
                 earlier, later = bisect_right(code, first), bisect_right(code, end)
                 beside_removed += [*code[:earlier][-1:], *code[later:][:1]]
-        places = [*added, *beside_removed]
-        reached = [number for number in places if number in executed]
+        positions = [*added, *beside_removed]
+        reached = [number for number in positions if number in executed]
         blamed = (commits[number - 1][:7] for number in added if number <= len(commits))
         yield Hunk(
             file=file,
-            function=", ".join(dict.fromkeys(filter(None, map(functions.get, reached or places)))),
+            function=", ".join(
+                dict.fromkeys(filter(None, map(functions.get, reached or positions)))
+            ),
             commit=", ".join(commit for commit in dict.fromkeys(blamed) if commit.strip("0")),
             lines=tuple(lines[:_LINES_MAX]),
             more_lines=len(lines[_LINES_MAX:]),
@@ -116,12 +118,12 @@ def hunk_between(
     (before, removed), (after, added) = old, new
 
     def numbered(sign: Literal["+", " "], start: int, stop: int) -> list[ChangedLine]:
-        places = range(max(0, start), min(len(after), stop))
-        return [ChangedLine(sign, place + 1, after[place]) for place in places]
+        positions = range(max(0, start), min(len(after), stop))
+        return [ChangedLine(sign, position + 1, after[position]) for position in positions]
 
     lines = [
         *numbered(" ", added.start - _CONTEXT, added.start),
-        *(ChangedLine("-", 0, before[place]) for place in removed),
+        *(ChangedLine("-", 0, before[position]) for position in removed),
         *numbered("+", added.start, added.stop),
         *numbered(" ", added.stop, added.stop + _CONTEXT),
     ]
@@ -131,7 +133,7 @@ def hunk_between(
     )
     lines = [replace(line, text=line.text[margin:]) for line in lines]
     functions = _functions_by_line("\n".join(after)) if file.endswith(".py") else {}
-    numbers = [place + 1 for place in added] or [added.start]
+    numbers = [position + 1 for position in added] or [added.start]
     return Hunk(
         file=file,
         function=", ".join(dict.fromkeys(filter(None, map(functions.get, numbers)))),
@@ -153,8 +155,8 @@ def lines_today(hunk: Hunk, then: str, today: str) -> set[int]:
     code = _code(before)
     wanted = {*range(hunk.first, hunk.first + hunk.count)}.intersection(code)
     if not wanted:
-        place = bisect_right(code, hunk.first - 1)
-        wanted = {*code[max(0, place - 1) : place + 1]} if hunk.first else {*code}
+        position = bisect_right(code, hunk.first - 1)
+        wanted = {*code[max(0, position - 1) : position + 1]} if hunk.first else {*code}
     found: set[int] = set()
     for kind, old_first, old_end, first, end in SequenceMatcher(None, before, after).get_opcodes():
         own = wanted.intersection(range(old_first + 1, old_end + 1))

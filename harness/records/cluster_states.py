@@ -68,7 +68,7 @@ class StateCounts(msgspec.Struct, kw_only=True):
     states: int = 0
     power_losses: int = 0
     losses: dict[str, int] = {}
-    """How many of the states have had each kind of loss, or a second life."""
+    """How many of the states have had each kind of loss, or a continued run."""
     kinds_with_partial_loss: int | None = None
     kinds_with_second_life: int | None = None
     kinds_with_upgrade: int | None = None

@@ -49,7 +49,7 @@ STATE_KINDS: Final = {
     "second": "of a second crash",
     "error": "after an error",
 }
-"""The kinds of crash state, as keys of `Exploration.tried` and in words."""
+"""The kinds of crash state, as keys of `Exploration.tried` and as text."""
 
 UNDAMAGED: Final = "undamaged"
 _CAUSE_FILE: Final = "cause.json"
@@ -63,7 +63,7 @@ class Line(msgspec.Struct, frozen=True):
     operation: str
     source: list[str] = []
     number: int = 0
-    """Its place in the recording, from 1."""
+    """Its position in the recording, from 1."""
     named: int = 0
     """The index of the first line of `source` that is no wrapper of I/O."""
 

@@ -51,8 +51,8 @@ class Frame(msgspec.Struct, frozen=True, kw_only=True):
         """The call as a story shows it."""
         file = "/".join(self.file.split("/")[-2:])  # a whole path would push the line out of sight
         file = self.file.partition("-packages/")[2] or file
-        place = f"{file}:{self.line}" if self.line else file
-        text = f"in {self.function} ({place})" if place else f"in {self.function}"
+        location = f"{file}:{self.line}" if self.line else file
+        text = f"in {self.function} ({location})" if location else f"in {self.function}"
         return f"{text}: {self.source.strip()}" if self.source else text
 
 
@@ -83,7 +83,7 @@ class Explanation(msgspec.Struct, frozen=True, kw_only=True):
     """Each has the node and the time of a `Stopped` in the trace."""
     places: CodePlaces = CodePlaces()
     needed_faults: tuple[str, ...] = ()
-    """In words, the faults without which shrinking has not seen the main cause of this run."""
+    """As text, the faults without which shrinking has not seen the main cause of this run."""
     changes: Changes | None = None
     """If a night has found a new cause with it: what has changed since the night without."""
     guilty_hunks: dict[str, list[Hunk]] = {}

@@ -42,7 +42,7 @@ def causes_of(results: RunResult) -> list[Cause]:
 
 
 def signatures_of(results: RunResult) -> list[str]:
-    """Return the signatures of `causes_of` in words."""
+    """Return the signatures of `causes_of` as text."""
     return [cause.signature.words for cause in causes_of(results)]
 
 

@@ -24,13 +24,13 @@ Lack = Literal[
     "it did not pass with its data read back",
     "an accepted cause may hide it",
     "the check that had failed was not reached",
-    "its faults did not strike",
+    "its faults did not fire",
     "the data is not on the disks that its faults reach",
 ]
 UNPROVEN: Final = "it did not pass with its data read back"
 MAY_BE_HIDDEN: Final = "an accepted cause may hide it"
 NO_RULE: Final = "the check that had failed was not reached"
-NO_FAULTS: Final = "its faults did not strike"
+NO_FAULTS: Final = "its faults did not fire"
 NOT_ON_DISKS: Final = "the data is not on the disks that its faults reach"
 
 

@@ -56,9 +56,9 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
         return next((part.reason for part in self.parts if part.valid == self.valid), "")
 
 
-def job_of(summaries: Sequence[Summary], places: Sequence[str]) -> Job:
-    """Return the job of parts with these `places`. Those beyond `summaries` have not finished."""
-    parts = tuple(_part(summary, place) for summary, place in zip_longest(summaries, places))
+def job_of(summaries: Sequence[Summary], labels: Sequence[str]) -> Job:
+    """Return the job of parts with these `labels`. Those beyond `summaries` have not finished."""
+    parts = tuple(_part(summary, label) for summary, label in zip_longest(summaries, labels))
     return Job(
         valid=merge_valid([part.valid for part in parts]),
         parts=parts,
@@ -72,17 +72,17 @@ def main_part(summaries: Sequence[Summary]) -> Summary:
     return min(stored, key=lambda summary: _WORST_FIRST.index(summary.valid), default=Summary())
 
 
-def _part(summary: Summary | None, place: str) -> JobPart:
+def _part(summary: Summary | None, label: str) -> JobPart:
     if summary is None:
-        return JobPart(place=place, valid=UNKNOWN, reason=f"the run of {place} did not finish")
+        return JobPart(place=label, valid=UNKNOWN, reason=f"the run of {label} did not finish")
     valid, reason = summary.valid, "no checker gave a reason"
     if valid is True and summary.interrupted:
-        valid, reason = UNKNOWN, f"the job was interrupted after {place}"
+        valid, reason = UNKNOWN, f"the job was interrupted after {label}"
     elif summary.evidence:
         found = Finding.of(summary.evidence[0])
         reason = ": ".join(filter(None, (found.meaning, summary_of(found))))
     return JobPart(
-        place=place,
+        place=label,
         valid=valid,
         world=summary.world,
         run=Path(summary.run).name,
@@ -91,9 +91,9 @@ def _part(summary: Summary | None, place: str) -> JobPart:
     )
 
 
-def store_job(store: Store, summaries: Sequence[Summary], places: Sequence[str]) -> None:
+def store_job(store: Store, summaries: Sequence[Summary], labels: Sequence[str]) -> None:
     """Add the job as it stands to the results of its runs, and make its main run ``latest``."""
-    job = job_of(summaries, places)
+    job = job_of(summaries, labels)
     for folder in [RunFolder(Path(run)) for summary in summaries for run in summary.kept_runs]:
         if not folder.results.exists():  # a search has ended this run before it was checked
             continue

@@ -97,7 +97,7 @@ class KnownCause(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def signature(self) -> str:
-        """The signature in words."""
+        """The signature as text."""
         return self.example.signature
 
     @property

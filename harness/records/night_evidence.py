@@ -93,9 +93,9 @@ class SeenCause(msgspec.Struct, frozen=True, kw_only=True):
 
     cause: Cause
     signature: str = ""
-    """`cause` in words."""
+    """`cause` as text."""
     is_partial: bool = False
-    """Whether only these words are certain, and they may lack the message."""
+    """Whether only that text is certain, and it may lack the message."""
     what: str = ""
     """The finding, with the program's own line if it has one."""
     run: str = ""
@@ -127,7 +127,7 @@ class SeenCause(msgspec.Struct, frozen=True, kw_only=True):
 class Sample(msgspec.Struct, frozen=True, kw_only=True):
     """Runs of one `source` with fresh seeds: of one reproducer, or of a search with one setting.
 
-    `hits` had the cause. `clean` runs passed after their faults had struck and their data was read
+    `hits` had the cause. `clean` runs passed after their faults had fired and their data was read
     back. All other `runs` proved nothing, for example because another cause came first.
     """
 

@@ -124,12 +124,12 @@ def save_memory(store: Path, plan: str, *, has_ended: bool = True) -> None:
 
 def restore_reproducers(store: Path, plan: str) -> None:
     """Put reproducers back that are missing from the store, so that their commands work."""
-    places = [
+    folders = [
         memory_folder(store, plan) / "runs",
         *(night.runs for night in nights_of(store, plan)),
     ]
     for run in reproducer_folders(read_memory(store, plan)):
-        if kept := next((place / run for place in places if (place / run).is_dir()), None):
+        if kept := next((folder / run for folder in folders if (folder / run).is_dir()), None):
             _copy_if_missing(kept, store / run)
 
 

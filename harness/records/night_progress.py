@@ -165,8 +165,8 @@ def given_up(attempts: int) -> Outcome | None:
     """
     if attempts < ATTEMPTS_MAX:
         return None
-    words = f"the night was interrupted {attempts} times during this entry; it is not tried again"
-    return Outcome(state="given-up", wall_s=0.0, words=words)
+    message = f"the night was interrupted {attempts} times during this entry; it is not tried again"
+    return Outcome(state="given-up", wall_s=0.0, words=message)
 
 
 def run_line(summary: Summary, latencies_ns: Sequence[int] = ()) -> RunLine:
@@ -178,9 +178,9 @@ def run_line(summary: Summary, latencies_ns: Sequence[int] = ()) -> RunLine:
     of_search = [signature_of(group).words for group in summary.causes if group["valid"] is False]
     causes = [*dict.fromkeys([*signatures_of(summary), *of_search])]
     count = len(latencies_ns)
-    words = f"{evidence[0]['checker']}: {summary_of(evidence[0])}" if evidence else ""
+    message = f"{evidence[0]['checker']}: {summary_of(evidence[0])}" if evidence else ""
     if summary.passed is not None:
-        words += f"; {summary.passed.seed_count:,} of {summary.seed_count:,} seeds were valid"
+        message += f"; {summary.passed.seed_count:,} of {summary.seed_count:,} seeds were valid"
     return RunLine(
         world=summary.world,
         workload=summary.workload,
@@ -188,7 +188,7 @@ def run_line(summary: Summary, latencies_ns: Sequence[int] = ()) -> RunLine:
         seeds=summary.seed_count,
         valid=summary.valid,
         wall_s=summary.wall_s if summary.is_search else summary.duration_ns / 1e9,
-        words=words,
+        words=message,
         report=summary.report,
         command=summary.command,
         interrupted=summary.interrupted,

@@ -36,7 +36,7 @@ class FailureRate(msgspec.Struct, frozen=True):
 
 
 def shrunk_run(run: RunFolder, cause: Cause | None = None) -> RunFolder:
-    """Return the place for `run` as it is shrunk for `cause`: ``shrunk`` for its main cause,
+    """Return the folder for `run` as it is shrunk for `cause`: ``shrunk`` for its main cause,
     ``shrunk-2`` for its second, and so on.
     """
     further = causes_of(run.read_results())[1:] if cause else []

@@ -85,7 +85,7 @@ def with_waits(
     if verdict.valid is not False:
         return verdict
 
-    def told(found: Finding) -> dict[str, Any]:
+    def with_its_waits(found: Finding) -> dict[str, Any]:
         at_ns = found.time_ns or 0
         is_unserved = traits.promise in ("recovery", "progress") and not found.event
         if not (found.advice or is_unserved) or exit_that_keeps_down(trace, found.node, at_ns):
@@ -103,7 +103,9 @@ def with_waits(
             fields |= {"is_stuck": True, **_signed(found, waits[0].frames)}
         return fields
 
-    return replace(verdict, evidence=[told(Finding.of(found)) for found in verdict.evidence])
+    return replace(
+        verdict, evidence=[with_its_waits(Finding.of(found)) for found in verdict.evidence]
+    )
 
 
 def _nearest(seen: Sequence[SeenNode], at_ns: int, trace: Sequence[Event]) -> Iterator[SeenNode]:
@@ -126,7 +128,7 @@ def waits_of(seen: SeenNode, trace: Sequence[Event]) -> list[Wait]:
         dead = [connection for connection in thread.awaited if _is_dead(connection, seen)]
         blocking = [connection for connection in dead if _holds_up(connection, thread, seen)]
         # A server has a thread for each client that has vanished, and is none the worse for it.
-        told = next(
+        reported = next(
             iter(blocking or [connection for connection in dead if not connection.is_incoming]),
             None,
         )
@@ -136,11 +138,11 @@ def waits_of(seen: SeenNode, trace: Sequence[Event]) -> list[Wait]:
             frames=thread.frames,
             why_missing=thread.why_missing,
             threads=0,
-            dead=told,
-            power_lost_ns=_power_loss_ns(told, trace) if told else None,
+            dead=reported,
+            power_lost_ns=_power_loss_ns(reported, trace) if reported else None,
             is_stuck=bool(blocking),
         )
-        key = (thread.frames, thread.why_missing, told and told.peer, wait.is_stuck)
+        key = (thread.frames, thread.why_missing, reported and reported.peer, wait.is_stuck)
         wait = alike.get(key, wait)
         alike[key] = replace(wait, threads=wait.threads + 1)
 
@@ -197,7 +199,7 @@ def _owner(frame: Frame) -> str:
 def _signed(found: Finding, frames: Sequence[Frame]) -> dict[str, str]:
     """Return what a signature gets of a stuck thread. Only Python has a stack in every world."""
     calls = [frame for frame in telling(frames) if frame.file.endswith(".py")]
-    place = calls[-1].function if calls else "a wait on a dead connection"
+    location = calls[-1].function if calls else "a wait on a dead connection"
     if found.signed_message or found.message:
-        return {"signed_place": place}
-    return {"signed_message": f"stuck in {place}"}
+        return {"signed_place": location}
+    return {"signed_message": f"stuck in {location}"}

@@ -128,8 +128,8 @@ def comparison(replies: Mapping[str, Reply]) -> dict[str, Any]:
     answers None is left out.
     """
     silent = {node: reply.message for node, reply in replies.items() if reply.status != "ok"}
-    told = {node: reply.value for node, reply in replies.items() if node not in silent}
-    states = {node: state for node, state in told.items() if state is not None}
+    answers = {node: reply.value for node, reply in replies.items() if node not in silent}
+    states = {node: state for node, state in answers.items() if state is not None}
     return {**differences(states), "silent": silent, DIGEST: digest_of(states)}
 
 

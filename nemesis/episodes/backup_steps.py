@@ -51,13 +51,13 @@ class BackupSteps:
         self,
         faults: Faults,
         clients: Clients,
-        course: Course,
+        episode: Course,
         replicas: ReplicaSteps,
         waits: Waits,
     ) -> None:
-        self._faults, self._clients, self._course = faults, clients, course
+        self._faults, self._clients, self._episode = faults, clients, episode
         self._replicas, self._waits = replicas, waits
-        self._work = WorkSteps(faults, clients, course)
+        self._work = WorkSteps(faults, clients, episode)
         self._world = cast("Any", faults.world)
         self._backup: _Backup | None = None
 
@@ -67,28 +67,28 @@ class BackupSteps:
         backup = _Backup(node, world.now_ns(), self._checkpoints(is_kept=True))
         if not await self._has_applied_all(node):
             backup = _Backup(node, 0, self._checkpoints(is_kept=False))
-        if self._course.is_stuck():
+        if self._episode.is_stuck():
             return
         await self._faults.release()
         world.spawn(self._work.hurry(BESIDE_THE_BACKUP))
         error = await world.save_backup(node, world.failover_ns)
         if not error:
             self._backup = backup
-            self._course.saw(f"{node} has saved a backup")
+            self._episode.saw(f"{node} has saved a backup")
         elif self._faults.is_calm():
             self._give_up(WorldFailed(error))
         else:
-            self._course.failed_at([node], error)
+            self._episode.failed_at([node], error)
 
     async def restore_backup(self) -> None:
         """Wipe all nodes, and restore the last backup. Afterwards clients may only read."""
         faults, backup = self._faults, self._backup
         if backup is None:
-            self._course.step.cannot_work("no step save-backup has worked before it")
+            self._episode.step.cannot_work("no step save-backup has worked before it")
             return
         if not faults.is_calm():
             await self._waits.await_calm()
-        if self._course.is_stuck():
+        if self._episode.is_stuck():
             return
         await faults.hold_clients()
         await faults.kill(faults.members)
@@ -100,10 +100,10 @@ class BackupSteps:
         signals_of(self._world).restores += 1
         for go_back in backup.ways_back:
             go_back()
-        self._course.saw(f"all nodes have the backup of {backup.node}", RESTORES)
+        self._episode.saw(f"all nodes have the backup of {backup.node}", RESTORES)
         await faults.restore(faults.members)
         await self._waits.await_ready(faults.members)
-        if not self._course.is_stuck():
+        if not self._episode.is_stuck():
             await self._replicas.await_agreement()
         faults.release_reads()
 
@@ -130,5 +130,5 @@ class BackupSteps:
 
     def _give_up(self, failure: WorldFailed) -> None:
         """End the run without a verdict: only the user can tell a wrong hook from a wrong store."""
-        self._course.done["is_overdue"] = True
+        self._episode.done["is_overdue"] = True
         self._world.end_early(failure)

@@ -24,9 +24,9 @@ from reprise.nemesis.ready import ReadyChecks
 class CalmWaits:
     """The parts of ``await-calm``. `work_ns` is the time for work that a step waits for."""
 
-    def __init__(self, faults: Faults, clients: Clients, course: Course, work_ns: int) -> None:
+    def __init__(self, faults: Faults, clients: Clients, episode: Course, work_ns: int) -> None:
         self._world, self._faults, self._clients = faults.world, faults, clients
-        self._course, self._work_ns = course, work_ns
+        self._episode, self._work_ns = episode, work_ns
         self._signals, self._settings = signals_of(self._world), settings_of(self._world)
 
     def gap_ns(self) -> int:
@@ -45,7 +45,7 @@ class CalmWaits:
             return self._clients.writes > 0 and self._clients.served_at.keys() >= {*nodes}
 
         if not is_served() and not signals.has_failed:
-            self._course.saw("clients were not served, with no fault in force", "waits in vain")
+            self._episode.saw("clients were not served, with no fault in force", "waits in vain")
             # Calls that hang have not failed yet.
             await wait_until(world, lambda: is_served() or lasting(), gap_ns)
         if not lasting() or broken_at(world.trace()):  # a broken node may own the data
@@ -61,7 +61,7 @@ class CalmWaits:
 
         await wait_until(world, lambda: confirmed() or not lasting(), gap_ns)
         if refused := confirmed():
-            self._course.done["refused"] = [[*what, error] for what, error in refused.items()]
+            self._episode.done["refused"] = [[*what, error] for what, error in refused.items()]
 
     async def let_catch_up(self, served: Callable[[], bool], limit_ns: int) -> None:
         """Wait until all nodes have `served`. If that takes long, writes are mostly held: clients

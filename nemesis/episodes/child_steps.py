@@ -18,13 +18,13 @@ from reprise.nemesis.episodes.waits import REACTION_NS, wait_until
 class ChildSteps:
     """Has a method for each of these verbs."""
 
-    def __init__(self, faults: Faults, course: Course) -> None:
-        self._world, self._faults, self._course = faults.world, faults, course
+    def __init__(self, faults: Faults, episode: Course) -> None:
+        self._world, self._faults, self._episode = faults.world, faults, episode
 
     async def kill_process(self, nodes: list[str], seed: str) -> None:
         """Kill the child that `seed` picks."""
         if not await self._kill(nodes, lambda children: [children[int(seed) % len(children)]]):
-            self._course.failed_at(nodes, "no node has a second process")
+            self._episode.failed_at(nodes, "no node has a second process")
 
     async def kill_child(self, nodes: list[str], number: str) -> None:
         """Kill the child with this number."""
@@ -33,7 +33,7 @@ class ChildSteps:
             return [child for child in children if child.number == int(number)]
 
         if not await self._kill(nodes, numbered):
-            self._course.failed_at(nodes, f"no node has a child {number}")
+            self._episode.failed_at(nodes, f"no node has a child {number}")
 
     async def _kill(self, nodes: list[str], choose: Callable[[list[Child]], list[Child]]) -> bool:
         """Kill a child at the first node that has one to choose. It may live for one job only."""
@@ -46,10 +46,10 @@ class ChildSteps:
                     if world.kill_child(node, child):
                         self._faults.note([node])
                         name = f"child {child.number} ({child.command})"
-                        self._course.saw(f"{name} of {node} was killed")
+                        self._episode.saw(f"{name} of {node} was killed")
                         return True
             return False
 
-        if has_struck := await wait_until(self._world, has_killed, REACTION_NS):
+        if has_fired := await wait_until(self._world, has_killed, REACTION_NS):
             await self._world.sleep(REACTION_NS)
-        return has_struck
+        return has_fired

@@ -27,22 +27,22 @@ class Course:
         self.done: dict[str, Any] = {}
         """The fields that the completion of the episode adds."""
         self.step: RunningStep
-        """The present step. It must be told if it does not work."""
+        """The present step. Its failure must be reported to it."""
 
     def begin(self, steps: Sequence[str]) -> None:
         """Forget the last episode."""
         self.coming = deque(steps)
         self.done = {"steps": [], "seen": [], "counts": Counter(), "struck": {}}
 
-    def saw(self, words: str, counted: str = "") -> None:
+    def saw(self, message: str, counted: str = "") -> None:
         """Note what has happened, and count it under the name `counted`."""
-        self.done["seen"].append(f"{self._world.now_ns() / SECOND_NS:.2f} s: {words}")
+        self.done["seen"].append(f"{self._world.now_ns() / SECOND_NS:.2f} s: {message}")
         self.done["counts"].update(filter(None, [counted]))
 
-    def failed_at(self, nodes: Sequence[str], words: str) -> None:
+    def failed_at(self, nodes: Sequence[str], message: str) -> None:
         """As `saw`, for what has kept the present step from working at all its `nodes`."""
-        self.saw(words)
-        self.step.failed_at(dict.fromkeys(nodes, words))
+        self.saw(message)
+        self.step.failed_at(dict.fromkeys(nodes, message))
 
     def is_stuck(self) -> bool:
         """Return whether the system is not well although all faults were undone."""

@@ -37,7 +37,7 @@ class Crashes:
         self._faults = faults
         self._world = cast("Programs", faults.world)
         self._learns = "disk-ledger" in faults.world.capabilities
-        self._places: dict[str, tuple[str, int, int, int]] = {}
+        self._phases: dict[str, tuple[str, int, int, int]] = {}
         """Node -> its phase, and the time and the positions in ledger and log at which
         that began.
         """
@@ -52,15 +52,15 @@ class Crashes:
         """Learn from what `nodes` did in their last phase, and begin `phase`."""
         world, now_ns = self._world, self._faults.world.now_ns()
         for node in nodes if self._learns else ():
-            if node in self._places:
-                before, since_ns, record, byte = self._places[node]
+            if node in self._phases:
+                before, since_ns, record, byte = self._phases[node]
                 records, (lines, _) = world.disk_records(node, record), world.log_lines(node, byte)
                 self.learned.see(before, records, lines, now_ns - since_ns)
                 if before not in (START, REJOIN):
                     self.replaced += sum(
                         record.operation in ("create", "rename", "unlink") for record in records
                     )
-            self._places[node] = (phase, now_ns, world.disk_position(node), world.log_end(node))
+            self._phases[node] = (phase, now_ns, world.disk_position(node), world.log_end(node))
 
     async def arm_disk(self, nodes: Sequence[str], how: str, when: str, *step: Any) -> None:
         """Arm a crash on the disks of `nodes`."""
@@ -77,7 +77,7 @@ class Crashes:
         for node in nodes:
             await cast("DiskCrashes", self._world).arm_disk(node, crash)
 
-    def steps_while_armed(self, *, has_struck: bool) -> dict[str, dict[str, int]]:
+    def steps_while_armed(self, *, has_fired: bool) -> dict[str, dict[str, int]]:
         """Return `UNTIL_CRASH` or `IN_PLACE_OF_CRASH` for the crash that was armed last."""
         if not self._disk_positions:
             return {}
@@ -89,7 +89,7 @@ class Crashes:
             most |= Counter({" ".join(step): count for step, count in disk_steps(records).items()})
             paths |= {path for record in records for path in (record.path, record.source) if path}
         is_used = any(fnmatchcase(path, files) or is_of_kind(path, files) for path in paths)
-        return {f"{operation} {files} {number}": dict(most)} if has_struck or is_used else {}
+        return {f"{operation} {files} {number}": dict(most)} if has_fired or is_used else {}
 
     async def arm_log(self, nodes: Sequence[str], how: str, pattern: str) -> None:
         """Let `await_crash` stop each of `nodes` at the next line of its log that matches."""
@@ -109,26 +109,26 @@ class Crashes:
         Once a majority is down the cluster stands still and the others cannot reach the step, so
         they are stopped where they are.
         """
-        struck: dict[str, str] = {}
+        fired: dict[str, str] = {}
 
-        async def all_struck() -> bool:
+        async def all_fired() -> bool:
             for node in self._armed:
-                if node not in struck and (step := await self._strike(node)):
-                    struck[node] = step
+                if node not in fired and (step := await self._fired_at(node)):
+                    fired[node] = step
                     self._faults.note([node], "down")
-            stands_still = bool(struck) and not self._faults.has_majority()
-            return len(struck) == len(self._armed) or stands_still or too_late()
+            stands_still = bool(fired) and not self._faults.has_majority()
+            return len(fired) == len(self._armed) or stands_still or too_late()
 
-        await wait_until(self._faults.world, all_struck, limit_ns, _POLL_NS)
+        await wait_until(self._faults.world, all_fired, limit_ns, _POLL_NS)
         armed, is_on_disk = self._armed, not self._pattern
         await self.disarm()
         if armed and is_on_disk:
             # A client may learn of a crash before the end of the process is noticed.
             crashed_at = cast("DiskCrashes", self._world).crashed_at
-            struck |= {node: step for node in armed if (step := crashed_at(node))}
-        if struck and (others := [node for node in armed if node not in struck]):
+            fired |= {node: step for node in armed if (step := crashed_at(node))}
+        if fired and (others := [node for node in armed if node not in fired]):
             await self._faults.stop(others, self._how)
-        return struck
+        return fired
 
     async def await_log(self, nodes: Sequence[str], pattern: str) -> None:
         """Wait for a line that matches; the first node that logs it is ``touched`` from then on."""
@@ -153,7 +153,7 @@ class Crashes:
                 self._faults.note([node], "down")
         self._pattern = ""
 
-    async def _strike(self, node: str) -> str:
+    async def _fired_at(self, node: str) -> str:
         """Return the step at which `node` has crashed, or crashes now; ``""``: not yet."""
         if not self._pattern:
             step = cast("DiskCrashes", self._world).crashed_at(node)

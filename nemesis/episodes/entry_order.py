@@ -33,7 +33,7 @@ from reprise.nemesis.episodes.random_names import with_random_names_joined
 
 ROLES: Final = ("follower", "leader")
 LATER: Final = 4
-"""An entry that promises little waits as if it took so many times as long."""
+"""A planned fault that promises little waits as if it took so many times as long."""
 _RANDOM_NAMES_MIN: Final = 3
 _OF_THE_LOAD: Final = 10
 """The load goes on during maintenance. An operation is taken for the load's, unless the most
@@ -65,7 +65,7 @@ _FIRST: Final = (
 
 
 def entries_of(service: Target, settle_s: float, seen: Seen) -> Iterator[Entry]:
-    """Yield the entries of a service, with those for the places that were `seen`."""
+    """Yield the planned faults of a service, with those for the crash sites that were `seen`."""
     scope = service.scope
     has_roles = scope.tells_leader and len(scope.nodes) > 1 and not service.is_dependency
     for fault in listed.FAULTS:
@@ -73,12 +73,12 @@ def entries_of(service: Target, settle_s: float, seen: Seen) -> Iterator[Entry]:
             continue
         roles = [role for role in ROLES if has_roles and fault.roles in ("each", role)]
         for target in [service._replace(role=role) for role in roles] or [service]:
-            for place in _places_of(fault, target, seen):
-                entry = Entry(target, fault, 0.0 if place else settle_s, place)
+            for site in _places_of(fault, target, seen):
+                planned = Entry(target, fault, 0.0 if site else settle_s, site)
                 # Where each start is awaited, one that fails with its disk would hold up all.
-                fails_at_start = entry.needs_absence and "arm-error" in fault.needs
+                fails_at_start = planned.needs_absence and "arm-error" in fault.needs
                 if scope.starts_in_parts or not fails_at_start:
-                    yield entry
+                    yield planned
 
 
 def _places_of(fault: Fault[Any], target: Target, seen: Seen) -> Sequence[Place | None]:
@@ -88,90 +88,90 @@ def _places_of(fault: Fault[Any], target: Target, seen: Seen) -> Sequence[Place 
         return [None]
     counts = {place_from(words): count for words, count in seen.get(target.name, {}).items()}
     if fault.at_files:
-        files = {place: count for place, count in counts.items() if isinstance(place, FilePlace)}
+        files = {site: count for site, count in counts.items() if isinstance(site, FilePlace)}
         joined = with_random_names_joined(files, _RANDOM_NAMES_MIN)
-        places = [place for place in _rare_first(joined) if place.operation != OVERWRITE]
+        sites = [site for site in _rare_first(joined) if site.operation != OVERWRITE]
         if fault is listed.FULL_DISK:  # which refuses only new blocks
-            places = [place for place in places if not joined[place._replace(operation=OVERWRITE)]]
-        return fault.at_files(places)
-    numbers = sorted({place.number for place in counts if isinstance(place, ChildPlace)})
+            sites = [site for site in sites if not joined[site._replace(operation=OVERWRITE)]]
+        return fault.at_files(sites)
+    numbers = sorted({site.number for site in counts if isinstance(site, ChildPlace)})
     return [ChildPlace(number, moment) for number in numbers for moment in (BUSY, IDLE)]
 
 
 def _rare_first(counts: Counter[FilePlace]) -> list[FilePlace]:
-    """Return the places that are worth a turn of their own. Logs are cut and snapshots are made at
-    the rare ones.
+    """Return the crash sites that are worth a turn of their own. Logs are cut and snapshots are
+    made at the rare ones.
     """
     totals: Counter[tuple[str, str]] = Counter()
-    for place, count in counts.items():
-        totals[place.operation, place.files] += count
+    for site, count in counts.items():
+        totals[site.operation, site.files] += count
 
-    most = max((count for place, count in counts.items() if place.phase == SERVING), default=0)
+    most = max((count for site, count in counts.items() if site.phase == SERVING), default=0)
 
-    def is_own(place: FilePlace) -> bool:
-        if place.phase.startswith(RUNNING):
-            return _OF_THE_LOAD * counts[place._replace(phase=SERVING)] <= most
-        return place.phase != STARTING_CLEANLY or not counts[place._replace(phase=STARTING)]
+    def is_own(site: FilePlace) -> bool:
+        if site.phase.startswith(RUNNING):
+            return _OF_THE_LOAD * counts[site._replace(phase=SERVING)] <= most
+        return site.phase != STARTING_CLEANLY or not counts[site._replace(phase=STARTING)]
 
-    def rank(place: FilePlace) -> tuple[int, int, FilePlace]:
-        change = (*_CHANGES_FIRST, place.operation).index(place.operation)
-        return totals[place.operation, place.files].bit_length(), change, place
+    def rank(site: FilePlace) -> tuple[int, int, FilePlace]:
+        change = (*_CHANGES_FIRST, site.operation).index(site.operation)
+        return totals[site.operation, site.files].bit_length(), change, site
 
     return sorted(filter(is_own, counts), key=rank)
 
 
-def beside_crash_states(entries: Sequence[Entry]) -> list[Entry]:
-    """Return those of `entries` that no crash of all nodes stands for.
+def beside_crash_states(planned_faults: Sequence[Entry]) -> list[Entry]:
+    """Return those of `planned_faults` that no crash of all nodes stands for.
 
     Each kind of file keeps the errors of its disk, one crash with a bare majority, and one crash of
     a follower that creates it while the leader sends a snapshot.
     """
     kept: dict[object, Entry] = {}
-    for entry in entries:
-        fault, place = entry.fault, entry.place
-        if not isinstance(place, FilePlace) or fault in (listed.CUT_TRANSFER, listed.LARGE_STATE):
-            kept[entry.name] = entry
+    for planned in planned_faults:
+        fault, site = planned.fault, planned.site
+        if not isinstance(site, FilePlace) or fault in (listed.CUT_TRANSFER, listed.LARGE_STATE):
+            kept[planned.name] = planned
         elif fault not in (listed.KILL_AT_FILES, listed.POWER_LOSS_AT_FILES):
-            kept.setdefault((fault, place.files), entry)
-        elif not entry.needs_absence or (entry.is_in_install and place.operation == "create"):
-            kept.setdefault((entry.is_in_install, place.files), entry)
+            kept.setdefault((fault, site.files), planned)
+        elif not planned.needs_absence or (planned.is_in_install and site.operation == "create"):
+            kept.setdefault((planned.is_in_install, site.files), planned)
     return [*kept.values()]
 
 
-def cheapest_first(entries: Collection[Entry]) -> list[Entry]:
-    """Return `entries` in the order in which a search tries them.
+def cheapest_first(planned_faults: Collection[Entry]) -> list[Entry]:
+    """Return `planned_faults` in the order in which a search tries them.
 
-    Each further place of a fault waits longer than the one before, so that a program with many
+    Each further crash site of a fault waits longer than the one before, so that a program with many
     files still gets its other faults soon.
     """
     with_files = {
-        planned.target.name for planned in entries if isinstance(planned.place, FilePlace)
+        planned.target.name for planned in planned_faults if isinstance(planned.site, FilePlace)
     }
     turns: Counter[tuple[str, Fault[Any], bool, bool]] = Counter()
 
-    def weight(entry: Entry) -> float:
-        target, fault = entry.target, entry.fault
+    def weight(planned: Entry) -> float:
+        target, fault = planned.target, planned.fault
         if fault == listed.FIRST_POWER_LOSS and target.scope.among_services:  # most keep no files
             return listed.POWER_LOSS.cost_s * LATER
         if fault in _FIRST and (target.role != "leader" or fault.roles == "leader"):
             return _FIRST.index(fault) / len(_FIRST)
-        if entry.place:
-            kind = (target.name, fault, entry.needs_absence, entry.is_in_install)
+        if planned.site:
+            kind = (target.name, fault, planned.needs_absence, planned.is_in_install)
             turns[kind] += 1
             turn = turns[kind]
             if (
-                entry.is_in_install
+                planned.is_in_install
                 and turn == 1
                 and (fault in (listed.CUT_TRANSFER, listed.POWER_LOSS_AT_FILES))
             ):
                 return 0
-            # A cluster has time for few entries, so the first ones should not be near twins.
+            # A cluster has time for few planned faults, so the first ones should not be near twins.
             is_twin = target.role == "leader" or (
                 bool(target.role) and fault == listed.KILL_AT_FILES
             )
-            return entry.cost_s * (2 * turn - 1) * (2 if is_twin else 1)
+            return planned.cost_s * (2 * turn - 1) * (2 if is_twin else 1)
         if fault in (listed.BURST, listed.MAINTENANCE, listed.MISSED_WRITES):
-            return 1  # they show the places
+            return 1  # they show the crash sites
         if fault == listed.KILL and target.role == "follower":
             return 1
         if (
@@ -179,14 +179,14 @@ def cheapest_first(entries: Collection[Entry]) -> list[Entry]:
             and target.name in with_files
             and not target.role
         ):
-            return entry.cost_s / 2  # and these the places of a start
+            return planned.cost_s / 2  # and these the crash sites of a start
         if fault == listed.PAUSE_AMONG_PEERS:  # its first turn is mostly enough
-            return entry.outage_s
+            return planned.outage_s
         if fault in (listed.LONG_OUTAGE, listed.REPLAY):  # they are late enough by their cost
-            return entry.cost_s
+            return planned.cost_s
         # A client learns that its request may be half done, but what a worker leaves half done was
         # acknowledged long ago.
         is_later = target.has_clients or fault in (listed.IDLE_RESTARTS, listed.WRONG_CLOCK)
-        return entry.cost_s * (LATER if is_later else 1)
+        return planned.cost_s * (LATER if is_later else 1)
 
-    return sorted(entries, key=weight)
+    return sorted(planned_faults, key=weight)

@@ -45,7 +45,7 @@ from reprise.nemesis.targets import shuffled
 AT_MESSAGE: Final = "crash-at-next-message"
 MESSAGE_CRASHES: Final = 6
 """An episode crashes a service at so many kinds of message. The other kinds get a seed of their
-own, so that they keep no other entry waiting.
+own, so that they keep no other planned fault waiting.
 """
 BURST_S: Final = 1.5
 """A service is made busy with the operations of so many seconds at once."""
@@ -55,7 +55,7 @@ WORKER_START_MS: Final = 3000
 """A worker has no port that would show the end of its start."""
 POWER_OFF_MS: Final = 500
 PLACE_MS: Final = 5000
-"""How long an entry waits for a node to come to its place."""
+"""How long a planned fault waits for a node to come to its crash site."""
 READY_MS, CATCH_UP_MS = 300, 2000
 """The same once a server is ready after its start, and after a partition. Later it only serves."""
 BACKLOG: Final = 10
@@ -66,27 +66,28 @@ CLOCK_AHEAD_MS, CLOCK_NOTICED_MS = 3_600_000, 1500
 
 
 class EntryAuthor(ProgramAuthor):
-    """Writes the episode of one entry. Its fault hits the target's role, or else `node`.
+    """Writes the episode of one planned fault. Its fault hits the target's role, or else `node`.
 
-    An entry that `is_repeat` has been tried before, so it varies what it otherwise does one way.
+    A planned fault that `is_repeat` has been tried before, so it varies what it otherwise does one
+    way.
     """
 
     def __init__(
-        self, entry: Entry, node: str, rate_hz: float, random: RandomSource, *, is_repeat: bool
+        self, planned: Entry, node: str, rate_hz: float, random: RandomSource, *, is_repeat: bool
     ) -> None:
-        super().__init__(entry.target.scope, random)
-        self.entry, self.is_repeat = entry, is_repeat
-        self.victim = "all" if entry.target.is_dependency else entry.target.role or node
+        super().__init__(planned.target.scope, random)
+        self.planned, self.is_repeat = planned, is_repeat
+        self.victim = "all" if planned.target.is_dependency else planned.target.role or node
         self.operations = max(2, round(BURST_S * rate_hz))
-        is_replicated = bool(entry.target.role) or not self.scope.among_services
+        is_replicated = bool(planned.target.role) or not self.scope.among_services
         self._has_majorities = (
             is_replicated and self.scope.fails_over and self.scope.starts_in_parts
         )
 
     @property
-    def _place(self) -> FilePlace:
-        assert isinstance(self.entry.place, FilePlace)
-        return self.entry.place
+    def _site(self) -> FilePlace:
+        assert isinstance(self.planned.site, FilePlace)
+        return self.planned.site
 
     def at_messages(self) -> Steps:
         """Each crash is at a further kind of message."""
@@ -97,33 +98,33 @@ class EntryAuthor(ProgramAuthor):
         return [step for crash in crashes for step in (crash, *restart)]
 
     def busy_and_idle(self, verb: str) -> Steps:
-        """The fault `verb` strikes while the service is at work, or has none."""
-        entry = self.entry
+        """The fault `verb` fires while the service is at work, or has none."""
+        planned = self.planned
         fault = [f"{verb} {self.victim}"]
-        if isinstance(entry.place, ChildPlace):
-            fault = [f"{verb} {self.victim} {entry.place.number}"]
+        if isinstance(planned.site, ChildPlace):
+            fault = [f"{verb} {self.victim} {planned.site.number}"]
         elif verb == "kill-process":
-            fault = [f"{verb} {entry.target.role or 'all'} {self.seed()}"]
-        if outage_ms := POWER_OFF_MS if verb == "power" else round(1000 * entry.outage_s):
+            fault = [f"{verb} {planned.target.role or 'all'} {self.seed()}"]
+        if outage_ms := POWER_OFF_MS if verb == "power" else round(1000 * planned.outage_s):
             fault.append(f"sleep {outage_ms}")
         # A server is busy during the burst, and work in the background only a moment later.
-        is_in_burst = entry.target.has_clients and self.pick(True, False)
+        is_in_burst = planned.target.has_clients and self.pick(True, False)
         busy = [f"burst {self.operations}", *([] if is_in_burst else ["await-busy"])]
         idle = ["hold-writes", f"sleep {IDLE_MS}"]
-        if isinstance(entry.place, ChildPlace):
-            moments = [busy] * entry.fault.turns if entry.place.moment == BUSY else [idle]
+        if isinstance(planned.site, ChildPlace):
+            moments = [busy] * planned.fault.turns if planned.site.moment == BUSY else [idle]
         else:
             # Own services lose the work that they hold. Users of a dependency get stuck while they
-            # wait, and its lost replies strike them at work anyway.
-            usual, other = (idle, busy) if entry.target.is_dependency else (busy, idle)
-            moments = [usual] * entry.fault.turns + self.pick([], [], [other])
+            # wait, and its lost replies hit them at work anyway.
+            usual, other = (idle, busy) if planned.target.is_dependency else (busy, idle)
+            moments = [usual] * planned.fault.turns + self.pick([], [], [other])
         return [step for moment in moments for step in (*moment, *fault, "await-work")]
 
     def idle_restarts(self) -> Steps:
         """The second start has only what the first one has left. A clean stop could store what a
         recovery has lost, so each way to end has its own pair.
         """
-        between_ms = WORKER_START_MS if self.entry.target.is_worker else IDLE_MS
+        between_ms = WORKER_START_MS if self.planned.target.is_worker else IDLE_MS
         steps = []
         for how in [verb for verb in ("kill", "stop") if verb in self.scope.verbs]:
             restart = [f"{how} all", "restore all", "await-ready all"]
@@ -138,8 +139,8 @@ class EntryAuthor(ProgramAuthor):
         return [*steps, "await-writes 1000", *maintenance_steps("others", names)]
 
     def replays(self) -> Steps:
-        """A snapshot comes first if the system can be asked for one. So the entries after it are
-        applied but in no snapshot, and nothing overwrites what their replay does.
+        """A snapshot comes first if the system can be asked for one. So the log entries after it
+        are applied but in no snapshot, and nothing overwrites what their replay does.
         """
         snapshot = maintenance_steps("all", self.scope.maintenance)
         return [*snapshot, "await-writes 20", "hold-writes", *self.restarts(self.victim)]
@@ -172,8 +173,8 @@ class EntryAuthor(ProgramAuthor):
         """Links and disk are slow, so the partition comes before the last chunk or the answer."""
         steps = [*self.needing_snapshot(), f"slow-motion {LINK_DELAY_MS}"]
         steps += [f"slow-disk touched {SYNC_DELAY_MS}"] if "slow-disk" in self.scope.verbs else []
-        steps += ["restore touched", f"await-file touched {_pattern(self._place)}", "cut touched"]
-        return [*steps, f"sleep {round(1000 * self.entry.outage_s)}", "await-work"]
+        steps += ["restore touched", f"await-file touched {_pattern(self._site)}", "cut touched"]
+        return [*steps, f"sleep {round(1000 * self.planned.outage_s)}", "await-work"]
 
     def clock_was_ahead(self) -> Steps:
         """Few writes get the wrong time, right after a snapshot. So only the log knows of it."""
@@ -194,71 +195,73 @@ class EntryAuthor(ProgramAuthor):
         turns = [[f"remove {node}", *self.failover(), *restart] for node in self.scope.nodes]
         return [step for turn in turns for step in (*turn, "await-calm")][:-1]
 
-    def _absence(self, place: FilePlace, how: str) -> Steps:
-        """Take the node out, so that it comes to `place` on its way back. It is ``touched``
-        afterwards. While it starts no client writes, as when that place was seen.
+    def _absence(self, site: FilePlace, how: str) -> Steps:
+        """Take the node out, so that it comes to `site` on its way back. It is ``touched``
+        afterwards. While it starts no client writes, as when that crash site was seen.
         """
-        if self.entry.is_in_install:
+        if self.planned.is_in_install:
             return self.needing_snapshot()
-        if place.phase == CATCHING_UP:
+        if site.phase == CATCHING_UP:
             return self.missed_writes()
-        how = "stop" if place.phase == STARTING_CLEANLY else how
-        held = [] if self.entry.target.is_worker else ["hold-writes"]
+        how = "stop" if site.phase == STARTING_CLEANLY else how
+        held = [] if self.planned.target.is_worker else ["hold-writes"]
         return [f"burst {BACKLOG}", f"{how} {self.victim}", *held]
 
-    def _wait_ms(self, place: FilePlace) -> int:
-        if self.entry.is_in_install:
+    def _wait_ms(self, site: FilePlace) -> int:
+        if self.planned.is_in_install:
             return PLACE_MS
-        if place.phase == CATCHING_UP:
+        if site.phase == CATCHING_UP:
             return CATCH_UP_MS
-        if place.phase.startswith(RUNNING):  # the operation is over by then
+        if site.phase.startswith(RUNNING):  # the operation is over by then
             return 0
-        is_server_start = self.entry.needs_absence and not self.entry.target.is_worker
+        is_server_start = self.planned.needs_absence and not self.planned.target.is_worker
         return READY_MS if is_server_start else PLACE_MS
 
-    def _under_load(self, place: FilePlace, fault: str) -> Steps:
-        """Bring the node to a place at which it serves, with `fault` in force. A bare majority or a
-        backlog leaves it with data that nobody else can restore.
+    def _under_load(self, site: FilePlace, fault: str) -> Steps:
+        """Bring the node to a crash site at which it serves, with `fault` in force. A bare majority
+        or a backlog leaves it with data that nobody else can restore.
         """
         steps = [*(self.minority_out() if self._has_majorities else []), f"burst {BACKLOG}", fault]
-        if place.phase.startswith(RUNNING):
-            return [*steps, *maintenance_steps(self.victim, [place.phase.removeprefix(RUNNING)])]
+        if site.phase.startswith(RUNNING):
+            return [*steps, *maintenance_steps(self.victim, [site.phase.removeprefix(RUNNING)])]
         return [*steps, f"burst {2 * self.operations}"]
 
-    def crash_at_place(self, how: str) -> Steps:
-        """The node comes to the place of its entry, and gets a ``kill`` or loses its ``power``."""
-        place = self._place
+    def crash_at_site(self, how: str) -> Steps:
+        """The node comes to the crash site of its planned fault, and gets a ``kill`` or loses its
+        ``power``.
+        """
+        site = self._site
         # For a kill, the state after one operation is that before the next; but no file shows a
         # sync, and the moment before it is the last one at which it may have been promised.
-        when, number = "before" if (how, place.operation) == ("kill", "fsync") else "after", 1
+        when, number = "before" if (how, site.operation) == ("kill", "fsync") else "after", 1
         if self.is_repeat:
             when, number = self.pick("before", "after"), self.pick(1, 1, 2, 3)
-        step = f"{how} {when} {place.operation} {_pattern(place)} {number}"
-        wait = f"await-crash {self._wait_ms(place)}"
-        if self.entry.needs_absence:
-            steps = self._absence(place, how)
+        step = f"{how} {when} {site.operation} {_pattern(site)} {number}"
+        wait = f"await-crash {self._wait_ms(site)}"
+        if self.planned.needs_absence:
+            steps = self._absence(site, how)
             steps += [f"arm-disk touched {step}", "restore touched", "await-ready touched", wait]
             return [*steps, *self._shown(), "await-work"]
-        steps = [*self._under_load(place, f"arm-disk {self.victim} {step}"), wait]
+        steps = [*self._under_load(site, f"arm-disk {self.victim} {step}"), wait]
         return [*steps, *(self.with_those_out() if self._has_majorities else []), "await-work"]
 
-    def error_at_place(self, *, is_full: bool) -> Steps:
+    def error_at_site(self, *, is_full: bool) -> Steps:
         """A program may ignore an error, or try again; and a full disk may have room again before
         the crash that shows what was lost.
         """
-        place = self._place
-        files, wait = _pattern(place), f"await-error {self._wait_ms(place)}"
+        site = self._site
+        files, wait = _pattern(site), f"await-error {self._wait_ms(site)}"
         crash = f"{'kill' if is_full else 'power'} latest"
         error = FULL if is_full else self.pick(EIO_ONCE, *[EIO] * self.is_repeat)
-        if self.entry.needs_absence:
-            steps = [*self._absence(place, "kill"), f"fail-disk touched {error} {files}"]
+        if self.planned.needs_absence:
+            steps = [*self._absence(site, "kill"), f"fail-disk touched {error} {files}"]
             steps += ["rejoin touched", "await-ready touched", wait]
             steps += ["release", f"burst {BACKLOG}", crash]
             return [*steps, *self._shown(), "await-work"]
         ways: list[Steps] = [[], ["heal-disk latest"]] if is_full else [[]]
         steps = []
         for healing in [self.pick(*ways)] if self._has_majorities else ways:
-            steps += self._under_load(place, f"fail-disk {self.victim} {error} {files}")
+            steps += self._under_load(site, f"fail-disk {self.victim} {error} {files}")
             steps += [wait, *healing, f"burst {BACKLOG}", crash]
             steps += [*(self.with_those_out() if self._has_majorities else []), "await-work"]
         return steps
@@ -272,43 +275,44 @@ def maintenance_steps(role: str, names: Sequence[str]) -> Steps:
     return [step for name in names for step in (f"maintain {role} {name}", "await-maintenance")]
 
 
-def _pattern(place: FilePlace) -> str:
-    return shlex.quote(ONLY + ("" if place.files == TOP_FOLDER else place.files))
+def _pattern(site: FilePlace) -> str:
+    return shlex.quote(ONLY + ("" if site.files == TOP_FOLDER else site.files))
 
 
 def draw_entry(
-    entry: Entry, node: str, rate_hz: float, random: RandomSource, *, is_repeat: bool = False
+    planned: Entry, node: str, rate_hz: float, random: RandomSource, *, is_repeat: bool = False
 ) -> Steps:
-    """Return the steps of `entry`. A fault of an own service hits `node`, and its peers go on."""
-    steps = entry.fault.steps(EntryAuthor(entry, node, rate_hz, random, is_repeat=is_repeat))
+    """Return the steps of `planned`. A fault of an own service hits `node`, and its peers go on."""
+    steps = planned.fault.steps(EntryAuthor(planned, node, rate_hz, random, is_repeat=is_repeat))
     steps = steps if steps[-1] == "await-work" else [*steps, "await-work"]
-    return [with_writes_max(step, entry.target.scope.writes_max) for step in steps]
+    return [with_writes_max(step, planned.target.scope.writes_max) for step in steps]
 
 
 def everyday_episodes(
-    entries: Sequence[Entry],
+    planned_faults: Sequence[Entry],
     rate_hz: float,
     *,
     is_repeat: bool,
     tried: Mapping[str, Collection[str]],
 ) -> Generatorish:
-    """Return one episode for each of `entries`, under a load of `rate_hz`. Those in `tried` get
-    enough episodes for all further kinds of message: another seed would cost a start and an ending.
+    """Return one episode for each of `planned_faults`, under a load of `rate_hz`. Those in `tried`
+    get enough episodes for all further kinds of message: another seed would cost a start and an
+    ending.
     """
 
-    def rounds(entry: Entry) -> int:
-        if entry.name not in tried:
+    def rounds(planned: Entry) -> int:
+        if planned.name not in tried:
             return 1
-        return max(1, ceil((KINDS_MAX - len(tried[entry.name])) / MESSAGE_CRASHES))
+        return max(1, ceil((KINDS_MAX - len(tried[planned.name])) / MESSAGE_CRASHES))
 
-    def draw(entry: Entry, context: Context) -> dict[str, Any]:
-        order = shuffled(context, entry.target.scope.nodes)
-        steps = draw_entry(entry, order[0], rate_hz, context.random, is_repeat=is_repeat)
+    def draw(planned: Entry, context: Context) -> dict[str, Any]:
+        order = shuffled(context, planned.target.scope.nodes)
+        steps = draw_entry(planned, order[0], rate_hz, context.random, is_repeat=is_repeat)
         # This step is never skipped, or another power loss would take the files unannounced.
-        end_ns = 0 if steps[0].startswith(FIRST_POWER) else entry.target.scope.end_ns
-        value = {ENTRY: entry.name, "steps": steps, "order": order, "end_ns": end_ns}
+        end_ns = 0 if steps[0].startswith(FIRST_POWER) else planned.target.scope.end_ns
+        value = {ENTRY: planned.name, "steps": steps, "order": order, "end_ns": end_ns}
         return {"f": EPISODE, "value": value}
 
     return nemesis(
-        [once(partial(draw, planned)) for planned in entries for _ in range(rounds(planned))]
+        [once(partial(draw, planned)) for planned in planned_faults for _ in range(rounds(planned))]
     )

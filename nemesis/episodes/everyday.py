@@ -30,18 +30,18 @@ from reprise.nemesis.episodes.schedule import Scope, Steps
 from reprise.nemesis.episodes.steps import VERBS
 
 EVERYDAY: Final = "everyday faults"
-"""The kind of run whose episodes are entries."""
+"""The kind of run whose episodes are planned faults."""
 
 ABSENCE_S, FAILOVER_S = 1.5, 1.5
-"""What a place costs more if its node must first be away, and if that is one of a cluster."""
+"""What a crash site costs more if its node must first be away, and if that is one of a cluster."""
 TRANSFER_S: Final = 7.0
 """What it costs to make a node need a snapshot."""
 
 Author = TypeVar("Author")
-"""What writes the steps of an entry: `nemesis.episodes.entry_steps.EntryAuthor`."""
+"""What writes the steps of a planned fault: `nemesis.episodes.entry_steps.EntryAuthor`."""
 
 Seen = Mapping[str, Mapping[str, int]]
-"""Target -> place -> how often it came there."""
+"""Target -> crash site -> how often it came there."""
 
 
 class Target(NamedTuple):
@@ -85,15 +85,17 @@ class Fault(Generic[Author]):
     cost_s: float
     """About how long it takes, apart from its outages."""
     roles: Literal["each", "follower", "leader", "none"] = "each"
-    """Which roles get an entry, if its service has a leader."""
+    """Which roles get a planned fault, if its service has a leader."""
     at_files: Callable[[Sequence[FilePlace]], Sequence[FilePlace]] | None = None
-    """It has an entry for each place that this takes from those seen, the rare ones first."""
+    """It has a planned fault for each crash site that this takes from those seen, the rare ones
+    first.
+    """
     at_children: bool = False
     at_maintenance: bool = False
     outage_s: float = 0.0
     """Its outages last so long, or longer than the system's leases."""
     turns: int = 1
-    """A cheap fault strikes again, because even a busy worker may be between two jobs."""
+    """A cheap fault fires again, because even a busy worker may be between two jobs."""
 
     def __post_init__(self) -> None:
         if unknown := {*self.needs} - VERBS.keys():
@@ -106,12 +108,12 @@ class Entry(NamedTuple):
     target: Target
     fault: Fault[Any]
     settle_s: float = 0.0
-    place: Place | None = None
+    site: Place | None = None
 
     @property
     def name(self) -> str:
         """Its name in scenarios and results."""
-        return entry_name(self.target.name, self.fault.name, self.place)
+        return entry_name(self.target.name, self.fault.name, self.site)
 
     @property
     def outage_s(self) -> float:
@@ -120,14 +122,14 @@ class Entry(NamedTuple):
 
     @property
     def needs_absence(self) -> bool:
-        """Whether its node must be away before it can come to the place."""
-        phase = self.place.phase if isinstance(self.place, FilePlace) else ""
+        """Whether its node must be away before it can come to the crash site."""
+        phase = self.site.phase if isinstance(self.site, FilePlace) else ""
         return phase in (STARTING, STARTING_CLEANLY, CATCHING_UP) or self.is_in_install
 
     @property
     def is_in_install(self) -> bool:
-        """Whether its place is a step in the install of a snapshot."""
-        return is_in_install(self.place)
+        """Whether its crash site is a step in the install of a snapshot."""
+        return is_in_install(self.site)
 
     @property
     def cost_s(self) -> float:
@@ -137,4 +139,4 @@ class Entry(NamedTuple):
         cost_s = (
             self.fault.cost_s + self.fault.turns * self.outage_s + ABSENCE_S * self.needs_absence
         )
-        return cost_s + FAILOVER_S * bool(self.place and self.target.scope.fails_over)
+        return cost_s + FAILOVER_S * bool(self.site and self.target.scope.fails_over)

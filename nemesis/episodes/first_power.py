@@ -20,36 +20,38 @@ from reprise.nemesis.episodes.steps import FIRST_POWER, ROLES
 from reprise.nemesis.targets import service_word
 
 
-def services_hit(episode: Mapping[str, Any], nodes: Sequence[str]) -> set[str]:
-    """Return the services at which the steps of `episode`, which were checked, have this fault."""
+def services_hit(value: Mapping[str, Any], nodes: Sequence[str]) -> set[str]:
+    """Return the services at which the steps of `value`, which were checked, have this fault."""
 
     def service_in(role: str) -> str:
         if role in ROLES:
-            return service_of(episode.get("order", nodes)[0])
+            return service_of(value.get("order", nodes)[0])
         return service_of(role) if role in nodes else service_word(role)[0] or role
 
-    steps = map(shlex.split, episode["steps"])
-    return {service_in(words[0]) for verb, *words in steps if verb == FIRST_POWER}
+    steps = map(shlex.split, value["steps"])
+    return {service_in(arguments[0]) for verb, *arguments in steps if verb == FIRST_POWER}
 
 
 class FirstPower:
     """Has the verb ``first-power``."""
 
     def __init__(
-        self, faults: Faults, course: Course, await_writes: Callable[[str], Awaitable[bool]]
+        self, faults: Faults, episode: Course, await_writes: Callable[[str], Awaitable[bool]]
     ) -> None:
-        self._faults, self._course, self._await_writes = faults, course, await_writes
+        self._faults, self._episode, self._await_writes = faults, episode, await_writes
         self._world = cast("Any", faults.world)
 
     async def first_power(self, nodes: Sequence[str]) -> None:
         """Cut the power after an acknowledged write: before it, a program has promised nothing."""
         if not await self._await_writes("1"):
-            self._course.done["is_cut_short"] = True  # so the list of faults tries it again
+            self._episode.done["is_cut_short"] = True  # so the list of faults tries it again
             return
         first_files = self._world.power_losses.first_files
         at_stake = self._world.startup.untrusted.difference(first_files)
         await self._faults.power(nodes)
         for node in nodes:
             if node in at_stake and (files := first_files.get(node)):
-                words = f"{node} loses files of its first start: {len(files):,}, such as {files[0]}"
-                self._course.saw(words, FIRST_FILES_LOST)
+                message = (
+                    f"{node} loses files of its first start: {len(files):,}, such as {files[0]}"
+                )
+                self._episode.saw(message, FIRST_FILES_LOST)

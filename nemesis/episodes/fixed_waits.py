@@ -58,7 +58,7 @@ def _with_fixed_waits(invoked: Operation, completed: Operation, end_s: float) ->
     left_out = ("hold-writes", "arm-disk", "arm-log") if is_unharmed else ("hold-writes",)
     steps = []
     for step in completed.value["steps"]:
-        verb, *words = step.split()
+        verb, *arguments = step.split()
         if "ROLE" in VERBS[verb].arguments:
             while notes and not _is_of_a_role(notes[0][1]):
                 notes.popleft()
@@ -74,15 +74,15 @@ def _with_fixed_waits(invoked: Operation, completed: Operation, end_s: float) ->
             steps.append(_sleep(now_s - began_s))
         elif verb not in left_out:
             steps.append(step)
-            now_s += int(words[0]) / 1000 if verb == "sleep" else 0
+            now_s += int(arguments[0]) / 1000 if verb == "sleep" else 0
     return steps
 
 
 def _span_s(notes: deque[list[str]], endings: Sequence[str], now_s: float) -> tuple[float, float]:
     """Take the notes up to the end of a wait, and return when it began and ended."""
     while notes and not _is_of_a_role(notes[0][1]):
-        at_s, words = notes.popleft()
-        if any(ending in words for ending in endings):
+        at_s, note = notes.popleft()
+        if any(ending in note for ending in endings):
             return now_s, float(at_s)
         now_s = max(now_s, float(at_s))
     return now_s, now_s
@@ -92,5 +92,5 @@ def _sleep(time_s: float) -> str:
     return f"sleep {max(0, round(1000 * time_s))}"
 
 
-def _is_of_a_role(words: str) -> bool:
-    return words.split(maxsplit=1)[0] in VERBS
+def _is_of_a_role(note: str) -> bool:
+    return note.split(maxsplit=1)[0] in VERBS

@@ -53,9 +53,9 @@ class InstallWatch:
     """
 
     def __init__(
-        self, faults: Faults, course: Course, replicas: ReplicaSteps, places: PlaceWatch
+        self, faults: Faults, episode: Course, replicas: ReplicaSteps, sites: PlaceWatch
     ) -> None:
-        self._faults, self._course, self._replicas, self._places = faults, course, replicas, places
+        self._faults, self._episode, self._replicas, self._sites = faults, episode, replicas, sites
         self._world = cast("Programs", faults.world)
         self._is_on = isinstance(faults.world, Programs)
         self._hint = cast("Any", faults.world).system.snapshot_received if self._is_on else ""
@@ -96,12 +96,12 @@ class InstallWatch:
                 for record in self._records(node, positions):
                     positions[node] = record.sequence
                     if record.operation == "create" and _matches(record.path, pattern):
-                        self._course.saw(f"{node} creates {legible(record.path)}", FILES_AWAITED)
+                        self._episode.saw(f"{node} creates {legible(record.path)}", FILES_AWAITED)
                         return True
             return False
 
         if not await wait_until(self._faults.world, is_created, TRANSFER_NS, _POLL_NS):
-            self._course.step.failed_at(dict.fromkeys(nodes, "no such file was created"))
+            self._episode.step.failed_at(dict.fromkeys(nodes, "no such file was created"))
 
     def all_have_caught_up(self) -> None:
         """Record the installs since the last calm."""
@@ -111,9 +111,9 @@ class InstallWatch:
             if self._is_hinted(node) if self._hint else installs.has_skipped_the_log(own, peers):
                 snapshot = installs.largest_new_file(own, installs.log_of(peers))
                 install = {"node": node, "bytes": snapshot.bytes if snapshot else 0}
-                self._course.done.setdefault(INSTALLS, []).append(install)
-                self._course.saw(f"{node} has installed a snapshot", INSTALLED)
-                self._places.add(node, file_places(absence.records, INSTALLING))
+                self._episode.done.setdefault(INSTALLS, []).append(install)
+                self._episode.saw(f"{node} has installed a snapshot", INSTALLED)
+                self._sites.add(node, file_places(absence.records, INSTALLING))
         self._absences.clear()
 
     def _is_hinted(self, node: str) -> bool:

@@ -65,24 +65,24 @@ def _has_peers(target: Target) -> bool:
     return target.is_worker and len(target.scope.nodes) > 1
 
 
-def _created_in_install(places: Sequence[FilePlace]) -> list[FilePlace]:
+def _created_in_install(sites: Sequence[FilePlace]) -> list[FilePlace]:
     """Nothing tells which of the files that a returning follower writes is the snapshot."""
-    return [site for site in places if is_in_install(site) and site.operation == "create"]
+    return [site for site in sites if is_in_install(site) and site.operation == "create"]
 
 
-def _one_for_each_file(places: Sequence[FilePlace], operation: str) -> list[FilePlace]:
-    """Return for each kind of file the place of `operation` that is the easiest to come to. The
-    busiest file comes first: its error strikes at once, and no random crash stands in for it.
+def _one_for_each_file(sites: Sequence[FilePlace], operation: str) -> list[FilePlace]:
+    """Return for each kind of file the crash site of `operation` that is the easiest to come to.
+    The busiest file comes first: its error fires at once, and no random crash stands in for it.
     """
     found: dict[str, FilePlace] = {}
-    for place in reversed(places):
-        if place.operation == operation:
-            found[place.files] = min(found.get(place.files, place), place, key=_effort)
-    return sorted(found.values(), key=lambda place: place.phase != SERVING)
+    for site in reversed(sites):
+        if site.operation == operation:
+            found[site.files] = min(found.get(site.files, site), site, key=_effort)
+    return sorted(found.values(), key=lambda site: site.phase != SERVING)
 
 
-def _effort(place: FilePlace) -> tuple[bool, bool]:
-    return place.phase != SERVING, not place.phase.startswith(RUNNING)
+def _effort(site: FilePlace) -> tuple[bool, bool]:
+    return site.phase != SERVING, not site.phase.startswith(RUNNING)
 
 
 CLEAN_STOP: Final[ListedFault] = Fault(
@@ -127,7 +127,7 @@ BURST: Final[ListedFault] = Fault(
     applies=lambda target: target.is_main,
     needs=(),
     steps=lambda author: [f"burst {2 * author.operations}"],
-    effect=Effect(sign=ran_to_its_end),
+    effect=Effect(evidence=ran_to_its_end),
     cost_s=1,
     roles="none",
 )
@@ -152,7 +152,9 @@ FIRST_POWER_LOSS: Final[ListedFault] = Fault(
     cost_s=2,
     roles="none",
 )
-"""It comes before the other entries of its seed: soon Linux would have written the files back."""
+"""It comes before the other planned faults of its seed: soon Linux would have written the files
+back.
+"""
 PARTITION: Final[ListedFault] = Fault(
     name="partition",
     applies=lambda target: (
@@ -187,7 +189,7 @@ MAINTENANCE: Final[ListedFault] = Fault(
     applies=lambda target: _is_tested(target) and target.scope.maintenance,
     needs=(),
     steps=lambda author: maintenance_steps("all", author.scope.maintenance),
-    effect=Effect(sign=maintenance_worked),
+    effect=Effect(evidence=maintenance_worked),
     cost_s=1,
     roles="none",
 )
@@ -333,7 +335,7 @@ UPGRADE: Final[ListedFault] = Fault(
     applies=lambda target: _is_tested(target) and target.is_main,
     needs=("upgrade", "kill"),
     steps=operator_steps.upgrade,
-    effect=Effect(sign=counted(UPGRADED)),
+    effect=Effect(evidence=counted(UPGRADED)),
     cost_s=20,
     roles="none",
 )
@@ -342,42 +344,42 @@ DOWNGRADE: Final = replace(
     name="downgrade",
     needs=("upgrade", "downgrade", "kill"),
     steps=operator_steps.downgrade,
-    effect=Effect(sign=counted(DOWNGRADED)),
+    effect=Effect(evidence=counted(DOWNGRADED)),
     cost_s=10,
 )
 KILL_AT_FILES: Final[ListedFault] = Fault(
     name="kill",
     applies=_is_tested,
     needs=("kill", "arm"),
-    steps=lambda author: author.crash_at_place("kill"),
+    steps=lambda author: author.crash_at_site("kill"),
     effect=Effect("kill", crashed_at_its_place),
     cost_s=1.5,
-    at_files=lambda places: places,
+    at_files=lambda sites: sites,
 )
 POWER_LOSS_AT_FILES: Final = replace(
     KILL_AT_FILES,
     name="power loss",
     needs=("power", "arm"),
-    steps=lambda author: author.crash_at_place("power"),
+    steps=lambda author: author.crash_at_site("power"),
     effect=Effect("power", crashed_at_its_place),
 )
 FULL_DISK: Final[ListedFault] = Fault(
     name="full disk",
     applies=_is_tested,
     needs=("arm-error", "kill"),
-    steps=lambda author: author.error_at_place(is_full=True),
+    steps=lambda author: author.error_at_site(is_full=True),
     effect=Effect("disk-full"),
     cost_s=3,
-    at_files=lambda places: _one_for_each_file(places, "write"),
+    at_files=lambda sites: _one_for_each_file(sites, "write"),
 )
 FAILING_DISK: Final[ListedFault] = Fault(
     name="failing disk",
     applies=_is_tested,
     needs=("arm-error", "power"),
-    steps=lambda author: author.error_at_place(is_full=False),
+    steps=lambda author: author.error_at_site(is_full=False),
     effect=Effect("disk-eio"),
     cost_s=3,
-    at_files=lambda places: _one_for_each_file(places, "fsync"),
+    at_files=lambda sites: _one_for_each_file(sites, "fsync"),
 )
 """A failed sync ends with a reboot, so only systems that survive a power loss get one."""
 CUT_TRANSFER: Final = replace(
@@ -393,7 +395,7 @@ LARGE_STATE: Final = replace(
     applies=_is_tested,
     effect=Effect("cut", installed(LARGE_BYTES)),
     roles="each",
-    at_files=lambda places: sorted(_created_in_install(places))[:1],
+    at_files=lambda sites: sorted(_created_in_install(sites))[:1],
 )
 KILL_OF_CHILD: Final[ListedFault] = Fault(
     name="kill",
@@ -462,22 +464,22 @@ FAULTS: Final = (
 )
 
 
-def fault_of(entry: str) -> ListedFault | None:
-    """Return the fault of the entry with this name. A user's scenario may have any name."""
-    name, place = fault_and_place(target_and_fault(entry)[1])
-    wanted = (name, isinstance(place, FilePlace), isinstance(place, ChildPlace))
+def fault_of(planned_name: str) -> ListedFault | None:
+    """Return the fault of the planned fault with this name. A user's scenario may have any name."""
+    name, site = fault_and_place(target_and_fault(planned_name)[1])
+    wanted = (name, isinstance(site, FilePlace), isinstance(site, ChildPlace))
     found = (
         fault for fault in FAULTS if (fault.name, bool(fault.at_files), fault.at_children) == wanted
     )
     return next(found, None)
 
 
-def effect_of(entry: str) -> Effect | None:
-    """Return how the effect of the entry with this name is seen."""
-    return fault.effect if (fault := fault_of(entry)) else None
+def effect_of(name: str) -> Effect | None:
+    """Return how the effect of the planned fault with this name is seen."""
+    return fault.effect if (fault := fault_of(name)) else None
 
 
-def needs_transfer(entry: str) -> bool:
-    """Return whether the entry with this name has no effect unless a snapshot is sent."""
-    place = fault_and_place(target_and_fault(entry)[1])[1]
-    return fault_of(entry) is SNAPSHOT_TRANSFER or is_in_install(place)
+def needs_transfer(name: str) -> bool:
+    """Return whether the planned fault with this name has no effect unless a snapshot is sent."""
+    site = fault_and_place(target_and_fault(name)[1])[1]
+    return fault_of(name) is SNAPSHOT_TRANSFER or is_in_install(site)

@@ -23,9 +23,9 @@ class MaintenanceSteps:
     """Has a method for each of these verbs. `limit_ns` returns how long an operation may take."""
 
     def __init__(
-        self, faults: Faults, course: Course, crashes: Crashes, limit_ns: Callable[[], int]
+        self, faults: Faults, episode: Course, crashes: Crashes, limit_ns: Callable[[], int]
     ) -> None:
-        self._world, self._faults, self._course = faults.world, faults, course
+        self._world, self._faults, self._episode = faults.world, faults, episode
         self._crashes, self._limit_ns = crashes, limit_ns
         self._under_way = 0
 
@@ -34,7 +34,7 @@ class MaintenanceSteps:
         running = [node for node in nodes if self._world.running(node)]
         self._faults.note(running)
         self._crashes.enter(running, name)
-        step, counts = self._course.step, self._course.done["counts"]
+        step, counts = self._episode.step, self._episode.done["counts"]
         errors: dict[str, str] = {}
 
         async def maintain_at(node: str) -> None:

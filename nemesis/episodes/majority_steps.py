@@ -19,8 +19,8 @@ from reprise.nemesis.episodes.waits import Clients, wait_until
 class MajoritySteps:
     """Has the verb ``await-majority``."""
 
-    def __init__(self, faults: Faults, clients: Clients, course: Course) -> None:
-        self._faults, self._clients, self._course = faults, clients, course
+    def __init__(self, faults: Faults, clients: Clients, episode: Course) -> None:
+        self._faults, self._clients, self._episode = faults, clients, episode
         self._world = cast("Any", faults.world)
 
     async def await_majority(self) -> None:
@@ -41,4 +41,4 @@ class MajoritySteps:
         if not is_over():
             clients.unserved_at.clear()
             await wait_until(world, lambda: is_over() or all_have_failed(), limit_ns)
-        self._course.saw("a majority serves" if clients.writes else "no write was acknowledged")
+        self._episode.saw("a majority serves" if clients.writes else "no write was acknowledged")

@@ -19,9 +19,9 @@ from reprise.nemesis.episodes.waits import Patience, wait_until
 class MemberSteps:
     """Has the verbs ``remove`` and ``await-start``."""
 
-    def __init__(self, faults: Faults, course: Course, patience: Patience) -> None:
+    def __init__(self, faults: Faults, episode: Course, failover_timeout: Patience) -> None:
         self._world, self._faults = faults.world, faults
-        self._course, self._patience = course, patience
+        self._episode, self._failover_timeout = episode, failover_timeout
 
     async def remove(self, nodes: Sequence[str]) -> None:
         """Remove the first node from the cluster; restoring it adds it with an empty disk."""
@@ -29,11 +29,11 @@ class MemberSteps:
             return
         world = cast("MemberChanges", self._world)
         self._faults.note(nodes[:1], "down")
-        if await world.remove_member(nodes[0], self._patience.limit_ns):
-            self._course.saw(f"{nodes[0]} is no member", "members removed")
+        if await world.remove_member(nodes[0], self._failover_timeout.limit_ns):
+            self._episode.saw(f"{nodes[0]} is no member", "members removed")
 
     async def await_start(self, nodes: Sequence[str]) -> None:
         """Wait until the nodes run. One that was removed starts only once it has been added."""
-        world, limit_ns = self._world, self._patience.limit_ns
+        world, limit_ns = self._world, self._failover_timeout.limit_ns
         if not await wait_until(world, lambda: all(map(world.running, nodes)), limit_ns):
-            self._course.step.failed_at(dict.fromkeys(nodes, "it has not started"))
+            self._episode.step.failed_at(dict.fromkeys(nodes, "it has not started"))

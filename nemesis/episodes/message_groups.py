@@ -16,10 +16,10 @@ from reprise.cluster.worlds.message_points import STATEMENT, WITHOUT, Message, M
 BEGINNING_WORDS: Final = 2
 """Most messages begin with a verb and its object."""
 TYPES_MAX, VARIANTS_MAX = 12, 6
-"""More words than these in one place are data: at the first division, and at later ones."""
+"""More words than these at one position are data: at the first division, and at later ones."""
 DIVISIONS_MAX: Final = 5
 DATA_WORDS_MAX: Final = 30
-"""So many places with data are passed over in search of a telling word."""
+"""So many positions with data are passed over in search of a telling word."""
 LASTING_SHARE: Final = 0.25
 """A word must come again after this share of the sample. An id is used only for a moment."""
 NOISE_SIGHTINGS: Final = 4
@@ -32,12 +32,12 @@ class _Word(NamedTuple):
 
 
 class _Seen(NamedTuple):
-    """A message at its `place` in the sample, from 0 to 1. Of its `words`, the `telling` ones may
-    make a group.
+    """A message at its `position` in the sample, from 0 to 1. Of its `words`, the `telling` ones
+    may make a group.
     """
 
     message: Message
-    place: float
+    position: float
     telling: list[_Word]
     words: frozenset[_Word]
 
@@ -65,17 +65,19 @@ def groups_in(sample: Sequence[Message]) -> Iterator[Group]:
     """Yield the groups. Their points lie before an answer, and after any other message."""
     for receiver in dict.fromkeys(message.receiver for message in sample):
         messages = [message for message in sample if message.receiver == receiver]
-        seen = [_seen(message, place / len(messages)) for place, message in enumerate(messages)]
+        seen = [
+            _seen(message, position / len(messages)) for position, message in enumerate(messages)
+        ]
         for part in _divide(_Part(seen)):
             if len(part.members) > 1 or not part.wanted:
                 yield _group(part, seen)
 
 
-def _seen(message: Message, place: float) -> _Seen:
+def _seen(message: Message, position: float) -> _Seen:
     own = [_Word(text, is_in_request=False) for text in message.content]
     asked = [_Word(text, is_in_request=True) for text in message.request]
     # The words of an answer are mostly the data that was asked for.
-    return _Seen(message, place, asked or own, frozenset(own + asked))
+    return _Seen(message, position, asked or own, frozenset(own + asked))
 
 
 def _divide(part: _Part) -> Iterator[_Part]:
@@ -99,43 +101,47 @@ def _dividing_words(part: _Part) -> list[_Word]:
     is_at_verb = not passed
     limit = VARIANTS_MAX if part.wanted else TYPES_MAX
     for _ in range(DATA_WORDS_MAX):
-        places: dict[_Word, list[float]] = {}
+        positions: dict[_Word, list[float]] = {}
         for member in part.members:
             if first := next((word for word in member.telling if word not in passed), None):
-                places.setdefault(first, []).append(member.place)
+                positions.setdefault(first, []).append(member.position)
         if is_at_verb:  # there may be any number of verbs, and some come only in bursts
-            data = _data_among(places, len(places), 0 if _most_last(places) else LASTING_SHARE)
+            data = _data_among(
+                positions, len(positions), 0 if _most_last(positions) else LASTING_SHARE
+            )
         else:
-            data = _data_among(places, limit, LASTING_SHARE)
+            data = _data_among(positions, limit, LASTING_SHARE)
         if not data:
             # A batch has the verbs of single messages in it, so it must be taken out before them.
             anywhere = Counter(word for member in part.members for word in member.words)
-            return sorted(places, key=lambda word: (anywhere[word] > len(places[word]), word))
+            return sorted(positions, key=lambda word: (anywhere[word] > len(positions[word]), word))
         passed |= data
-    return sorted(places.keys() - passed)
+    return sorted(positions.keys() - passed)
 
 
-def _most_last(places: dict[_Word, list[float]]) -> bool:
-    """Return whether most messages have a lasting word here, so that this is no place for ids."""
-    lasting = sum(len(at) for at in places.values() if at[-1] - at[0] > LASTING_SHARE)
-    return 2 * lasting > sum(map(len, places.values()))
+def _most_last(positions: dict[_Word, list[float]]) -> bool:
+    """Return whether most messages have a lasting word here, so that no ids stand here."""
+    lasting = sum(len(at) for at in positions.values() if at[-1] - at[0] > LASTING_SHARE)
+    return 2 * lasting > sum(map(len, positions.values()))
 
 
-def _data_among(places: dict[_Word, list[float]], limit: int, lasting: float) -> set[_Word]:
-    """Return the words that are data, of those that were seen at these places of the sample."""
-    total = sum(map(len, places.values()))
-    data = {word for word, at in places.items() if at[-1] - at[0] <= lasting}
-    if len(places) - len(data) > limit:
-        return data | {word for word, at in places.items() if len(at) <= 2 * total / limit}
-    if 2 * sum(len(places[word]) for word in data) > total:
-        return data | {word for word, at in places.items() if len(at) < NOISE_SIGHTINGS}
+def _data_among(positions: dict[_Word, list[float]], limit: int, lasting: float) -> set[_Word]:
+    """Return the words that are data, of those that were seen at these positions of the sample."""
+    total = sum(map(len, positions.values()))
+    data = {word for word, at in positions.items() if at[-1] - at[0] <= lasting}
+    if len(positions) - len(data) > limit:
+        return data | {word for word, at in positions.items() if len(at) <= 2 * total / limit}
+    if 2 * sum(len(positions[word]) for word in data) > total:
+        return data | {word for word, at in positions.items() if len(at) < NOISE_SIGHTINGS}
     return data
 
 
 def _group(part: _Part, sample: Sequence[_Seen]) -> Group:
     messages = [member.message for member in part.members]
     # A single message does not show which of its words are data.
-    is_rare = not part.wanted and part.members[-1].place - part.members[0].place < LASTING_SHARE
+    is_rare = (
+        not part.wanted and part.members[-1].position - part.members[0].position < LASTING_SHARE
+    )
     shared = [] if is_rare else _shared(part.members)
     wanted = [*dict.fromkeys([*shared[:BEGINNING_WORDS], *part.wanted])]
     beginning = tuple(word.text for word in shared[:BEGINNING_WORDS] if not word.is_in_request)
@@ -157,7 +163,7 @@ def _group(part: _Part, sample: Sequence[_Seen]) -> Group:
         further=tuple(word.text for word in conditions if not word.is_in_request),
         request=tuple(word.text for word in conditions if word.is_in_request),
     )
-    has_ceased = len(messages) < len(sample) and part.members[-1].place < LASTING_SHARE
+    has_ceased = len(messages) < len(sample) and part.members[-1].position < LASTING_SHARE
     return Group(point, messages, _texts(shared), _texts(part.wanted), has_ceased)
 
 

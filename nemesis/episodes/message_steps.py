@@ -55,8 +55,8 @@ FIRST_MESSAGE_NS: Final = 15 * SECOND_NS
 class MessageSteps:
     """Has a method for each of these verbs. A step waits for a message for `work_ns`."""
 
-    def __init__(self, faults: Faults, course: Course, work_ns: int) -> None:
-        self._world, self._faults, self._course = faults.world, faults, course
+    def __init__(self, faults: Faults, episode: Course, work_ns: int) -> None:
+        self._world, self._faults, self._episode = faults.world, faults, episode
         self._work_ns = work_ns
         self._messages = LearnedMessages()
         self._has_messages = False
@@ -94,13 +94,13 @@ class MessageSteps:
         return sample
 
     def _note_unseen(self, failure: WorldFailed) -> None:
-        self._course.saw(f"no message can be seen: {failure}", "messages not watched")
-        self._course.step.cannot_work(str(failure))
+        self._episode.saw(f"no message can be seen: {failure}", "messages not watched")
+        self._episode.step.cannot_work(str(failure))
 
     async def await_messages(self, nodes: list[str]) -> None:
         """Wait until nodes whose messages were learned send again."""
         if self._has_messages and not await outage(self._world, self._sends_in_time(nodes)):
-            self._course.failed_at(nodes, "no message was sent")
+            self._episode.failed_at(nodes, "no message was sent")
             self._has_messages = False  # or each further step would wait as long
 
     async def _sends_in_time(self, nodes: list[str]) -> bool:
@@ -116,10 +116,10 @@ class MessageSteps:
 
         If none was learned, the first node crashes at once.
         """
-        role = self._course.take_back()
+        role = self._episode.take_back()
         chosen = self._messages.choose(Stream("message", int(seed)))
         if chosen is None:
-            self._course.record(how, nodes[0])
+            self._episode.record(how, nodes[0])
             await self._faults.stop(nodes[:1], how)
             return
         await self._crash_exactly(role, nodes, how, *chosen)
@@ -128,11 +128,11 @@ class MessageSteps:
         """Crash a node at the most promising kind of message that has had no turn, if there is
         one; the episode is repeated with that message.
         """
-        role = self._course.take_back()
-        names = self._course.done.setdefault("messages", [])
+        role = self._episode.take_back()
+        names = self._episode.done.setdefault("messages", [])
         waiting = await self._waiting_kinds(nodes) if nodes else []
         left = sum(kind.purpose is not Purpose.ROUTINE for kind in waiting[1:])
-        self._course.done["messages_left"] = left
+        self._episode.done["messages_left"] = left
         if waiting:
             kind = waiting[0]
             names.append(kind.name)
@@ -149,7 +149,7 @@ class MessageSteps:
             return []
         try:
             if not await outage(self._world, self._sends_in_time(nodes)):
-                self._course.failed_at(nodes, "no message was sent")
+                self._episode.failed_at(nodes, "no message was sent")
                 return waiting
         except WorldFailed as failure:
             self._note_unseen(failure)
@@ -178,7 +178,7 @@ class MessageSteps:
         step += [" ".join(point.further), " ".join(point.request)]
         while not step[-1]:
             step.pop()
-        self._course.record("crash-at-send", role, how, *step)
+        self._episode.record("crash-at-send", role, how, *step)
         await self.crash_at_send(nodes, how, *step)
 
     def _members_of(self, receiver: str) -> tuple[str, ...]:
@@ -188,11 +188,11 @@ class MessageSteps:
 
     async def crash_at_other_messages(self, _nodes: list[str], how: str, seed: str) -> None:
         """Replace this step with a restart and a crash for each kind that has had no turn."""
-        role = self._course.take_back()
+        role = self._episode.take_back()
         for turn in range(min(KINDS_MAX, self._messages.untried())):
             crash = f"crash-at-message {role} {how} {int(seed) + turn}"
             steps = [f"restore {role}", "await-writes 1", f"await-messages {role}", crash]
-            self._course.coming.extendleft(reversed(steps))
+            self._episode.coming.extendleft(reversed(steps))
 
     async def crash_at_send(self, nodes: list[str], how: MomentStrike, *step: str) -> None:
         """Wait until one of the nodes sends such a message, and crash it there."""
@@ -208,10 +208,10 @@ class MessageSteps:
         moment = Moment("send", how, int(number), message=point)
         node = await cast("MessageCrashes", self._world).strike_at(nodes, moment, self._work_ns)
         if not node:
-            self._course.saw(f"no node came to the {point.describe()}", "messages awaited in vain")
+            self._episode.saw(f"no node came to the {point.describe()}", "messages awaited in vain")
             return
         self._faults.note([node], "down")
-        self._course.done["struck"][node] = point.describe()
+        self._episode.done["struck"][node] = point.describe()
         crash = f"{node} crashed just {side} the {point.describe()}"
-        self._course.done.setdefault(AT_MESSAGES, []).append([self._world.now_ns(), crash])
-        self._course.saw(crash, "crashes at messages")
+        self._episode.done.setdefault(AT_MESSAGES, []).append([self._world.now_ns(), crash])
+        self._episode.saw(crash, "crashes at messages")

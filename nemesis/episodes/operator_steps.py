@@ -35,9 +35,9 @@ _WRITES_AND_RESTART_OF_ALL: Final = ("await-writes 20", "await-work", "kill all"
 
 def silence_after_maintenance(author: EntryAuthor) -> Steps:
     """The operation is the last entry of the log when one node restarts."""
-    place = author.entry.place
-    assert isinstance(place, MaintenancePlace)
-    steps = ["await-writes 5", *_SILENCE, *maintenance_steps("all", [place.name])]
+    site = author.planned.site
+    assert isinstance(site, MaintenancePlace)
+    steps = ["await-writes 5", *_SILENCE, *maintenance_steps("all", [site.name])]
     role = author.pick("follower", "leader") if author.is_repeat else "follower"
     return [*steps, f"sleep {IDLE_MS}", *author.restarts(role), *_WRITES_AND_RESTART_OF_ALL]
 
@@ -113,9 +113,9 @@ def restore(author: EntryAuthor) -> Steps:
 
 
 def upgrade(author: EntryAuthor) -> Steps:
-    """Only the new version may read what the old one has stored wrongly in its life."""
+    """Only the new version may read what the old one has stored wrongly while it ran."""
     scope, steps = author.scope, ["await-writes 20"]
-    if author.entry.target.is_cluster and scope.fails_over and "cut" in scope.verbs:
+    if author.planned.target.is_cluster and scope.fails_over and "cut" in scope.verbs:
         steps += [*author.needing_snapshot(), "await-calm"]
     if "remove" in scope.verbs and scope.starts_in_parts:
         for node in (author.victim, _another(author)):

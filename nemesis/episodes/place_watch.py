@@ -53,7 +53,7 @@ class _Stretch(NamedTuple):
 
 
 class PlaceWatch:
-    """Does nothing until it has begun, so other episodes than entries do not pay for it."""
+    """Does nothing until it has begun, so other episodes than planned faults do not pay for it."""
 
     def __init__(self, faults: Faults) -> None:
         self._faults, self._world = faults, cast("Programs", faults.world)
@@ -124,20 +124,20 @@ class PlaceWatch:
         self._enter(self.starting_servers(), "")
 
     def add(self, node: str, counts: Counter[FilePlace]) -> None:
-        """Note how often `node` has come to these places."""
-        for place, count in with_random_names_joined(counts, _RANDOM_NAMES_MIN).items():
+        """Note how often `node` has come to these crash sites."""
+        for site, count in with_random_names_joined(counts, _RANDOM_NAMES_MIN).items():
             if self._is_on:
-                self._seen[self._target(node)][place] += count
+                self._seen[self._target(node)][site] += count
 
     def take(self) -> dict[str, dict[str, int]]:
-        """Return how often each target has come to each place since the last call."""
+        """Return how often each target has come to each crash site since the last call."""
         for node, stretch in [*self._stretches.items()]:
             self._enter([node], stretch.phase)
         seen, self._seen = self._seen, defaultdict(Counter)
         return {
-            target: {str(place): count for place, count in sorted(places.items(), key=str)}
-            for target, places in seen.items()
-            if places
+            target: {str(site): count for site, count in sorted(sites.items(), key=str)}
+            for target, sites in seen.items()
+            if sites
         }
 
     def _leave(self, nodes: Sequence[str]) -> None:
@@ -162,8 +162,8 @@ class PlaceWatch:
         if self._is_on and "process-kills" in self._faults.world.capabilities:
             for node in self._faults.serving():
                 numbers = [child.number for child in self._world.children(node)]
-                places = [ChildPlace(number, BUSY) for number in numbers if number <= CHILDREN_MAX]
-                self._seen[self._target(node)].update(places)
+                sites = [ChildPlace(number, BUSY) for number in numbers if number <= CHILDREN_MAX]
+                self._seen[self._target(node)].update(sites)
 
     def _target(self, node: str) -> str:
         role = "leader" if node == self._leader else "follower"
@@ -171,7 +171,7 @@ class PlaceWatch:
 
 
 def file_places(records: Sequence[LedgerRecord], phase: str) -> Counter[FilePlace]:
-    """Return how often `records` come to each place."""
+    """Return how often `records` come to each crash site."""
     counts: Counter[FilePlace] = Counter()
     for (operation, path), count in Counter((r.operation, r.path) for r in records).items():
         # A file that has lost its name is gone after any crash.
@@ -180,7 +180,7 @@ def file_places(records: Sequence[LedgerRecord], phase: str) -> Counter[FilePlac
     writes = [record for record in records if record.operation == "write"]
     growing = dict.fromkeys(record.path for record in writes if not record.in_place)
     growing_kinds = set(map(kind_of_path, growing))
-    for place in [*counts]:
-        if place.operation == "write" and place.files not in growing_kinds:
-            counts[place._replace(operation=OVERWRITE)] = 1
+    for site in [*counts]:
+        if site.operation == "write" and site.files not in growing_kinds:
+            counts[site._replace(operation=OVERWRITE)] = 1
     return counts

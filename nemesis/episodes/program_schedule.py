@@ -25,7 +25,7 @@ MESSAGE_CRASHES: Final = 12
 """How many such crashes an episode has; half as many where each may cost a failover."""
 LINK_DELAY_MS: Final = 40
 SYNC_DELAY_MS: Final = 50
-"""Long enough for the harness to strike meanwhile, and short against election timeouts."""
+"""Long enough for the harness to inject a fault meanwhile, and short against election timeouts."""
 OUTAGES_MS: Final = (500, 3000, 10_000)
 ROUND_OUTAGES_MS: Final = (10, 300, 1500)
 """Shorter and longer than the time after which peers give up on an operation."""

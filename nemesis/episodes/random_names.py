@@ -24,12 +24,12 @@ def with_random_names_joined(counts: Mapping[FilePlace, int], least: int) -> Cou
     one word alone.
     """
     created: Counter[str] = Counter()
-    for place, count in counts.items():
-        created[place.files] += count if place.operation in ("create", "mkdir") else 0
+    for site, count in counts.items():
+        created[site.files] += count if site.operation in ("create", "mkdir") else 0
     kinds = kinds_of_random_names(created, least)
     joined: Counter[FilePlace] = Counter()
-    for place, count in counts.items():
-        joined[place._replace(files=kinds.get(place.files, place.files))] += count
+    for site, count in counts.items():
+        joined[site._replace(files=kinds.get(site.files, site.files))] += count
     return joined
 
 

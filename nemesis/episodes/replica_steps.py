@@ -46,9 +46,9 @@ NUDGE_NS: Final = 3 * SECOND_NS
 class ReplicaSteps:
     """Has the verb ``await-agreement``."""
 
-    def __init__(self, faults: Faults, clients: Clients, course: Course) -> None:
+    def __init__(self, faults: Faults, clients: Clients, episode: Course) -> None:
         self._world, self._faults, self._clients = faults.world, faults, clients
-        self._course = course
+        self._episode = episode
         self._settings, self._signals = settings_of(self._world), signals_of(self._world)
         self._stores = [*self._settings.replicas]
         """The nodes of each store. One that cannot be judged is not waited for a second time."""
@@ -69,16 +69,16 @@ class ReplicaSteps:
                 self._record(store, found)
 
     def _record(self, store: Sequence[str], found: Mapping[str, Any]) -> None:
-        self._course.done.setdefault(COMPARED, []).append(found)
+        self._episode.done.setdefault(COMPARED, []).append(found)
         if differ_at_rest(found):
-            self._course.saw("the replicas differ, so no further fault begins")
-            self._course.done["is_overdue"] = True
+            self._episode.saw("the replicas differ, so no further fault begins")
+            self._episode.done["is_overdue"] = True
             self._signals.differing_replicas.update(found["held"])
         elif found["differing"] or found["silent"]:
-            self._course.saw("the replicas cannot be compared")
+            self._episode.saw("the replicas cannot be compared")
             self._stores.remove(tuple(store))
         else:
-            self._course.saw(f"{', '.join(found['held'])} agree")
+            self._episode.saw(f"{', '.join(found['held'])} agree")
 
     async def _polled(self, connections: Connections) -> dict[str, Any] | None:
         """Return the last comparison; None if the run has failed for another reason meanwhile."""

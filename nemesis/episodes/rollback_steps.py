@@ -37,24 +37,24 @@ class RollbackSteps:
     def __init__(
         self,
         faults: Faults,
-        course: Course,
+        episode: Course,
         await_calm: Callable[[], Awaitable[None]],
         await_writes: Callable[[int], Awaitable[bool]],
     ) -> None:
-        self._faults, self._course = faults, course
+        self._faults, self._episode = faults, episode
         self._await_calm, self._await_writes = await_calm, await_writes
         self._world = cast("Any", faults.world)
 
     async def roll_back(self, nodes: Sequence[str]) -> None:
         """Copy the disk of the first node, let it go on, and start it on that copy."""
         faults, world, node = self._faults, self._world, nodes[0]
-        step = self._course.step
+        step = self._episode.step
         step.makes_own_faults()
         await faults.kill([node])
         await world.damage(node, FileDamage(kind="keep"))
         await self._await_calm()
         await world.sleep(OWN_WRITES_NS)
-        if self._course.is_stuck():
+        if self._episode.is_stuck():
             return
         if not await self._await_writes(WRITES):
             step.failed("no write was acknowledged after the disk was copied")
@@ -64,21 +64,21 @@ class RollbackSteps:
         # With further writes the others have all that this node had.
         if await self._await_writes(WRITES) or demand != MUST_CATCH_UP:
             await world.damage(node, FileDamage(kind="stale"))
-            self._course.saw(f"{node} has its old disk", "rollbacks")
+            self._episode.saw(f"{node} has its old disk", "rollbacks")
         else:
             step.failed(f"no write was acknowledged without {node}")
         await self._start(node, demand)
 
     async def wipe(self, nodes: Sequence[str]) -> None:
         """Kill the first node, and start it on an empty disk although it is still a member."""
-        node, demand, step = nodes[0], self._world.system.on_wiped_disk, self._course.step
+        node, demand, step = nodes[0], self._world.system.on_wiped_disk, self._episode.step
         step.makes_own_faults()
         await self._faults.kill([node])
         if not await self._await_writes(WRITES) and demand:
             step.cannot_work(f"no write was acknowledged without {node}, so a wipe may lose some")
             return
         await self._world.wipe(node)
-        self._course.saw(f"{node} has an empty disk", "wipes")
+        self._episode.saw(f"{node} has an empty disk", "wipes")
         await self._start(node, demand)
 
     async def _start(self, node: str, demand: str) -> None:
@@ -104,10 +104,10 @@ class RollbackSteps:
             world, is_over, limit_ns + world.grace_ns(limit_ns) - min(HELD_NS, limit_ns)
         )
         if world.running(node):
-            self._course.saw(f"{node} goes on, so no further fault begins")
-            self._course.done["is_overdue"] = True
+            self._episode.saw(f"{node} goes on, so no further fault begins")
+            self._episode.done["is_overdue"] = True
         else:
-            self._course.saw(f"{node} has ended, and gets its current disk back")
+            self._episode.saw(f"{node} has ended, and gets its current disk back")
             await faults.kill([node])
             await self._restart_leader()
         await world.end_refusal(node)

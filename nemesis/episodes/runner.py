@@ -86,7 +86,7 @@ class _Steps(Arguments, kw_only=True):
     stage: str = ""
 
 
-def _program_crashes(faults: Faults, _course: Course) -> Crashes:
+def _program_crashes(faults: Faults, _episode: Course) -> Crashes:
     return Crashes(faults)
 
 
@@ -127,8 +127,8 @@ class EpisodeNemesis(ListedNemesis):
             )
         done = await self._runners[service].run(operation.value)
         for runner in self._runners.values():
-            for target, places in runner.places.take().items():
-                done.setdefault(PLACES, {})[target] = places
+            for target, sites in runner.sites.take().items():
+                done.setdefault(PLACES, {})[target] = sites
         return operation.completed("info", {**operation.value, **done})
 
     async def undo(self, world: World) -> None:
@@ -151,10 +151,12 @@ class _Runner:
     ) -> None:
         self._world, self._clients, self._refusals = world, clients, refusals
         self._faults = Faults(world)
-        self._course = Course(world)
+        self._episode = Course(world)
         is_program = isinstance(world, Programs)
-        self._crashes = make_crashes(self._faults, self._course)
-        self._patience = Patience(getattr(world, "failover_ns", FIRST_PATIENCE_NS[is_program]))
+        self._crashes = make_crashes(self._faults, self._episode)
+        self._failover_timeout = Patience(
+            getattr(world, "failover_ns", FIRST_PATIENCE_NS[is_program])
+        )
         self._work_ns = WORK_NS[is_program]
         self._serve_everywhere: bool | None = None
         """Whether clients succeed at every node of a healthy cluster; None: not seen yet."""
@@ -163,26 +165,26 @@ class _Runner:
         self._crash_wait_ns = 0
         self._maintenance = MaintenanceSteps(
             self._faults,
-            self._course,
+            self._episode,
             self._crashes,
-            lambda: self._until_failed_ns(max(self._work_ns, self._patience.limit_ns)),
+            lambda: self._until_failed_ns(max(self._work_ns, self._failover_timeout.limit_ns)),
         )
-        self._messages = MessageSteps(self._faults, self._course, self._work_ns)
-        self._work = WorkSteps(self._faults, clients, self._course)
-        self._calm = CalmWaits(self._faults, clients, self._course, self._work_ns)
-        self._children = ChildSteps(self._faults, self._course)
-        self.places = PlaceWatch(self._faults)
-        self._replicas = ReplicaSteps(self._faults, clients, self._course)
-        self._installs = InstallWatch(self._faults, self._course, self._replicas, self.places)
-        rollbacks = RollbackSteps(self._faults, self._course, self.await_calm, self._await_writes)
+        self._messages = MessageSteps(self._faults, self._episode, self._work_ns)
+        self._work = WorkSteps(self._faults, clients, self._episode)
+        self._calm = CalmWaits(self._faults, clients, self._episode, self._work_ns)
+        self._children = ChildSteps(self._faults, self._episode)
+        self.sites = PlaceWatch(self._faults)
+        self._replicas = ReplicaSteps(self._faults, clients, self._episode)
+        self._installs = InstallWatch(self._faults, self._episode, self._replicas, self.sites)
+        rollbacks = RollbackSteps(self._faults, self._episode, self.await_calm, self._await_writes)
         self._parts = (
             *(self, self._messages, self._work, self._children, self._crashes, self._faults),
             *(self._replicas, self._installs, rollbacks, self._maintenance),
-            MajoritySteps(self._faults, clients, self._course),
-            FirstPower(self._faults, self._course, self.await_writes),
-            MemberSteps(self._faults, self._course, self._patience),
-            VersionSteps(self._faults, self._course, self.await_ready, self._await_writes),
-            BackupSteps(self._faults, clients, self._course, self._replicas, self),
+            MajoritySteps(self._faults, clients, self._episode),
+            FirstPower(self._faults, self._episode, self.await_writes),
+            MemberSteps(self._faults, self._episode, self._failover_timeout),
+            VersionSteps(self._faults, self._episode, self.await_ready, self._await_writes),
+            BackupSteps(self._faults, clients, self._episode, self._replicas, self),
         )
         self._signals, self._settings = signals_of(world), settings_of(world)
         self._end_ns = 0
@@ -192,12 +194,12 @@ class _Runner:
         """Carry out one episode and return what happened."""
         faults = self._faults
         await faults.begin(value.get("order", self._world.nodes), value.get("group", 0))
-        if self._course.is_stuck():  # further episodes would only hide why, or cure it
+        if self._episode.is_stuck():  # further episodes would only hide why, or cure it
             return {"nodes": []}
-        self._course.begin(value["steps"])
+        self._episode.begin(value["steps"])
         self._end_ns = value.get("end_ns", 0)
         self._messages.skip(self._settings.messages_tried.get(value.get(ENTRY, ""), ()))
-        done = self._course.done
+        done = self._episode.done
         self._is_exact = "targets" in value  # each fault of a scenario has them, no drawn episode
         if self._serve_everywhere is None:
             self._serve_everywhere = all(
@@ -205,19 +207,19 @@ class _Runner:
             )
             self._crashes.enter(faults.members)
         if ENTRY in value and isinstance(self._world, Programs):
-            await self.places.begin()
-        while self._course.coming:
-            text = self._course.coming.popleft()
-            if self._makes_no_more_faults() and self._course.coming:
+            await self.sites.begin()
+        while self._episode.coming:
+            text = self._episode.coming.popleft()
+            if self._makes_no_more_faults() and self._episode.coming:
                 self._note_cut()
                 continue
             done["steps"].append(text)
             notes = done if self._is_exact else None
-            self._course.step = RunningStep(text, faults, notes, self._clients.served_ns)
+            self._episode.step = RunningStep(text, faults, notes, self._clients.served_ns)
             await self._step(*shlex.split(text))
-            if self._course.is_stuck():
+            if self._episode.is_stuck():
                 break
-        if self._course.coming:
+        if self._episode.coming:
             self._note_cut()
         if self._is_exact:  # an operation that nobody awaits must not fail unseen
             await wait_until(
@@ -225,10 +227,10 @@ class _Runner:
             )
         if self._signals.differing_replicas:  # no calm has followed, but the finding names installs
             self._installs.all_have_caught_up()
-        if self._course.is_stuck() and isinstance(self._world, Looks):
+        if self._episode.is_stuck() and isinstance(self._world, Looks):
             await self._world.look()
         await self.undo()
-        if self._course.is_stuck() and (self._settings.is_drawn or done.get("is_overdue")):
+        if self._episode.is_stuck() and (self._settings.is_drawn or done.get("is_overdue")):
             self._signals.is_stuck = True
         done["counts"]["files replaced"], self._crashes.replaced = self._crashes.replaced, 0
         return {**done, "counts": dict(+done["counts"]), "nodes": [*faults.hit]}
@@ -240,27 +242,29 @@ class _Runner:
 
     def _until_failed_ns(self, usual_ns: int) -> int:
         """A wait whose end would make the run unknown gets at least the time of a failover."""
-        is_judged = self._course.step.is_unexcused()
-        return max(usual_ns, self._patience.first_ns) if is_judged else usual_ns
+        is_judged = self._episode.step.is_unexcused()
+        return max(usual_ns, self._failover_timeout.first_ns) if is_judged else usual_ns
 
     def _makes_no_more_faults(self) -> bool:
         return 0 < self._end_ns < self._world.now_ns() or self._signals.has_failed
 
     def _note_cut(self) -> None:
-        if isinstance(self._world, Programs):  # only their searches count the entries that are done
-            self._course.done["is_cut_short"] = True
+        if isinstance(
+            self._world, Programs
+        ):  # only their searches count the planned faults that are done
+            self._episode.done["is_cut_short"] = True
 
     async def _step(self, verb: str, *words: str) -> None:
         arguments: list[Any] = [*words]
         if words and not words[0].isdecimal():
             arguments[0] = await self._faults.nodes_in(words[0])
-            self._course.saw(
+            self._episode.saw(
                 f"{verb} {','.join(arguments[0][:1] if verb == 'lead' else arguments[0])}"
             )
-        self.places.before(verb, *arguments)
+        self.sites.before(verb, *arguments)
         self._installs.before_step()
         await self._method(verb)(*arguments)
-        self.places.after(verb)
+        self.sites.after(verb)
 
     def _method(self, verb: str) -> Any:
         name = verb.replace("-", "_")
@@ -271,7 +275,7 @@ class _Runner:
     async def slow_motion(self, delay_ms: str) -> None:
         await self._faults.slow_motion(delay_ms)
         if error := self._faults.why_no_delay:
-            self._course.step.cannot_work(error)
+            self._episode.step.cannot_work(error)
 
     async def heal_disk(self, nodes: list[str]) -> None:
         """Let the nodes go on with good disks, if they do; restoring them still restarts them."""
@@ -284,7 +288,7 @@ class _Runner:
         files: with an even seed anywhere in their data, with an odd one in small files as often as
         in large ones.
         """
-        step = self._course.step
+        step = self._episode.step
         step.makes_own_faults()
         await self._faults.kill(nodes)
         if not await self._await_writes(CALM_WRITES):
@@ -300,7 +304,7 @@ class _Runner:
             else:
                 self._faults.damaged.append(node)
                 files = ", ".join(dict.fromkeys(path for path, _, _ in done["bits"]))
-                self._course.saw(f"bits inverted in {files}", "damaged")
+                self._episode.saw(f"bits inverted in {files}", "damaged")
         if len(errors) == len(nodes):
             step.failed_at(errors)
 
@@ -319,7 +323,7 @@ class _Runner:
         cut off.
         """
         faults, node = self._faults, nodes[0]
-        self._course.step.makes_own_faults()
+        self._episode.step.makes_own_faults()
         for _ in range(LEAD_TRIES):
             leader = await faults.leader()
             if leader in ("", node) or node not in faults.serving():
@@ -335,9 +339,9 @@ class _Runner:
             await faults.set_links()
         leader = await faults.leader()
         if leader == node:
-            self._course.done["counts"]["made to lead"] += 1
+            self._episode.done["counts"]["made to lead"] += 1
         else:
-            self._course.step.failed(f"{leader or 'no node'} leads, not {node}")
+            self._episode.step.failed(f"{leader or 'no node'} leads, not {node}")
 
     # -- crash points ------------------------------------------------------------------------------
 
@@ -346,14 +350,14 @@ class _Runner:
         self._crashes.enter(self._faults.serving())
         phase = REJOIN if phase == START and self._world.running(nodes[0]) else phase
         point = self._crashes.learned.choose(phase, Stream("crash point", int(seed)))
-        role = self._course.take_back()
+        role = self._episode.take_back()
         if point is None:
             return
         words = ["arm-log", role, how, point.pattern]
         if point.operation != LOG:
             when = "after" if point.after else "before"
             words = ["arm-disk", role, how, when, point.operation, point.pattern, str(point.number)]
-        self._course.record(*words)
+        self._episode.record(*words)
         await self._method(words[0])(nodes, *words[2:])
         self._crash_wait_ns = min(2 * self._work_ns, max(SECOND_NS, point.wait_ns))
 
@@ -362,14 +366,14 @@ class _Runner:
         self._crashes.enter(self._faults.serving())
         operation, draw = "write" if error == FULL else "fsync", Stream("disk error", int(seed))
         point = self._crashes.learned.choose_files(phase, operation, draw)
-        role = self._course.take_back()
+        role = self._episode.take_back()
         self._faults.note(nodes)
         if point is not None:
-            self._course.record("fail-disk", role, error, point.pattern)
+            self._episode.record("fail-disk", role, error, point.pattern)
             await self._faults.fail_disk(nodes, error, point.pattern)
             self._crash_wait_ns = min(self._work_ns, max(SECOND_NS, point.wait_ns))
         else:
-            self._course.step.failed(f"no {operation} was seen in the phase {phase}")
+            self._episode.step.failed(f"no {operation} was seen in the phase {phase}")
 
     # -- waits -------------------------------------------------------------------------------------
 
@@ -382,14 +386,14 @@ class _Runner:
         is_too_late = self._recovered(recovering)
         if time_ms:
             limit_ns, is_too_late = int(time_ms) * MS_NS, self._makes_no_more_faults
-        struck = await self._crashes.await_crash(limit_ns, is_too_late)
-        self._course.done["struck"] |= struck
-        if self._is_exact and (steps := self._crashes.steps_while_armed(has_struck=bool(struck))):
-            field = UNTIL_CRASH if struck else IN_PLACE_OF_CRASH
-            self._course.done.setdefault(field, {}).update(steps)
-        for node, step in struck.items():
-            self._course.saw(f"{node} crashed at the {step}", "crash points")
-        self._course.done["counts"]["crashes in recovery"] += len(struck.keys() & recovering)
+        fired = await self._crashes.await_crash(limit_ns, is_too_late)
+        self._episode.done["struck"] |= fired
+        if self._is_exact and (steps := self._crashes.steps_while_armed(has_fired=bool(fired))):
+            field = UNTIL_CRASH if fired else IN_PLACE_OF_CRASH
+            self._episode.done.setdefault(field, {}).update(steps)
+        for node, step in fired.items():
+            self._episode.saw(f"{node} crashed at the {step}", "crash points")
+        self._episode.done["counts"]["crashes in recovery"] += len(fired.keys() & recovering)
 
     def _recovered(self, nodes: list[str]) -> Callable[[], bool]:
         """Return a test for whether one of `nodes` has been serving clients for a moment."""
@@ -411,7 +415,7 @@ class _Runner:
             await self._await_reaction([*faults.errors_before])
             for node in faults.with_errors():
                 what = "goes on" if self._world.running(node) else "has ended"
-                self._course.saw(f"{node} {what} after an error of its disk", "disk errors")
+                self._episode.saw(f"{node} {what} after an error of its disk", "disk errors")
         faults.errors_before = {}
 
     async def await_ready(self, nodes: list[str], time_ms: str = "") -> None:
@@ -430,7 +434,7 @@ class _Runner:
             await outage(self._world, wait_until(self._world, is_over, int(time_ms) * MS_NS))
             return
         late = await outage(self._world, until_ready(self._world, nodes, is_excused))
-        self._course.done["not_ready"] = dict(late)
+        self._episode.done["not_ready"] = dict(late)
 
     async def _await_reaction(self, nodes: list[str]) -> None:
         """Wait a moment for `nodes` to end, or for further acknowledged writes."""
@@ -443,25 +447,25 @@ class _Runner:
 
     async def await_leader(self) -> None:
         if not await self._await_leader():
-            self._course.step.failed("no node leads")
+            self._episode.step.failed("no node leads")
 
     async def _await_leader(self) -> bool:
         if not self._faults.has_majority():
             return False
         self._lost_ns, before = self._world.now_ns(), self._faults.newest_leader
-        election = wait_until(self._world, self._faults.leader, self._patience.limit_ns)
+        election = wait_until(self._world, self._faults.leader, self._failover_timeout.limit_ns)
         if await outage(self._world, election):
-            self._course.saw(f"{await self._faults.leader() or 'another node'} leads")
+            self._episode.saw(f"{await self._faults.leader() or 'another node'} leads")
             if isinstance(self._world, Programs) and self._faults.newest_leader == before:
                 self._lost_ns = -1  # perhaps there was no failover
             return True
-        self._patience.in_vain()
+        self._failover_timeout.in_vain()
         self._faults.other_leaders.clear()  # its shard has no successor, so follow another
         return False
 
     async def await_writes(self, count: str) -> bool:
         if not (has_written := await self._await_writes(int(count))):
-            self._course.step.failed("no write was acknowledged")
+            self._episode.step.failed("no write was acknowledged")
         return has_written
 
     async def _await_writes(self, least: int) -> bool:
@@ -475,65 +479,65 @@ class _Runner:
         if not self._faults.has_majority():
             return False
         lost_ns, self._lost_ns = self._lost_ns, -1
-        limit_ns = self._until_failed_ns(self._patience.limit_ns)
+        limit_ns = self._until_failed_ns(self._failover_timeout.limit_ns)
         first = wait_until(world, lambda: clients.writes, limit_ns)
         if not await outage(world, first):
-            self._patience.in_vain()
-            self._course.saw("no write was acknowledged")
+            self._failover_timeout.in_vain()
+            self._episode.saw("no write was acknowledged")
             return False
         if self._faults.deposed not in self._faults.out:
             self._faults.deposed = ""
         if lost_ns >= 0:
-            self._patience.recovered(world.now_ns() - lost_ns)
+            self._failover_timeout.recovered(world.now_ns() - lost_ns)
         run = signals_of(world)
         await wait_until(world, lambda: clients.writes >= least or run.has_failed, self._work_ns)
         behind = f" without {','.join(self._faults.out)}" if self._faults.out else ""
-        self._course.saw(
+        self._episode.saw(
             f"{clients.writes} writes acknowledged{behind}", behind and "writes without a node"
         )
         return True
 
     async def await_reads(self, count: str) -> None:
         self._clients.count_from(self._world.now_ns())
-        limit_ns = min(self._work_ns, self._patience.limit_ns)
+        limit_ns = min(self._work_ns, self._failover_timeout.limit_ns)
         await wait_until(self._world, lambda: self._clients.reads >= int(count), limit_ns)
-        self._course.saw(f"{self._clients.reads} reads answered")
+        self._episode.saw(f"{self._clients.reads} reads answered")
         if int(count) and not self._clients.reads:
-            self._course.step.failed("no read was answered")
+            self._episode.step.failed("no read was answered")
 
     async def await_work(self) -> None:
         """As `await_calm`; also, each workload must work again, and earlier jobs must be done."""
         await self.await_calm(of_all_workloads=True)
-        if self._refusals is not None and not self._course.is_stuck():
+        if self._refusals is not None and not self._episode.is_stuck():
             for name in await self._refusals.stopped_calls(self._world, self._calm.gap_ns()):
-                self._course.saw(f"{name} only fails, so no further fault begins", OVERDUE)
-                self._course.done["is_overdue"] = True
-        if not self._course.is_stuck() and not await self._work.earlier_work_is_done():
-            self._course.saw("earlier work is not done, so no further fault begins", OVERDUE)
-            self._course.done["is_overdue"] = True
-        if not self._course.is_stuck():
-            await self.places.all_serve()
+                self._episode.saw(f"{name} only fails, so no further fault begins", OVERDUE)
+                self._episode.done["is_overdue"] = True
+        if not self._episode.is_stuck() and not await self._work.earlier_work_is_done():
+            self._episode.saw("earlier work is not done, so no further fault begins", OVERDUE)
+            self._episode.done["is_overdue"] = True
+        if not self._episode.is_stuck():
+            await self.sites.all_serve()
 
     async def await_calm(self, *, of_all_workloads: bool = False) -> None:
         """Undo all faults, and wait until clients succeed again at every node."""
         faults, clients = self._faults, self._clients
         self._installs.before_step()  # it may be a part of another step
         await self._crashes.disarm()
-        if not self._course.done["struck"]:  # no entry brings about the start after such a crash
-            self.places.restoring()
+        if not self._episode.done["struck"]:  # no planned fault has a start after such a crash
+            self.sites.restoring()
         await self.restore(faults.members)
         await faults.undo()
-        if self.places.starting_servers():  # or the first writes would be taken for their start
+        if self.sites.starting_servers():  # or the first writes would be taken for their start
             await faults.hold_writes()
         await faults.follow_members()
         whole = [node for node in faults.members if node not in faults.damaged]
         if isinstance(self._world, Programs):
-            self._course.done["not_ready"] = dict(
+            self._episode.done["not_ready"] = dict(
                 await outage(self._world, until_ready(self._world, whole))
             )
-            if self._course.done["not_ready"]:
+            if self._episode.done["not_ready"]:
                 return
-        self.places.all_are_ready()
+        self.sites.all_are_ready()
         calm_ns = self._world.now_ns()
         serving = whole if self._serve_everywhere else []
         if self._refusals is not None:
@@ -543,7 +547,7 @@ class _Runner:
         def all_serve() -> bool:
             return all(node in clients.served_at for node in serving)
 
-        await self._calm.let_catch_up(all_serve, self._patience.limit_ns)
+        await self._calm.let_catch_up(all_serve, self._failover_timeout.limit_ns)
         if self._refusals is not None:
             if of_all_workloads and not self._signals.has_failed:
                 await wait_until(
@@ -557,9 +561,9 @@ class _Runner:
         self._crashes.enter(faults.members)
 
     async def _compare_replicas(self) -> None:
-        if not self._course.is_stuck():
+        if not self._episode.is_stuck():
             await self._replicas.await_agreement()
-        if not self._course.is_stuck():  # the next fault must meet a cluster at work
+        if not self._episode.is_stuck():  # the next fault must meet a cluster at work
             await self._await_writes(CALM_WRITES)
 
     async def sleep(self, time_ms: str) -> None:

@@ -164,16 +164,16 @@ def check_steps(value: Mapping[str, Any], nodes: Sequence[str]) -> None:
     for text in value["steps"]:
         where = f"{EPISODE}: step {shown_step(text)!r}:"
         try:
-            name, *words = shlex.split(text) or [""]
+            name, *arguments = shlex.split(text) or [""]
         except ValueError:
             raise UserMistake(f"{where} a quotation is not closed") from None
         check_fault_word(f"{where} the verb", name, VERBS)
         kinds = VERBS[name].arguments
-        if not len(kinds) - VERBS[name].optional <= len(words) <= len(kinds):
+        if not len(kinds) - VERBS[name].optional <= len(arguments) <= len(kinds):
             raise UserMistake(f"{where} write {' '.join([fault_name(name), *kinds])}")
-        for kind, word in zip(kinds, words, strict=False):
+        for kind, word in zip(kinds, arguments, strict=False):
             _check_argument(where, kind, word, nodes)
-            if (kind, word) == ("WHEN", "during") and words[1:4] != ["power", word, "write"]:
+            if (kind, word) == ("WHEN", "during") and arguments[1:4] != ["power", word, "write"]:
                 raise UserMistake(f"{where} only a write can be torn; write power during write")
 
 

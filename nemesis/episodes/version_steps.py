@@ -28,11 +28,11 @@ class VersionSteps:
     def __init__(
         self,
         faults: Faults,
-        course: Course,
+        episode: Course,
         await_ready: Callable[[list[str]], Awaitable[None]],
         await_writes: Callable[[int], Awaitable[bool]],
     ) -> None:
-        self._faults, self._course = faults, course
+        self._faults, self._episode = faults, episode
         self._await_ready, self._await_writes = await_ready, await_writes
 
     async def upgrade(self, nodes: Sequence[str]) -> None:
@@ -50,20 +50,20 @@ class VersionSteps:
         }
         changing = [node for node in nodes if wanted[node] != world.version_of(node)]
         if not changing:
-            self._course.step.cannot_work("there is no further version for its nodes")
+            self._episode.step.cannot_work("there is no further version for its nodes")
         for node in changing:
             if not await self._stops_as_promised(node):
                 await self._faults.restore([node])
-                self._course.step.cannot_work(
+                self._episode.step.cannot_work(
                     f"{node} did not stop cleanly in time, and keeps its version; "
                     "raise stop_timeout_s, or set upgrades_after_crash"
                 )
                 return
             world.set_version(node, wanted[node])
             await self._faults.restore([node])
-            self._course.saw(f"{node} runs {wanted[node]}", counted)
+            self._episode.saw(f"{node} runs {wanted[node]}", counted)
             await self._await_ready([node])
-            if self._course.is_stuck():
+            if self._episode.is_stuck():
                 return
             await self._await_writes(WRITES)
 

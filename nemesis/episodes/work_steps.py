@@ -33,9 +33,9 @@ still, and a slow worker would never catch up.
 class WorkSteps:
     """Has a method for each of these verbs."""
 
-    def __init__(self, faults: Faults, clients: Clients, course: Course) -> None:
+    def __init__(self, faults: Faults, clients: Clients, episode: Course) -> None:
         self._world, self._faults, self._clients = faults.world, faults, clients
-        self._course = course
+        self._episode = episode
         self._signals, self._settings = signals_of(self._world), settings_of(self._world)
 
     async def burst(self, count: str, time_ms: str = "") -> None:
@@ -55,9 +55,9 @@ class WorkSteps:
         limit_ns = int(time_ms) * MS_NS if time_ms else STEP_NS
         with self._pace(BURST_GAP_NS):
             await wait_until(self._world, is_over, limit_ns, 2 * BURST_GAP_NS)
-        self._course.saw(f"a burst of {clients.writes + clients.reads} operations", "bursts")
+        self._episode.saw(f"a burst of {clients.writes + clients.reads} operations", "bursts")
         if int(count) and limit_ns and not clients.writes + clients.reads:
-            self._course.step.failed("no operation succeeded")
+            self._episode.step.failed("no operation succeeded")
 
     async def hurry(self, count: int) -> None:
         """Let clients go as fast as they can for so many operations, whatever becomes of them."""

@@ -40,13 +40,13 @@ class EpisodeNemesisOnReference(EpisodeNemesis):
 class ReferenceSteps(Crashes):
     """Each verb is the method with its name."""
 
-    def __init__(self, faults: Faults, course: Course) -> None:
+    def __init__(self, faults: Faults, episode: Course) -> None:
         super().__init__(faults)
-        self._course = course
+        self._episode = episode
         self._spares_used: list[str] = []
 
     async def arm_point(self, nodes: list[str], how: Any, pattern: str, nth: str) -> None:
-        """Arm all crash points that match; the first that is reached strikes."""
+        """Arm all crash points that match; the first that is reached fires."""
         await self.disarm()
         self._armed, self._how, self._pattern = [*nodes], how, pattern
         group = self._faults.group
@@ -63,7 +63,7 @@ class ReferenceSteps(Crashes):
             if not self._faults.world.running(node):
                 self._faults.note([node], "down")
 
-    async def _strike(self, node: str) -> str:
+    async def _fired_at(self, node: str) -> str:
         return "" if self._faults.world.running(node) else f"point {self._pattern}"
 
     async def change(self, nodes: list[str], kind: str) -> None:
@@ -82,8 +82,8 @@ class ReferenceSteps(Crashes):
             reply = await self._ask(leader, "change", body)
             if reply.status != "refused":
                 self._spares_used += change.get("adds", [])
-                words = " and ".join(f"{verb} {names[0]}" for verb, names in change.items())
-                self._course.saw(f"{leader} {words}", "changes of members")
+                message = " and ".join(f"{verb} {names[0]}" for verb, names in change.items())
+                self._episode.saw(f"{leader} {message}", "changes of members")
             return reply.status != "refused"
 
         elects = {*nodes} - {*self._faults.out}
@@ -122,15 +122,15 @@ class ReferenceSteps(Crashes):
         """Ask the leader to let the first node lead."""
         leader = await self._faults.leader()
         if not leader:
-            self._course.step.failed("no node leads")
+            self._episode.step.failed("no node leads")
             return
         reply = await self._ask(leader, "transfer", {"target": nodes[0]})
         if reply.status == "refused" and leader != nodes[0]:
-            self._course.step.failed(reply.message or reply.code)
+            self._episode.step.failed(reply.message or reply.code)
 
     async def damage_log(self, nodes: Sequence[str], seed: str) -> None:
         """Kill the nodes, and invert a bit in their logs."""
-        self._course.step.makes_own_faults()
+        self._episode.step.makes_own_faults()
         await self._faults.kill(nodes)
         path = f"g{self._faults.group}/wal"
         damage = FileDamage(kind="flip", path=path, seed=int(seed), spared_bytes=TAIL_BYTES)
@@ -142,9 +142,9 @@ class ReferenceSteps(Crashes):
                 errors[node] = str(error)
             else:
                 self._faults.damaged.append(node)
-                self._course.saw(f"a bit inverted in {path}", "damaged")
+                self._episode.saw(f"a bit inverted in {path}", "damaged")
         if len(errors) == len(nodes):
-            self._course.step.failed_at(errors)
+            self._episode.step.failed_at(errors)
 
     async def _ask(self, node: str, what: str, body: dict[str, Any]) -> Reply:
         with closing(self._faults.world.connect(node)) as connection:

@@ -46,8 +46,8 @@ def check_trigger_point(trigger: Trigger) -> None:
 def check_step_points(steps: Sequence[str]) -> None:
     """Raise UserMistake for a pattern that matches no crash point. The `steps` are well-formed."""
     for text in steps:
-        verb, *words = shlex.split(text)
-        for kind, word in zip(VERBS[verb].arguments, words, strict=False):
+        verb, *arguments = shlex.split(text)
+        for kind, word in zip(VERBS[verb].arguments, arguments, strict=False):
             if kind == "POINT" and not points_matching(word):
                 raise UserMistake(
                     f"{EPISODE}: step {text!r}: {word!r} matches no crash point; "

@@ -84,7 +84,7 @@ def open_node(disk: Any, groups: int, **changes: Any) -> Node:
         disk=disk,
         parts=Components(),
         outbox=Silence(),
-        strike=unexpected,
+        crash_action=unexpected,
         sink=None,
         orders=(),
         below=lambda bound: bound // 2,

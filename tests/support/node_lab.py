@@ -84,7 +84,7 @@ class Lab:
             disk=self.disk,
             parts=parts or Components(),
             outbox=self,
-            strike=_strike,
+            crash_action=_strike,
             sink=self.trace.append,
             orders=orders,
             below=lambda bound: bound // 2,

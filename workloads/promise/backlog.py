@@ -96,16 +96,16 @@ class PromiseBacklog:
     def overdue(self, least_ns: int) -> str:
         """See `Backlog`."""
         late = [
-            (answer.asked_ns - due_ns, words)
+            (answer.asked_ns - due_ns, message)
             for answer in self._newest.values()
-            if (words := self._unmet(answer.call, answer.asked_ns - least_ns))
+            if (message := self._unmet(answer.call, answer.asked_ns - least_ns))
             and (due_ns := self._due_since_ns(answer.call)) is not None
             and answer.asked_ns - due_ns >= least_ns
         ]
         if not late:
             return ""
-        late_ns, words = max(late)
-        return f"{words}, {late_ns / SECOND_NS:.0f} s after the acknowledgement"
+        late_ns, message = max(late)
+        return f"{message}, {late_ns / SECOND_NS:.0f} s after the acknowledgement"
 
     def _due_since_ns(self, read: Call[Any]) -> int | None:
         """Return when the first write was acknowledged that `read` lacks; None if nothing tells."""

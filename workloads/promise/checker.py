@@ -44,20 +44,20 @@ _SHARE_WHILE_RUNNING: Final = 20
 class PromiseChecker:
     """Judges the rules and the model. Each has its tick, its fact and its signature."""
 
-    def __init__(self, definition: Definition, patience_ns: int = 0) -> None:
-        """`patience_ns` is that of the run's `Polling`."""
+    def __init__(self, definition: Definition, wait_limit_ns: int = 0) -> None:
+        """`wait_limit_ns` is that of the run's `Polling`."""
         self.definition = definition
         self.name = definition.name
-        self._patience_ns = patience_ns
+        self._wait_limit_ns = wait_limit_ns
         ticks = {rule.name: self._tick_of_rule(rule) for rule in definition.rules}
         if (model := definition.kind.model) is not None:
             ticks[_MODEL] = self._tick(_MODEL, f"linearizable as {model.__name__}", "operation")
         self._checks = [*ticks]
         self.traits = Traits(judges_part=True, ticks=tuple(ticks.values()))
 
-    def _tick(self, check: str, words: str, noun: str) -> Tick:
+    def _tick(self, check: str, label: str, noun: str) -> Tick:
         return Tick(
-            f"{self.name}: {words}",
+            f"{self.name}: {label}",
             f"{{{self._fact(check)}:{noun}}}",
             invariant=check,
             counter=self._fact(check),
@@ -85,7 +85,7 @@ class PromiseChecker:
         for rule in self.definition.rules:
             if not rule.is_eventual:
                 judge.always(rule)
-        judge.eventually(self._patience_ns)
+        judge.eventually(self._wait_limit_ns)
         judge.discount_idle_rules()
         if self.definition.kind.model is not None:
             judge.model()
@@ -122,8 +122,8 @@ def _invariant(rule: Rule) -> str:
     return _words(rule).replace(" ", "-")
 
 
-def _with_rule(words: str, rule: Rule) -> str:
-    return f"{words} (rule: {_words(rule)})"
+def _with_rule(message: str, rule: Rule) -> str:
+    return f"{message} (rule: {_words(rule)})"
 
 
 class _Judge:
@@ -186,11 +186,11 @@ class _Judge:
                         return
                     reported.add(statement)
 
-    def eventually(self, patience_ns: int) -> None:
+    def eventually(self, wait_limit_ns: int) -> None:
         """Evaluate the eventual rules on the answers after the faults."""
-        polling = Polling(self._definition, patience_ns)
+        polling = Polling(self._definition, wait_limit_ns)
         left: dict[Any, tuple[Paired, Unmet]] = {}
-        relapses = Relapses(patience_ns)
+        relapses = Relapses(wait_limit_ns)
         broken_again: list[tuple[Rule, Breach, Paired]] = []
         answers = sorted(
             (operation for operation in self._final if operation.ok), key=attrgetter("returned")
@@ -230,8 +230,8 @@ class _Judge:
         for rule, breach, answer in broken_again:
             if (cause := (rule, name_of_assert(breach.error))) not in reported:
                 reported.add(cause)
-                words = f"again after the rule had held, {breach.words}"
-                self._report(rule, Breach(words, breach.error), answer)
+                message = f"again after the rule had held, {breach.words}"
+                self._report(rule, Breach(message, breach.error), answer)
 
     def discount_idle_rules(self) -> None:
         """Give no tick to a rule that asks for calls of a kind that has never succeeded."""
@@ -247,12 +247,12 @@ class _Judge:
 
     def _conclude(self, last: Paired, unmet: Unmet) -> None:
         """Judge a rule that the `last` answer to a read does not meet."""
-        words = f"after a wait of {unmet.waited_ns / SECOND_NS:.0f} s, {unmet.words}"
-        whole = _with_rule(words, unmet.rule)
+        message = f"after a wait of {unmet.waited_ns / SECOND_NS:.0f} s, {unmet.words}"
+        whole = _with_rule(message, unmet.rule)
         if not all_can_serve(self._run):
             self._undecided.append(f"{whole}; but a node is down or has a broken disk")
         elif unmet.wait is Wait.OVERDUE:
-            self._report(unmet.rule, Breach(words, unmet.error), last)
+            self._report(unmet.rule, Breach(message, unmet.error), last)
             option = "settle_s" if unmet.rule.within_s is None else "the within_s of the rule"
             self.evidence[-1]["advice"] = f"if your program may take longer, raise {option}"
         elif unmet.wait is Wait.STILL_CHANGING:

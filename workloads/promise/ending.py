@@ -62,7 +62,7 @@ _FIRST_TRIES: Final = 8
 """How often a write is tried for each node if it has not worked under load."""
 
 
-def patience_ns(recovery_ns: int, settle_ns: int) -> int:
+def wait_limit_ns(recovery_ns: int, settle_ns: int) -> int:
     """Return how long answers may stand still before an eventual rule is overdue."""
     return max(recovery_ns, settle_ns)
 
@@ -95,9 +95,9 @@ class Ending:
         self._threads = threads
         self._limits = limits
         self._linger_ns = linger_ns
-        self._patience_ns = patience_ns(limits.recovery_ns, limits.settle_ns)
-        self._polling = Polling(load.definition, self._patience_ns)
-        self._relapses = Relapses(self._patience_ns)
+        self._wait_limit_ns = wait_limit_ns(limits.recovery_ns, limits.settle_ns)
+        self._polling = Polling(load.definition, self._wait_limit_ns)
+        self._relapses = Relapses(self._wait_limit_ns)
         self._has_relapsed_again = False
         self._answers_ns: list[int] = []
         self._writes_seen = 0
@@ -203,7 +203,7 @@ class Ending:
         if not self._is_in_doubt():
             return None
         self._signals.spent.turn_to(LATE_EFFECTS)
-        return sleep(self._patience_ns)
+        return sleep(self._wait_limit_ns)
 
     def _reads_after_relapse(self) -> Generatorish:
         if not self._is_in_doubt():

@@ -39,15 +39,15 @@ class ExpectedRefusals:
 
     def see(self, action: Action[Any], error: str, has_faults: Callable[[], bool]) -> bool:
         """Take the error of the next unsuccessful call, and return whether it is expected."""
-        code, _, words = error.partition(": ")
+        code, _, message = error.partition(": ")
         # A lost reply or connection is a fault too, whoever has caused it.
         self._learns = self._learns and code in _CODES_OF_FAIL and not has_faults()
         if code not in _CODES_OF_FAIL:
             return False
-        if any(declared in words for declared in action.refusals):
+        if any(declared in message for declared in action.refusals):
             return True
         counts = self._since_success.get(action.name, Counter())
-        reason = _NUMBER_OR_ID.sub("", words)
+        reason = _NUMBER_OR_ID.sub("", message)
         if self._learns:
             counts[reason] += 1
         return counts[reason] >= _IN_A_ROW

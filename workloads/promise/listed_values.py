@@ -18,7 +18,7 @@ FEW_VALUES: Final = 100
 
 
 def listed_places(action: Action[Any]) -> tuple[int, ...]:
-    """Return the places of the arguments that a write takes from a short list."""
+    """Return the positions of the arguments that a write takes from a short list."""
     sources = () if action.reads else enumerate(action.sources)
     return tuple(
         at for at, source in sources if isinstance(source, Sequence) and len(source) <= FEW_VALUES
@@ -48,14 +48,14 @@ class StalledValues:
         """Take the outcome of the next call, which was made at `node`."""
         if is_answered:
             self._serving.add((action.name, node))
-        for place in listed_places(action):
-            key = (action.name, place, frozen(args[place]))
+        for position in listed_places(action):
+            key = (action.name, position, frozen(args[position]))
             if is_answered:
                 self._stalled.pop(key, None)
                 (self._watched.discard if is_final else self._watched.add)(key)
             elif key in self._watched and (action.name, node) in self._serving:
-                self._stalled[key] = args[place]
+                self._stalled[key] = args[position]
 
     def of(self, name: str) -> list[tuple[int, Any]]:
-        """Return the stalled values of a write, each after the place of its argument."""
+        """Return the stalled values of a write, each after the position of its argument."""
         return [(key[1], value) for key, value in self._stalled.items() if key[0] == name]

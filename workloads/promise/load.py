@@ -162,8 +162,8 @@ class Load:
                 args.append(_made_by(source, random.below(_SEEDS)))
         # Not always: the write must get its chance to work with other values.
         if self._has_ended and (stalled := self.stalled.of(action.name)) and random.below(2):
-            place, value = stalled[random.below(len(stalled))]
-            args[place] = value
+            position, value = stalled[random.below(len(stalled))]
+            args[position] = value
         return args
 
     async def carry(self, caller: NodeCaller, operation: Operation) -> Any:
@@ -194,8 +194,8 @@ class Load:
             )
             self._count(action, args, caller, is_answered=is_expected)
             if is_expected:
-                words = str(outcome).partition(": ")[2]
-                raise Unsuccessful(outcome.kind, f"{EXPECTED_REFUSAL}: {words}") from outcome
+                message = str(outcome).partition(": ")[2]
+                raise Unsuccessful(outcome.kind, f"{EXPECTED_REFUSAL}: {message}") from outcome
             raise
         self._count(action, args, caller, is_answered=True)
         self._refusals.succeeded(action)
@@ -245,9 +245,9 @@ class Load:
         # Arguments that come from one earlier call stay together, so they share an axis.
         axes: dict[str | int, Sequence[Any]] = {}
         axes.update(self._earlier_calls(action).items())
-        for place, source in enumerate(action.sources):
+        for position, source in enumerate(action.sources):
             if not isinstance(source, Earlier):
-                axes[place] = self._values(source)
+                axes[position] = self._values(source)
         sizes = [*map(len, axes.values())]
         rows: Iterator[Sequence[Any]] = product(*axes.values())
         if prod(sizes) > _COMBINATIONS_MAX:
@@ -258,8 +258,8 @@ class Load:
             yield [
                 _taken(source, chosen[source.action.name])
                 if isinstance(source, Earlier)
-                else chosen[place]
-                for place, source in enumerate(action.sources)
+                else chosen[position]
+                for position, source in enumerate(action.sources)
             ]
 
     def _written_combinations(self, action: Action[Any]) -> Iterator[list[Any]]:

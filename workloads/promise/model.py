@@ -73,8 +73,8 @@ def check_model(
             )
         except Exception as error:  # noqa: BLE001 - the user's code
             if not mistakes:
-                words = str(mistake_of("the key of the model", error))
-                mistakes.append(Outcome("unknown", words, is_mistake=True))
+                message = str(mistake_of("the key of the model", error))
+                mistakes.append(Outcome("unknown", message, is_mistake=True))
             if writes:
                 strays.append(operation)
     outcomes = []
@@ -84,8 +84,8 @@ def check_model(
         try:
             outcomes.append(_Key(definition, own).check(work))
             if outcomes[-1].valid is False and not _stands(definition, own, strays, work):
-                words = f"{mistakes[0].words}; without such calls, {outcomes[-1].words}"
-                outcomes[-1] = Outcome("unknown", words, is_mistake=True)
+                message = f"{mistakes[0].words}; without such calls, {outcomes[-1].words}"
+                outcomes[-1] = Outcome("unknown", message, is_mistake=True)
             undecided += outcomes[-1].valid == "unknown"
         except PromiseMistake as mistake:
             outcomes.append(Outcome("unknown", str(mistake), is_mistake=True))
@@ -140,11 +140,11 @@ class _Key:
             return Outcome(True)
         if found.valid is False:
             return self._dead_end(found)
-        words = "the search for an order that fits the model is out of budget"
+        message = "the search for an order that fits the model is out of budget"
         if first.valid is False:
             suspect = self._dead_end(first).words
-            words += f"; unless an operation of unknown outcome took effect late, {suspect}"
-        return Outcome("unknown", f"{words}; split the model by key(), or lower the --rate")
+            message += f"; unless an operation of unknown outcome took effect late, {suspect}"
+        return Outcome("unknown", f"{message}; split the model by key(), or lower the --rate")
 
     def _expiries(self, further: int) -> list[int]:
         """Return for each operation the end of the first read that began after it was over, or
@@ -229,14 +229,16 @@ class _Key:
         _, expected = self._apply(state, row)
         stuck = self._operations[row]
         instead = "refuses that call" if expected is _REFUSED else f"returns {brief(expected)}"
-        words = (
+        message = (
             f"{call_words(stuck.f, stuck.argument)} returned {brief(self._calls[row].result)}, "
             f"which fits no order of the operations; after the longest order, the model {instead}"
         )
         # The fault that matters mostly lies after the last read that still fitted.
         before = [index for index in order if self._operations[index].returned < stuck.called]
         witnesses = [index for index in before if self._reads[index]] or before
-        return Outcome(False, words, [self._operations[index] for index in [*witnesses[-1:], row]])
+        return Outcome(
+            False, message, [self._operations[index] for index in [*witnesses[-1:], row]]
+        )
 
 
 def _first_rows(values: Sequence[Any]) -> list[int]:

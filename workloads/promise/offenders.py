@@ -34,7 +34,7 @@ def offending_values(error: AssertionError, writes: Iterable[Call[Any]]) -> list
     )
     by_text = {str(value): value for value in written}
     words = [*re.findall(r"[\w@-]+(?:\.[\w@-]+)*", str(error)), *re.findall(r"\d+", str(error))]
-    said = [by_text[word] for word in words if word in by_text]
+    mentioned = [by_text[word] for word in words if word in by_text]
     members: list[Any] = []
     variables: list[Any] = []
     for frame, line in [*traceback.walk_tb(error.__traceback__)][:0:-1]:
@@ -53,10 +53,10 @@ def offending_values(error: AssertionError, writes: Iterable[Call[Any]]) -> list
         sorted(scalars(row), key=lambda value: (written[value], -len(str(value))))
         for row in members
     ]
-    numbers = [value for value in said if isinstance(value, int) and is_recognisable(value)]
+    numbers = [value for value in mentioned if isinstance(value, int) and is_recognisable(value)]
     others = [
         value
-        for value in scalars([variables, said])
+        for value in scalars([variables, mentioned])
         if type(value) is str or is_recognisable(value)
     ]
     ranked = [*scalars(odd), *sorted(others, key=written.__getitem__)]

@@ -20,9 +20,9 @@ from reprise.workloads.promise.rules import Unmet
 class Relapses:
     """Follows the answers since the last write. Each node catches up by itself."""
 
-    def __init__(self, patience_ns: int) -> None:
-        """Work in the background may go on for `patience_ns` after the first relapse."""
-        self._patience_ns = patience_ns
+    def __init__(self, wait_limit_ns: int) -> None:
+        """Work in the background may go on for `wait_limit_ns` after the first relapse."""
+        self._wait_limit_ns = wait_limit_ns
         self._good: set[Any] = set()
         self.first_ns: dict[Rule, int] = {}
         """The time of the first relapse of each rule."""
@@ -44,6 +44,6 @@ class Relapses:
         for pending in unmet:
             if pending.rule not in self.first_ns:
                 self.first_ns[pending.rule] = time_ns
-            elif time_ns - self.first_ns[pending.rule] >= self._patience_ns:
+            elif time_ns - self.first_ns[pending.rule] >= self._wait_limit_ns:
                 repeated.append(pending)
         return repeated

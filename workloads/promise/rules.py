@@ -72,16 +72,16 @@ def breach_of(
 
 def _failed_assert(error: AssertionError) -> str:
     """Return the line of an assert without a message, and the values of its variables."""
-    place = traceback.extract_tb(error.__traceback__)[-1]
+    location = traceback.extract_tb(error.__traceback__)[-1]
     frame, _ = [*traceback.walk_tb(error.__traceback__)][-1]
-    names = dict.fromkeys(re.findall(r"(?<![.\w])\w+", place.line or ""))
+    names = dict.fromkeys(re.findall(r"(?<![.\w])\w+", location.line or ""))
     values = [
         f"{name} = {brief(frame.f_locals[name])}"
         for name in names
         if name in frame.f_locals and name != "self"
     ]
     where = f", where {', '.join(values)}" if values else ""
-    return f"{PurePath(place.filename).name}:{place.lineno}: {place.line}{where}"
+    return f"{PurePath(location.filename).name}:{location.lineno}: {location.line}{where}"
 
 
 class Wait(Enum):
@@ -106,12 +106,12 @@ class Polling:
     """Follows the answers after the faults.
 
     A worker may need long for its backlog. So a rule without a limit of its own is overdue only
-    when no answer has changed for `patience_ns`.
+    when no answer has changed for `wait_limit_ns`.
     """
 
-    def __init__(self, definition: Definition, patience_ns: int) -> None:
+    def __init__(self, definition: Definition, wait_limit_ns: int) -> None:
         self._definition = definition
-        self._patience_ns = patience_ns
+        self._wait_limit_ns = wait_limit_ns
         self._answers: dict[Any, Any] = {}
         self._began_ns: int | None = None
         self._changed_ns = 0
@@ -146,9 +146,9 @@ class Polling:
     def _wait(self, rule: Rule, waited_ns: int, unchanged_ns: int) -> Wait:
         if rule.within_s is not None:
             return Wait.OVERDUE if waited_ns >= rule.within_s * SECOND_NS else Wait.GOES_ON
-        if unchanged_ns >= self._patience_ns:
+        if unchanged_ns >= self._wait_limit_ns:
             return Wait.OVERDUE
-        is_late = waited_ns >= BACKLOG_FACTOR * self._patience_ns
+        is_late = waited_ns >= BACKLOG_FACTOR * self._wait_limit_ns
         return Wait.STILL_CHANGING if is_late else Wait.GOES_ON
 
 
@@ -157,10 +157,12 @@ def without_order(answer: Any) -> Any:
     return sorted(map(repr, answer)) if isinstance(answer, list) else answer
 
 
-def longest_wait_ns(definition: Definition, patience_ns: int) -> int:
+def longest_wait_ns(definition: Definition, wait_limit_ns: int) -> int:
     """Return a time after which no wait of a `Polling` goes on."""
     limits_ns = [
-        BACKLOG_FACTOR * patience_ns if rule.within_s is None else round(rule.within_s * SECOND_NS)
+        BACKLOG_FACTOR * wait_limit_ns
+        if rule.within_s is None
+        else round(rule.within_s * SECOND_NS)
         for rule in definition.rules
         if rule.is_eventual
     ]

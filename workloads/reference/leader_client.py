@@ -46,8 +46,8 @@ class LeaderConnection:
             if reply.leader:
                 self.node = reply.leader
             else:
-                place = nodes.index(self.node)
-                self.node = nodes[(place + 1) % len(nodes)]
+                position = nodes.index(self.node)
+                self.node = nodes[(position + 1) % len(nodes)]
                 if attempt >= len(nodes) - 1:
                     await self._world.sleep(PAUSE_NS)
             reply = await self.connection_to(self.node).call(request, timeout_ns)

@@ -95,8 +95,8 @@ def decode_value(keys: Keystore, at: bytes, stored: bytes) -> StoredValue:
     if flags != _ENVELOPE:
         raise EncryptedValueReservedState(f"a stored value has the flags 0x{flags:02x}")
     envelope = decode_envelope(body)
-    place = envelope_head(envelope.key_id) + header + at
-    value = decrypt(keys.get(envelope.key_id), envelope.nonce, envelope.sealed, place)
+    associated_data = envelope_head(envelope.key_id) + header + at
+    value = decrypt(keys.get(envelope.key_id), envelope.nonce, envelope.sealed, associated_data)
     return StoredValue(value, expire_at)
 
 
@@ -111,9 +111,9 @@ def _refuse_relabelled(keys: Keystore, at: bytes, body: bytes, expire_at: int) -
     nonce, sealed = body[nonce_at : nonce_at + NONCE_BYTES], body[nonce_at + NONCE_BYTES :]
     for key_id in keys.ids():
         for expiry in dict.fromkeys((expire_at, 0)):
-            place = envelope_head(key_id) + _HEADER.pack(_ENVELOPE, expiry) + at
+            associated_data = envelope_head(key_id) + _HEADER.pack(_ENVELOPE, expiry) + at
             try:
-                decrypt(keys.get(key_id), nonce, sealed, place)
+                decrypt(keys.get(key_id), nonce, sealed, associated_data)
             except IntegrityError:
                 continue
             raise IntegrityError(f"a value encrypted with key {key_id} is marked as cleartext")

@@ -5,7 +5,7 @@ process shell.
 
 * `config`             configuration of a node;
 * `request_handlers`   what each kind of request does;
-* `crash_points`       the list of crash points, and the probe that strikes there;
+* `crash_points`       the list of crash points, and the probe that fires there;
 * `journal`            Raft's persistent state in the write-ahead log;
 * `recovery`           start of one group: log, snapshots, store, applied index;
 * `group_state`        the parts of one replica;

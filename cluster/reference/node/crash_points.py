@@ -59,7 +59,7 @@ class Strike(Protocol):
 
 
 class NodeProbe:
-    """The probe of one replica: strikes at armed crash points, and checks durability claims against
+    """The probe of one replica: fires at armed crash points, and checks durability claims against
     the disk.
 
     A disk with a `mark` method is called at every crash point: one that keeps a ledger, so that
@@ -76,7 +76,7 @@ class NodeProbe:
         incarnation: int,
         group: int,
         disk: Disk,
-        strike: Strike,
+        crash_action: Strike,
         sink: Callable[[Event], None] | None,
         watched: frozenset[str] = frozenset(),
     ) -> None:
@@ -88,7 +88,7 @@ class NodeProbe:
         self._incarnation = incarnation
         self._group = group
         self._disk = disk
-        self._strike = strike
+        self._crash_action = crash_action
         self._sink = sink
         self._watched = watched
         self._orders: list[tuple[CrashOrder, list[int]]] = []
@@ -113,11 +113,11 @@ class NodeProbe:
                 left[0] -= 1
                 if left[0] == 0:
                     del self._orders[position]
-                    self._strike_at(order)
+                    self._fire_at(order)
                     return
 
     def armed(self, point: str) -> bool:
-        """See `cluster.reference.probe.Probe`. Counts as a pass of the point unless it strikes
+        """See `cluster.reference.probe.Probe`. Counts as a pass of the point unless it fires
         next.
         """
         for order, left in self._orders:
@@ -165,7 +165,7 @@ class NodeProbe:
             )
         )
 
-    def _strike_at(self, order: CrashOrder) -> None:
+    def _fire_at(self, order: CrashOrder) -> None:
         self.emit(
             HitPoint(
                 node=self._node,
@@ -179,4 +179,4 @@ class NodeProbe:
             )
         )
         if order.action != "error":
-            self._strike(order)
+            self._crash_action(order)

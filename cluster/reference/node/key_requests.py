@@ -283,8 +283,8 @@ def _check(
     writers: dict[tuple[int, int], int] = {}
     for row in new_rows(entry):
         check.admit(row)
-        place = (row.dek_id, node16(row.full_node_id))
-        if writers.setdefault(place, row.full_node_id) != row.full_node_id:
+        row_id = (row.dek_id, node16(row.full_node_id))
+        if writers.setdefault(row_id, row.full_node_id) != row.full_node_id:
             raise KeyEntryRejected("two members share the low 16 bits of their ids; rename one")
 
 

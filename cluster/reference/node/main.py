@@ -98,7 +98,7 @@ async def _run(config: ProcessConfig, parts: Components) -> None:
         disk=disk,
         parts=parts,
         outbox=server,
-        strike=_Strike(disk, server),
+        crash_action=_Strike(disk, server),
         sink=trace,
         orders=config.orders,
         below=secrets.randbelow,

@@ -58,7 +58,7 @@ class Node:
         disk: Disk,
         parts: Components,
         outbox: Outbox,
-        strike: Strike,
+        crash_action: Strike,
         sink: Callable[[Event], None] | None,
         orders: Sequence[CrashOrder],
         below: Callable[[int], int],
@@ -68,7 +68,7 @@ class Node:
     ) -> Node:
         """Open every group and replay committed entries.
 
-        `strike` carries out armed crash points, `sink` receives the trace (None: no trace),
+        `crash_action` carries out armed crash points, `sink` receives the trace (None: no trace),
         `orders` are armed before recovery begins, `below(n)` draws election timeouts, `wall_ns`
         reads the wall clock (no decision needs it to be right), `kek` the key-encryption key.
 
@@ -82,7 +82,9 @@ class Node:
         halted: list[NodeHalted] = []
         kind: type[Replica] = parts.replica or Replica
         try:
-            probes = [_probe(config, group, disk, strike, sink) for group in range(config.groups)]
+            probes = [
+                _probe(config, group, disk, crash_action, sink) for group in range(config.groups)
+            ]
             for order in orders:
                 if order.group < config.groups:
                     probes[order.group].arm(order)
@@ -175,14 +177,18 @@ class Node:
 
 
 def _probe(
-    config: NodeConfig, group: int, disk: Disk, strike: Strike, sink: Callable[[Event], None] | None
+    config: NodeConfig,
+    group: int,
+    disk: Disk,
+    crash_action: Strike,
+    sink: Callable[[Event], None] | None,
 ) -> NodeProbe:
     return NodeProbe(
         node=config.name,
         incarnation=config.incarnation,
         group=group,
         disk=disk,
-        strike=strike,
+        crash_action=crash_action,
         sink=sink,
         watched=frozenset(config.watched_points),
     )

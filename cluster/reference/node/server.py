@@ -6,7 +6,7 @@ the timer. So requests that arrive together share an fsync, and only one place a
 
 Order matters for safety. A Raft message is sent as soon as the node hands it over, because some
 must leave before an fsync and others only after it. Replies to clients wait for the end of the turn
-and are sent together. `flush` sends them earlier, before an armed crash point strikes or a halt
+and are sent together. `flush` sends them earlier, before an armed crash point fires or a halt
 ends the process, so that nothing completed before the end is lost.
 """
 

@@ -33,8 +33,8 @@ class WriterRegistration:
 
     def require(self, purpose: str) -> None:
         """Raise NotNow unless the epoch that this process uses for `purpose` is registered."""
-        place = (self._keys.active(purpose), self._keys.epoch(purpose))
-        if self._registered.get(purpose) != place:
+        key_and_epoch = (self._keys.active(purpose), self._keys.epoch(purpose))
+        if self._registered.get(purpose) != key_and_epoch:
             raise NotNow("this leader registers itself as a writer first; try again")
 
     def due(self, machine: StateMachine, now_ns: int) -> list[Registration]:

@@ -60,7 +60,7 @@ class Judge(msgspec.Struct, frozen=True):
 
 def linearizable_model(
     convention: str,
-    words: str,
+    description: str,
     sequential: str,
     *,
     initial: bool = False,
@@ -104,7 +104,7 @@ def linearizable_model(
 
     return Judge(
         convention,
-        words,
+        description,
         ask,
         settings=settings,
         initial=initial,
@@ -114,18 +114,18 @@ def linearizable_model(
     )
 
 
-def across_keys(convention: str, words: str, make: Callable[..., Checker]) -> Judge:
+def across_keys(convention: str, description: str, make: Callable[..., Checker]) -> Judge:
     """Return a model whose checker, `make(keyed=...)`, looks at all keys together."""
 
     def ask(request: Question) -> Verdict:
         return _check(make(keyed=request.keyed), request.operations, request)
 
-    return Judge(convention, words, ask)
+    return Judge(convention, description, ask)
 
 
 def each_key(
     convention: str,
-    words: str,
+    description: str,
     make: Callable[..., Checker],
     *,
     settings: tuple[str, ...] = (),
@@ -164,7 +164,9 @@ def each_key(
         return Verdict(valid=valid, facts=facts, evidence=evidence[:EVIDENCE_MAX])
 
     traits = traits_of(make)
-    return Judge(convention, words, ask, settings=settings, any_initial=any_initial, traits=traits)
+    return Judge(
+        convention, description, ask, settings=settings, any_initial=any_initial, traits=traits
+    )
 
 
 def _check(checker: Checker, history: Sequence[Operation], request: Question) -> Verdict:

@@ -14,13 +14,13 @@ if TYPE_CHECKING:
 CONVENTIONS = {"txn": {"txn": OperationSpec(argument=WHOLE, result=WHOLE)}}
 
 
-def _model(kind: str, words: str) -> Judge:
+def _model(kind: str, description: str) -> Judge:
     def ask(request: Question) -> Verdict:
         from reprise.harness.check.isolation import isolation  # noqa: PLC0415 - other models do not need it
 
         return isolation(request, kind)
 
-    return Judge("txn", words, ask, transactions=True)
+    return Judge("txn", description, ask, transactions=True)
 
 
 MODELS = {

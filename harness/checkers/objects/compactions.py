@@ -18,8 +18,8 @@ _ADVICE = " (a system that compacts by itself, or after compact returns, promise
 def false_compactions(
     history: Sequence[Operation], operations: Sequence[Paired], *, by_itself: bool
 ) -> Iterator[tuple[str, list[Paired]]]:
-    """Yield words and operations for each watch that was told of a compaction which nobody made.
-    A system that compacts `by_itself` may do so at any time.
+    """Yield a message and operations for each watch that was told of a compaction which nobody
+    made. A system that compacts `by_itself` may do so at any time.
     """
     spans = [
         (operation.called, operation.returned)
@@ -34,17 +34,17 @@ def false_compactions(
     for watch in operations:
         if watch.f != "watch" or not watch.ok or not (compacted := watch.result.get("compacted")):
             continue
-        told = f"a watch was told of a compaction up to revision {compacted}"
+        claim = f"a watch was told of a compaction up to revision {compacted}"
         begun = bisect_left(spans, (watch.returned, 0))
         if not begun:
-            yield f"{told}, but nobody had asked for one{_ADVICE}", [watch]
+            yield f"{claim}, but nobody had asked for one{_ADVICE}", [watch]
         elif gone := bisect_right(changes, compacted, key=_revision):
             change = latest_changes[gone - 1]
-            told += f", but revision {_revision(change)} was made"
+            claim += f", but revision {_revision(change)} was made"
             if change.called > watch.returned:
-                yield f"{told} later", [watch, change]
+                yield f"{claim} later", [watch, change]
             elif change.called > latest_ends[begun - 1]:
-                yield f"{told} after the last one{_ADVICE}", [change, watch]
+                yield f"{claim} after the last one{_ADVICE}", [change, watch]
 
 
 def acknowledged_changes(operations: Sequence[Paired]) -> list[Paired]:

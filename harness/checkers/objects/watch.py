@@ -43,7 +43,7 @@ class _Change(msgspec.Struct, frozen=True):
 _REVISION = attrgetter("revision")
 
 _Problem = tuple[str, str, list[Paired]]
-"""An invariant, words, and the other operations that show it."""
+"""An invariant, a message, and the other operations that show it."""
 
 
 class Watch:

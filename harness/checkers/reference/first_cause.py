@@ -41,7 +41,7 @@ _WRONG_STATE: Final = frozenset(
 
 
 class _Sign(NamedTuple):
-    """A finding as its checker holds it, with what decides its place."""
+    """A finding as its checker holds it, with what decides its position."""
 
     found: Finding
     signature: Cause

@@ -57,7 +57,7 @@ _OF_CHECKERS: Final = {
 """For the rules that have no row above."""
 
 SYNCED_WRITES: Final = "synced writes survived"
-"""The words of that guarantee's tick."""
+"""The text of that guarantee's tick."""
 LOSSES: Final = frozenset(
     {"persistence", CODES["votes-and-log-survive"], CODES["acknowledged-survives"]}
 )

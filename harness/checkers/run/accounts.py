@@ -55,12 +55,12 @@ class _Account:
 
     @property
     def lasting_refusal(self) -> str:
-        """The words of its final answer, if that is a refusal which nobody has declared."""
+        """The message of its final answer, if that is a refusal which nobody has declared."""
         answers = [*filter(is_answer, self.final)] if self.kind.is_users else []
         if not answers or any(answer.type == "ok" for answer in answers):
             return ""
-        words = answers[-1].error.partition(": ")[2]
-        return "" if any(declared in words for declared in self.kind.refusals) else words
+        message = answers[-1].error.partition(": ")[2]
+        return "" if any(declared in message for declared in self.kind.refusals) else message
 
     def stopped_for_ns(self, ending: Sequence[Operation]) -> int:
         """Return for how long the ending has tried in vain what had worked; else -1."""
@@ -80,7 +80,7 @@ class _Account:
         return tried[-1].time_ns - tried[0].time_ns
 
     def stopped_values(self) -> Iterator[tuple[int, Operation]]:
-        """Yield the place and the last failure of each listed value that has worked under load,
+        """Yield the position and the last failure of each listed value that has worked under load,
         and got no answer in the ending.
 
         A node that answers this write for no value, such as a follower, says nothing about one.
@@ -91,19 +91,19 @@ class _Account:
             for operation in self.final
             if operation.type != "invoke" and operation.node in serving
         ]
-        for place in self.kind.listed:
+        for position in self.kind.listed:
             worked = _by_argument(
-                (operation for operation in self.under_load if operation.type == "ok"), place
+                (operation for operation in self.under_load if operation.type == "ok"), position
             )
-            answered = _by_argument(filter(is_answer, self.final), place)
-            failed = _by_argument(ended, place)
+            answered = _by_argument(filter(is_answer, self.final), position)
+            failed = _by_argument(ended, position)
             for value, last in failed.items():
                 if value in worked and value not in answered:
-                    yield place, last
+                    yield position, last
 
 
-def _by_argument(calls: Iterable[Operation], place: int) -> dict[Any, Operation]:
-    return {frozen(call.value[ARGS][place]): call for call in calls if is_call(call.value)}
+def _by_argument(calls: Iterable[Operation], position: int) -> dict[Any, Operation]:
+    return {frozen(call.value[ARGS][position]): call for call in calls if is_call(call.value)}
 
 
 def _accounts(kinds: Sequence[Kind], history: Sequence[Operation]) -> dict[str, _Account]:
@@ -154,7 +154,7 @@ class Accounts:
         if reasons := {f: {_why_unanswered(f, accounts): 1} for f in counts if not counts[f]}:
             facts[self._prefix + UNANSWERED] = reasons
         refusals = {f: account.lasting_refusal for f, account in accounts.items()}
-        if used_up := {f: {words: 1} for f, words in refusals.items() if words}:
+        if used_up := {f: {message: 1} for f, message in refusals.items() if message}:
             facts[self._prefix + USED_UP] = used_up
         if what := missing_for_a_while(self._kinds, run):
             return obstructed(self.name, facts, what)
@@ -251,13 +251,13 @@ class WorksAgain:
     ) -> Iterator[str]:
         """Only the user can tell whether one value is used up or stuck."""
         for f, account in accounts.items():
-            for place, last in account.stopped_values():
+            for position, last in account.stopped_values():
                 if account.tried_for_ns(ending) >= self._limit_ns:
                     advice = f"; {_ADVICE}" if last.type == "fail" else ""
                     yield (
-                        f"`{f}` had worked with {brief(last.value[ARGS][place])} as argument "
-                        f"{place + 1}, but failed with it to the end of the run; the last error: "
-                        f"{last.error}{advice}"
+                        f"`{f}` had worked with {brief(last.value[ARGS][position])} as "
+                        f"argument {position + 1}, but failed with it to the end of the run; "
+                        f"the last error: {last.error}{advice}"
                     )
 
     def _stopped(

@@ -26,7 +26,7 @@ from reprise.harness.history.operation import Operation
 from reprise.harness.history.paired import NEVER, Paired, paired
 
 CIRCUMSTANCES, UNSYNCED = "circumstances", "unsynced"
-"""The fields that a finding gets: words, and a list of files."""
+"""The fields that a finding gets: a text, and a list of files."""
 ZEROS = "zeros"
 """A further one, if power losses before the finding have left zeros: in which files."""
 
@@ -41,7 +41,7 @@ _LASTING = {
     "pause": ("a pause", "resume"),
     "clock-set": ("a wrong clock", "clock-right"),
 }
-"""Action -> its words, and the action that ends it."""
+"""Action -> its phrase, and the action that ends it."""
 _CLEAN_STOP = "a clean stop"
 _PROCESS_KILL = "a kill of one process"
 _DAMAGE = "damaged files"
@@ -67,7 +67,7 @@ class WithCircumstances:
         verdict = self.checker.check(run)
         if verdict.valid is not False:
             return verdict
-        operations = _by_place(run.history)
+        operations = _by_position(run.history)
         evidence = [
             {**finding, **_circumstances(finding, operations, run)} for finding in verdict.evidence
         ]
@@ -85,7 +85,7 @@ class FaultsBefore:
 
     @cached_property
     def _operations(self) -> dict[int, Paired]:
-        return _by_place(self._history)
+        return _by_position(self._history)
 
     def of(self, found: Finding) -> tuple[frozenset[str], frozenset[str]]:
         """Return the kinds of fault that may have caused a finding, and those of them to blame.
@@ -93,7 +93,7 @@ class FaultsBefore:
         All are to blame, unless a power loss has taken something: then the others only came along.
         """
         since_ns, until_ns = self._span_ns(found)
-        kinds = frozenset(words for words, _ in _struck(self._events, since_ns, until_ns))
+        kinds = frozenset(phrase for phrase, _ in _fired(self._events, since_ns, until_ns))
         losses = [event for event in self._events if isinstance(event, WorkLost)]
         if any(since_ns < loss.at_ns <= until_ns for loss in losses):
             kinds |= {_CRASHES["power"]}  # also if the node was down already
@@ -141,7 +141,7 @@ def where_it_showed(found: Mapping[str, Any]) -> str:
 
 
 def steps_of_loss(found: Mapping[str, Any], history: Sequence[Operation]) -> list[int]:
-    """Return the places of the operations of a finding that a read lacks an element; else none.
+    """Return the positions of the operations of a finding that a read lacks an element; else none.
 
     The last is the first read without the element since it was last known, because what took the
     element lies before that one. Headline and page both ask here, so they name the same read.
@@ -165,16 +165,16 @@ def steps_of_loss(found: Mapping[str, Any], history: Sequence[Operation]) -> lis
 
 
 def compared(found: Mapping[str, Any], spans_ns: Sequence[tuple[int, int]]) -> tuple[int, int]:
-    """Return the places of the two operations of a finding that its headline names, given the
+    """Return the positions of the two operations of a finding that its headline names, given the
     invocation and the end of each: the last that was over when the wrong one began, and that one.
 
     The wrong one need not be the last: a counterexample may go on after it.
     """
-    by_end = sorted(range(len(spans_ns)), key=lambda place: spans_ns[place][1])
+    by_end = sorted(range(len(spans_ns)), key=lambda position: spans_ns[position][1])
     wrong = len(spans_ns) - 1 if "element" in found else found.get("contradicts")
     wrong = wrong if wrong in by_end else by_end[-1]
-    others = [place for place in by_end if place != wrong]
-    earlier = [place for place in others if spans_ns[place][1] <= spans_ns[wrong][0]]
+    others = [position for position in by_end if position != wrong]
+    earlier = [position for position in others if spans_ns[position][1] <= spans_ns[wrong][0]]
     return (earlier or others or [wrong])[-1], wrong
 
 
@@ -196,7 +196,7 @@ def _completions(history: Sequence[Operation], since: int, f: str) -> Iterator[i
             yield from islice((at for at in later if history[at].process == process), 1)
 
 
-def _by_place(history: Sequence[Operation]) -> dict[int, Paired]:
+def _by_position(history: Sequence[Operation]) -> dict[int, Paired]:
     return {
         end: operation
         for operation in paired(history)
@@ -232,18 +232,18 @@ def _circumstances(
         (operation.called_ns, max(operation.called_ns, operation.returned_ns))
         for operation in named
     ]
-    first, last = (named[place] for place in compared(found, spans_ns))
+    first, last = (named[position] for position in compared(found, spans_ns))
     since_ns, until_ns = first.called_ns, max(last.called_ns, last.returned_ns)
-    words = ", then ".join(
+    phrase = ", then ".join(
         f"{operation.f} at {run.history[operation.index].node}" for operation in (first, last)
     )
     faults = _faults(run.trace, since_ns, until_ns)
     if 0 < len(faults) <= _KINDS_MAX:
-        words += f", with {' and '.join(faults)} in between"
+        phrase += f", with {' and '.join(faults)} in between"
     # An element that comes back, or should not be there, was not taken by a power loss.
     is_loss = "element" not in found or (loss and not _comes_back(found["element"], run))
     files = _lost_by_majority(since_ns, until_ns, run) if is_loss else []
-    return {CIRCUMSTANCES: words, UNSYNCED: files, **_zeros(run.trace, until_ns)}
+    return {CIRCUMSTANCES: phrase, UNSYNCED: files, **_zeros(run.trace, until_ns)}
 
 
 def _zeros(trace: Sequence[Event], until_ns: int, node: str | None = None) -> dict[str, Any]:
@@ -305,39 +305,41 @@ def _files(lost: Sequence[WorkLost]) -> list[str]:
 
 
 def _faults(trace: Sequence[Event], since_ns: int, until_ns: int) -> list[str]:
-    """Return each kind of fault that struck or lasted in this time, with its nodes."""
-    struck = _struck(trace, since_ns, until_ns)
-    nodes = {words: sorted(node for kind, node in struck if kind == words) for words, _ in struck}
-    return [f"{words} of {', '.join(hit)}" if any(hit) else words for words, hit in nodes.items()]
+    """Return each kind of fault that fired or lasted in this time, with its nodes."""
+    fired = _fired(trace, since_ns, until_ns)
+    nodes = {phrase: sorted(node for kind, node in fired if kind == phrase) for phrase, _ in fired}
+    return [
+        f"{phrase} of {', '.join(hit)}" if any(hit) else phrase for phrase, hit in nodes.items()
+    ]
 
 
-def _struck(trace: Sequence[Event], since_ns: int, until_ns: int) -> list[tuple[str, str]]:
-    """Return the words and the node of the faults that struck or lasted in this time."""
-    struck: dict[tuple[str, str], str] = {}
+def _fired(trace: Sequence[Event], since_ns: int, until_ns: int) -> list[tuple[str, str]]:
+    """Return the phrase and the node of the faults that fired or lasted in this time."""
+    fired: dict[tuple[str, str], str] = {}
     """Words and node -> the action that ends it."""
     failed = [*failed_stops(trace)]
     for event in trace:
         if event.at_ns > until_ns:
             break
         if isinstance(event, Stopped) and event.cause in _CRASHES and event.at_ns > since_ns:
-            struck[_CRASHES[event.cause], event.node] = ""
+            fired[_CRASHES[event.cause], event.node] = ""
         elif isinstance(event, Repaired) and event.at_ns > since_ns:
-            struck[REPAIR, event.node] = ""
+            fired[REPAIR, event.node] = ""
         elif not isinstance(event, Fault) or event in failed:
             continue
         elif event.action == "clean-stop" and event.at_ns > since_ns:
-            struck[_CLEAN_STOP, event.node] = ""
+            fired[_CLEAN_STOP, event.node] = ""
         elif event.action == "kill-process" and event.at_ns > since_ns:
-            struck[_PROCESS_KILL, event.node] = ""
+            fired[_PROCESS_KILL, event.node] = ""
         elif is_file_damage(event):
-            struck[_DAMAGE, event.node] = ""
+            fired[_DAMAGE, event.node] = ""
         elif is_disk_fault(event):
-            words = _DISKS.get(event.action, _FAILING_DISK)
-            struck[words, event.node] = "disk-heal"
+            phrase = _DISKS.get(event.action, _FAILING_DISK)
+            fired[phrase, event.node] = "disk-heal"
         elif event.action in _LASTING and event.target:
-            words, end = _LASTING[event.action]
-            struck[words, event.node] = end
+            phrase, end = _LASTING[event.action]
+            fired[phrase, event.node] = end
         elif event.at_ns <= since_ns:
             ended = (event.action, event.node)
-            struck = {key: end for key, end in struck.items() if (end, key[1]) != ended}
-    return [*struck]
+            fired = {key: end for key, end in fired.items() if (end, key[1]) != ended}
+    return [*fired]

@@ -106,7 +106,7 @@ def kinds_without_effect(facts: Mapping[str, Any]) -> list[str]:
 
 
 def in_vain(facts: Mapping[str, Any]) -> list[str]:
-    """Return in words the kinds of fault that were tried, and never had an effect."""
+    """Describe the kinds of fault that were tried, and never had an effect."""
     kinds = kinds_without_effect(facts)
     if facts.get(WITHOUT_EFFECT, {}).get(TEAR) and not facts.get(WRITES_TORN):
         kinds.append(TEAR)
@@ -164,22 +164,22 @@ class CrashFacts:
 
 
 def _of_faults(run: Run, undone: Counter[str]) -> dict[str, Any]:
-    """Return the facts that count the faults which struck, and those which had no effect.
+    """Return the facts that count the faults which fired, and those which had no effect.
 
     The table ``faults`` has the `Fault` events among them, and the actions that have `undone` some.
     """
     record = struck_faults(run)
-    struck = Counter(fault.fault for fault in record)
+    fired = Counter(fault.fault for fault in record)
     of_other_events = {*CRASHES, *AT_POINT_ONLY.values(), MEMBERSHIP_CHANGE}
-    of_world = {name: count for name, count in struck.items() if name not in of_other_events}
+    of_world = {name: count for name, count in fired.items() if name not in of_other_events}
     at_points = Counter(fault.fault for fault in record if fault.point and fault.fault in CRASHES)
     facts = {
-        "kills": struck["kill"],
-        "power_losses": struck["power"],
-        "membership_changes": struck[MEMBERSHIP_CHANGE],
+        "kills": fired["kill"],
+        "power_losses": fired["power"],
+        "membership_changes": fired[MEMBERSHIP_CHANGE],
         "links_cut": sum(len(fault.target.split()) for fault in record if fault.fault == "cut"),
         "faults": dict(sorted((of_world | undone).items())),
-        STRUCK: dict(sorted(struck.items())),
+        STRUCK: dict(sorted(fired.items())),
     }
     optional = {
         AT_POINTS: dict(at_points),

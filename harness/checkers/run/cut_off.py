@@ -24,7 +24,7 @@ WAITED: Final = "waited_s"
 that has come to its end in a search has its longest wait there.
 """
 OVERDUE_WORK: Final = "overdue_work"
-"""Its fact for acknowledged work that had long been undone then, in words."""
+"""Its fact for acknowledged work that had long been undone then, as text."""
 
 STUCK_MIN_S: Final = 10.0
 """A shorter wait is an ordinary recovery, whatever other runs need."""
@@ -106,18 +106,18 @@ def _failing_last_reads(history: Sequence[Operation], now_ns: int) -> Iterator[W
 
 
 class Unfinished:
-    """Returns unknown, with `words` about the cut, and the `wait` and `overdue` work it found."""
+    """Returns unknown, with a `message` about the cut, its `wait` and its `overdue` work."""
 
     name = BUDGET
     traits = Traits(promise="none", explains_unknown=True)
 
-    def __init__(self, words: str, wait: Wait | None = None, overdue: str = "") -> None:
-        self._words, self._wait, self._overdue = words, wait, overdue
+    def __init__(self, message: str, wait: Wait | None = None, overdue: str = "") -> None:
+        self._message, self._wait, self._overdue = message, wait, overdue
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; facts `WAITED` and `OVERDUE_WORK`."""
         waited_s = round(self._wait.duration_ns / _SECOND_NS, 1) if self._wait else 0.0
-        what = self._words
+        what = self._message
         if self._wait and waited_s >= STUCK_MIN_S:
             what = (
                 f"without any fault, the run had waited {waited_s:.0f} s for {self._wait.what}, "

@@ -49,31 +49,33 @@ Sign = Callable[[Mapping[str, Any]], bool]
 
 @dataclass(frozen=True)
 class Effect:
-    """This `fault` has struck during the episode, whose completion has the `sign`."""
+    """This `fault` has fired during the episode, whose completion has the `evidence`."""
 
     fault: Struck | None = None
-    sign: Sign | None = None
+    evidence: Sign | None = None
     may_find_nothing: bool = False
-    """Whether an episode without its sign had nothing to strike, so that another would not help."""
+    """Whether an episode without its evidence had no target, so that another would not help."""
     needs_each_step: bool = False
     """Whether it is a sequence of faults, of which none may be missing."""
 
     def __post_init__(self) -> None:
-        if self.fault not in get_args(Struck) and (self.fault or not self.sign):
+        if self.fault not in get_args(Struck) and (self.fault or not self.evidence):
             raise ValueError(
-                f"an effect needs a sign, or one of {get_args(Struck)}: {self.fault!r}"
+                f"an effect needs evidence, or one of {get_args(Struck)}: {self.fault!r}"
             )
 
 
 def counted(name: str) -> Sign:
-    """Return the sign that an episode has counted this. Raises ValueError for an unknown count."""
+    """Return a test for whether an episode has counted this. Raises ValueError for an unknown
+    count.
+    """
     if name not in COUNTS:
         raise ValueError(f"episodes do not count {name!r}, only {COUNTS}")
     return lambda done: name in done["counts"]
 
 
 def installed(least_bytes: int = 0) -> Sign:
-    """Return the sign that a node has installed a snapshot of this size."""
+    """Return a test for whether a node has installed a snapshot of this size."""
     return lambda done: any(install["bytes"] >= least_bytes for install in done.get(INSTALLS, ()))
 
 
@@ -84,12 +86,12 @@ def crashed_at_its_place(done: Mapping[str, Any]) -> bool:
 
 def maintenance_worked(done: Mapping[str, Any]) -> bool:
     """The episode has asked for operations, and each has succeeded at some node."""
-    asked = [words[2] for words in map(shlex.split, done["steps"]) if words[0] == "maintain"]
+    asked = [tokens[2] for tokens in map(shlex.split, done["steps"]) if tokens[0] == "maintain"]
     return bool(asked) and all(done["counts"].get(f"maintenance {name}") for name in asked)
 
 
 def ran_to_its_end(done: Mapping[str, Any]) -> bool:
-    """The sign of an episode that has only load."""
+    """The evidence of an episode that has only load."""
     return not done.get("is_cut_short")
 
 
@@ -100,7 +102,7 @@ class EpisodeFacts:
     traits = Traits(promise="none", judges_part=True)
 
     def __init__(self, effect_of: Callable[[str], Effect | None]) -> None:
-        """`effect_of` gets the name of an entry."""
+        """`effect_of` gets the name of a planned fault."""
         self._effect_of = effect_of
 
     def check(self, run: Run) -> Verdict:
@@ -133,41 +135,41 @@ def _of_entries(run: Run, effect_of: Callable[[str], Effect | None]) -> dict[str
         return facts
     for begun in begun_faults(run.history, struck_faults(run)):
         value = (begun.completion and begun.completion.value) or {}
-        for target, places in value.get(PLACES, {}).items():
-            facts[PLACES].setdefault(target, Counter()).update(places)
+        for target, sites in value.get(PLACES, {}).items():
+            facts[PLACES].setdefault(target, Counter()).update(sites)
         if ENTRY not in value or "counts" not in value:
             continue
         if value.get("messages"):
             tried = facts[names.MESSAGES_TRIED].setdefault(value[ENTRY], {})
             tried.update(dict.fromkeys(value["messages"], 1))
-        for fact in _facts_of_entry(value, effect_of(value[ENTRY]), begun.struck):
+        for fact in _facts_of_entry(value, effect_of(value[ENTRY]), begun.fired):
             facts[fact][value[ENTRY]] = 1
-    for target, places in facts.get(PLACES, {}).items():
-        facts[PLACES][target] = dict(places)
+    for target, sites in facts.get(PLACES, {}).items():
+        facts[PLACES][target] = dict(sites)
     return facts
 
 
 def _facts_of_entry(
-    done: Mapping[str, Any], effect: Effect | None, struck: Sequence[StruckFault]
+    done: Mapping[str, Any], effect: Effect | None, fired: Sequence[StruckFault]
 ) -> list[str]:
-    """Return the facts that count an entry, during which these faults have `struck`."""
+    """Return the facts that count a planned fault, during which these faults have `fired`."""
     if effect is None:  # no fault of the list has this name
         return []
-    place = fault_and_place(target_and_fault(done[ENTRY])[1])[1]
-    has_sign = effect.sign is None or effect.sign(done)
-    is_at_place = not is_in_install(place) or installed()(done)
-    has_fault = effect.fault is None or any(fault.fault == effect.fault for fault in struck)
-    is_whole = not effect.needs_each_step or has_each_step_struck(done, struck)
-    has_struck = has_sign and is_at_place and has_fault and is_whole
-    facts = [names.ENTRIES_BEGUN, *[names.ENTRIES_STRUCK] * has_struck]
+    site = fault_and_place(target_and_fault(done[ENTRY])[1])[1]
+    has_evidence = effect.evidence is None or effect.evidence(done)
+    is_at_site = not is_in_install(site) or installed()(done)
+    has_fault = effect.fault is None or any(fault.fault == effect.fault for fault in fired)
+    is_whole = not effect.needs_each_step or has_each_step_struck(done, fired)
+    has_fired = has_evidence and is_at_site and has_fault and is_whole
+    facts = [names.ENTRIES_BEGUN, *[names.ENTRIES_STRUCK] * has_fired]
     if done.get("is_cut_short") or done.get("messages_left"):
         return facts
-    if has_struck:
+    if has_fired:
         return [*facts, names.ENTRIES_DONE]
     void = [*facts, names.ENTRIES_DONE, names.ENTRIES_VOID]
     if done.get("messages"):  # its last kinds did not recur, and no kind gets a second turn
         return [*void, names.ENTRIES_MISSED]
-    # A place was seen, so it is there. Only a child may live for no longer than its job.
-    may_be_void = not place or (isinstance(place, ChildPlace) and place.moment == IDLE)
-    is_void = (effect.may_find_nothing and not has_sign) or not done["nodes"]
+    # A crash site was seen, so it is there. Only a child may live for no longer than its job.
+    may_be_void = not site or (isinstance(site, ChildPlace) and site.moment == IDLE)
+    is_void = (effect.may_find_nothing and not has_evidence) or not done["nodes"]
     return void if may_be_void and is_void else [*facts, names.ENTRIES_MISSED]

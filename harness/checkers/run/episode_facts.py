@@ -14,13 +14,13 @@ ENTRY = "entry"
 ENTRIES_BEGUN, ENTRIES_DONE = "everyday_faults_begun", "everyday_faults_done"
 ENTRIES_STRUCK, ENTRIES_MISSED = "everyday_faults_struck", "everyday_faults_without_effect"
 ENTRIES_VOID = "everyday_faults_without_target"
-"""The facts that count each entry. One that comes to its end is done if its fault has struck, or if
-it found no process or message to strike. Otherwise it has missed.
+"""The facts that count each planned fault. One that comes to its end is done if its fault has
+fired, or if it found no process or message to aim at. Otherwise it has missed.
 """
 MESSAGES_TRIED = "messages_tried"
-"""The fact that has for each entry the kinds of message that have had their turn."""
+"""The fact that has for each planned fault the kinds of message that have had their turn."""
 PLACES = "places_seen"
-"""The field and the fact that say how often each target came to each place."""
+"""The field and the fact that say how often each target came to each crash site."""
 UNTIL_CRASH, IN_PLACE_OF_CRASH = "steps_until_crash", "steps_in_place_of_crash"
 """The fields and facts that have, for each crash that an exact episode has armed on a disk, how
 often a node has done each operation on each kind of file meanwhile. The second is for a crash that
@@ -35,4 +35,4 @@ COUNTS = (
     *(INSTALLED, FILES_AWAITED, FIRST_FILES_LOST, RESTORES, UPGRADED, DOWNGRADED),
     *("crash points", "crashes at messages"),
 )
-"""The counts of an episode that can show the effect of an entry."""
+"""The counts of an episode that can show the effect of a planned fault."""

@@ -44,7 +44,7 @@ class ExactFaults:
             left.remove(found)
             invoked += 1
             if self._must_strike and (why := why_missed(found, run)):
-                reasons.append(f"faults[{number}], {_fault_text(fault)}, never struck: {why}")
+                reasons.append(f"faults[{number}], {_fault_text(fault)}, never fired: {why}")
         return Verdict(
             valid="unknown" if reasons else True,
             facts={"exact_faults": invoked},
@@ -72,10 +72,10 @@ def _is_invocation_of(fault: FaultEntry, invocation: Operation) -> bool:
 
 def _fault_text(fault: FaultEntry) -> str:
     """Return a fault as its user wrote it: ``'kill' of n1``."""
-    words = repr(fault_name(fault.f)) + (f" of {', '.join(fault.targets)}" if fault.targets else "")
+    text = repr(fault_name(fault.f)) + (f" of {', '.join(fault.targets)}" if fault.targets else "")
     if point := fault.value.get("point"):
-        words += f" with the action {fault.value.get('action', 'kill')} at {point_phrase(point)}"
-    return words
+        text += f" with the action {fault.value.get('action', 'kill')} at {point_phrase(point)}"
+    return text
 
 
 def _missing_fault_text(fault: FaultEntry) -> str:
@@ -98,9 +98,9 @@ def _trigger_text(trigger: Trigger) -> str:
     """Return a trigger as text: ``point snap.renamed number 2 on follower, after leader-changed
     number 1``.
     """
-    words = map(str, conditions_of(trigger).values())
+    conditions = map(str, conditions_of(trigger).values())
     text = " ".join(
-        [trigger.event, *(map(fault_name, words) if trigger.event == "fault" else words)]
+        [trigger.event, *(map(fault_name, conditions) if trigger.event == "fault" else conditions)]
     )
     text += f" number {trigger.nth}" + (f" on {trigger.on}" if trigger.on else "")
     return text if trigger.after is None else f"{text}, after {_trigger_text(trigger.after)}"

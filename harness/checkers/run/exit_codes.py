@@ -73,10 +73,10 @@ class ExitCodes:
             for operation in failed
             if operation.node not in broken_at(run.trace, operation.time_ns)
         ]
-        struck_ns = next((event.at_ns for event in run.trace if _is_fault(event)), float("inf"))
+        fired_ns = next((event.at_ns for event in run.trace if _is_fault(event)), float("inf"))
         healing = healing_position(run.history)
         tested = sum(
-            operation.type == "ok" and struck_ns < operation.time_ns and operation.index < healing
+            operation.type == "ok" and fired_ns < operation.time_ns and operation.index < healing
             for operation in ended
         )
         counts = Counter(f"{self._template}/{operation.f}" for operation in ended)

@@ -19,8 +19,8 @@ WORKLOAD = "workload"
 
 
 def _judged(checker: Checker, run: Run, workload: str, *, places: bool) -> Verdict:
-    own = replace(run, history=part_of(run.history, workload, places=places))
-    verdict = check_safely(checker, own)
+    own_run = replace(run, history=part_of(run.history, workload, places=places))
+    verdict = check_safely(checker, own_run)
     return replace(
         verdict, evidence=[{**finding, WORKLOAD: workload} for finding in verdict.evidence]
     )

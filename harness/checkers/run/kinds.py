@@ -23,9 +23,9 @@ class Kind(msgspec.Struct, frozen=True):
     is_users: bool = False
     """Whether a user has declared it. It may then remove data, or fail with good reason."""
     refusals: tuple[str, ...] = ()
-    """The words of the refusals that a user has declared."""
+    """The messages of the refusals that a user has declared."""
     listed: tuple[int, ...] = ()
-    """The places of the arguments that come from a short list of values."""
+    """The positions of the arguments that come from a short list of values."""
     needs_result_of: tuple[str, ...] = ()
     needs_argument_of: tuple[str, ...] = ()
 

@@ -53,7 +53,7 @@ class LoggedErrors:
         dying: dict[_Process, _Fields] = {}
         previous: dict[_Process, _Fields] = {}
         for event, own in _completed(lines, endings):
-            process, words = (event.node, event.incarnation), logged_words(event)
+            process, text = (event.node, event.incarnation), logged_words(event)
             earlier = previous.get(process)
             follows = earlier and follows_from(own["message"], earlier["message"])
             signed = previous[process] = earlier if earlier and follows else own
@@ -64,8 +64,8 @@ class LoggedErrors:
             if process in dying and process in excused:
                 continue
             signed = dying.get(process, signed)
-            what = f"{event.node} logged: {words}"
-            whole = {} if words == event.line else {"logged": event.line}
+            what = f"{event.node} logged: {text}"
+            whole = {} if text == event.line else {"logged": event.line}
             yield finding(self.name, "no-unexpected-failure", what, event, **signed, **whole)
 
 
@@ -100,9 +100,9 @@ def _completed(
 
 def _tells_of(line: _Fields, fatal: _Fields, ending: Stopped, nodes: Collection[str]) -> bool:
     """A logger and the runtime often both print an error, with more or fewer words around it."""
-    (error, place), (fatal_error, fatal_place) = error_and_place(line), error_and_place(fatal)
-    is_alike = place == fatal_place and (error in fatal_error or fatal_error in error)
-    if place and not (is_alike if fatal_place else is_error(ending.message)):
+    (error, location), (fatal_error, fatal_location) = error_and_place(line), error_and_place(fatal)
+    is_alike = location == fatal_location and (error in fatal_error or fatal_error in error)
+    if location and not (is_alike if fatal_location else is_error(ending.message)):
         return False
     # `fatal` may also name an error that was caught earlier, which is a finding of its own.
     last_line = message_of(ending, nodes)

@@ -15,7 +15,8 @@ from reprise.harness.checkers.run.circumstances import CIRCUMSTANCES
 from reprise.harness.history.operation import NEMESIS, Operation
 
 AT_MESSAGES: Final = "at_messages"
-"""The key in the completion of an episode that has the time and the words of each such crash."""
+"""The key in the completion of an episode that has the time and a description of each such crash.
+"""
 
 
 def with_message_crashes(verdict: Verdict, history: Sequence[Operation]) -> Verdict:
@@ -31,12 +32,12 @@ def with_message_crashes(verdict: Verdict, history: Sequence[Operation]) -> Verd
 
     def with_crashes(found: dict[str, Any]) -> dict[str, Any]:
         found_ns = found.get("time_ns", -1)
-        earlier = [words for at_ns, words in crashes if found_ns in (None, -1) or at_ns <= found_ns]
+        earlier = [note for at_ns, note in crashes if found_ns in (None, -1) or at_ns <= found_ns]
         if not earlier:
             return found
-        words = f"before this, {earlier[-1]}"
+        note = f"before this, {earlier[-1]}"
         if len(earlier) > 1:
-            words += f" (the last of {len(earlier)} such crashes; shrink shows which one matters)"
-        return {**found, CIRCUMSTANCES: "; ".join(filter(None, [found.get(CIRCUMSTANCES), words]))}
+            note += f" (the last of {len(earlier)} such crashes; shrink shows which one matters)"
+        return {**found, CIRCUMSTANCES: "; ".join(filter(None, [found.get(CIRCUMSTANCES), note]))}
 
     return msgspec.structs.replace(verdict, evidence=[*map(with_crashes, verdict.evidence)])

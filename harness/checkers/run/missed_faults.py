@@ -44,7 +44,7 @@ _OF_OPERATIONS: Final[Mapping[str, Sequence[str]]] = {
     "short-reads": ("disk-short",),
     **dict.fromkeys(_CHANGES, (MEMBERSHIP_CHANGE,)),
 }
-"""Operation -> the faults of which one shows that it struck. Other operations cannot miss a node
+"""Operation -> the faults of which one shows that it fired. Other operations cannot miss a node
 that they were aimed at: a power loss, for example, also hits the disk of a node that is down.
 """
 
@@ -77,17 +77,17 @@ _AIMED_STEPS: Final = {
     **dict.fromkeys(("arm", "arm-disk", "arm-log", "arm-point"), "crash points"),
     **dict.fromkeys(("crash-at-message", "crash-at-send"), "crashes at messages"),
 }
-"""Step that waits for a place to crash -> the count of its episode that says how many did. The
+"""Step that waits for a crash site -> the count of its episode that says how many did. The
 record alone would not tell such a crash from another one of the same episode.
 """
 
 
 class Begun(NamedTuple):
-    """An operation of the nemesis, and the faults that struck before the next one began."""
+    """An operation of the nemesis, and the faults that fired before the next one began."""
 
     invocation: Operation
     completion: Operation | None
-    struck: list[StruckFault]
+    fired: list[StruckFault]
 
 
 def begun_faults(history: Sequence[Operation], record: Sequence[StruckFault]) -> list[Begun]:
@@ -106,7 +106,7 @@ def begun_faults(history: Sequence[Operation], record: Sequence[StruckFault]) ->
         fitting = [each for each in candidates if _may_have_made(each, fault)]
         without_one = [each for each in fitting if not _has(each, fault)]
         for owner in (without_one or fitting)[:1]:
-            owner.struck.append(fault)
+            owner.fired.append(fault)
     return begun
 
 
@@ -129,7 +129,7 @@ def _has(begun: Begun, fault: StruckFault) -> bool:
     is_of_links = ">" in fault.target
     return any(
         other.fault == fault.fault and (is_of_links or other.target == fault.target)
-        for other in begun.struck
+        for other in begun.fired
     )
 
 
@@ -139,7 +139,7 @@ def _outcome(begun: Begun) -> Mapping[str, Any]:
 
 
 def why_missed(begun: Begun, run: Run) -> str:
-    """Return why a fault did not strike, and what to do; ``""`` if it did, or is no fault."""
+    """Return why a fault did not fire, and what to do; ``""`` if it did, or is no fault."""
     f, value = begun.invocation.f, _outcome(begun)
     if failed := value.get(FAILED_STEPS):
         return "; ".join(f"its step {shown_step(step)!r} failed: {error}" for step, error in failed)
@@ -149,11 +149,11 @@ def why_missed(begun: Begun, run: Run) -> str:
         step = _missed_step(begun)
         return step and f"its step {shown_step(step)!r} had no effect; change or remove that step"
     if f in ("arm", "crash-point"):
-        return "" if begun.struck else "no target came there; give it more time or more load"
+        return "" if begun.fired else "no target came there; give it more time or more load"
     if f in ("disk-crash", "timed-fault"):
         return "" if value.get("struck") else "no target made that call; wait longer (wait_ns)"
     is_undoing = f == "limit-disk" and not value.get("disk_bytes")
-    if f in _OF_OPERATIONS and not begun.struck and not is_undoing:
+    if f in _OF_OPERATIONS and not begun.fired and not is_undoing:
         return "it changed nothing; aim it at a node, link or file that is in use then"
     return ""
 
@@ -177,7 +177,7 @@ def _is_explained(begun: Begun, run: Run) -> bool:
 
 def _missed_step(begun: Begun) -> str:
     """Return the first step of an episode that was to make a fault and did not, or ``""``."""
-    kinds = {fault.fault for fault in begun.struck}
+    kinds = {fault.fault for fault in begun.fired}
     crashes_left = dict(_outcome(begun).get("counts", {}))
     for step in begun.invocation.value["steps"]:
         verb = shlex.split(step)[0]
@@ -190,11 +190,11 @@ def _missed_step(begun: Begun) -> str:
     return ""
 
 
-def has_each_step_struck(done: Mapping[str, Any], struck: Sequence[StruckFault]) -> bool:
+def has_each_step_struck(done: Mapping[str, Any], fired: Sequence[StruckFault]) -> bool:
     """Return whether each crash, removal, wipe and slow disk among the steps of an episode has a
-    fault of its own among those that have `struck`, in the order of the steps.
+    fault of its own among those that have `fired`, in the order of the steps.
     """
-    left = deque(struck)
+    left = deque(fired)
     for verb, *arguments in map(shlex.split, done["steps"]):
         if verb not in _OF_SEQUENCES:
             continue

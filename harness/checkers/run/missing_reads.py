@@ -26,7 +26,7 @@ _ADVICE: Final = (
 
 
 def missing_for_a_while(kinds: Sequence[Kind], run: Run) -> str:
-    """Return words about the first such read, or ``""``."""
+    """Return a message about the first such read, or ``""``."""
     history = run.history
     if not any(operation.error and operation.error_code == MISSING for operation in history):
         return ""

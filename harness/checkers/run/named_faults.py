@@ -52,7 +52,7 @@ class NamedFaults:
             finding(
                 self.name,
                 "stimulus",
-                f"the nemesis {shown[name]!r} was asked for and never struck; {why}",
+                f"the nemesis {shown[name]!r} was asked for and never fired; {why}",
             )
             for name, count in counts.items()
             if not count

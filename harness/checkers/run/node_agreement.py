@@ -78,7 +78,7 @@ def differences(states: Mapping[str, Any]) -> dict[str, Any]:
 
 
 def digest_of(states: Mapping[str, Any]) -> int:
-    """Return a checksum of the first of these states, in whichever order it is told."""
+    """Return a checksum of the first of these states, in whichever order it is listed."""
     table = _table(next(iter(states.values()), {}))
     return zlib.crc32(ascii(sorted(table.items())).encode())
 
@@ -172,9 +172,9 @@ class NodeAgreement:
             operation.time_ns for operation in run.history if self._accumulates(operation)
         ]
         facts = _facts(made) | _replays(made, run, accumulating_ns)
-        for place, comparison in enumerate(made):
+        for position, comparison in enumerate(made):
             if differ_at_rest(comparison.found):
-                found = self._finding(made, place, run)
+                found = self._finding(made, position, run)
                 return Verdict(valid=False, facts=facts, evidence=[found])
         if any(comparison.found.get(NEVER_AT_REST) for comparison in made):
             return obstructed(self.name, facts, _NEVER_EQUAL)
@@ -204,8 +204,8 @@ class NodeAgreement:
                     if not self._nodes or self._nodes & {*found["held"], *found["silent"]}:
                         yield _Comparison(found["at_ns"], found, installers)
 
-    def _finding(self, made: Sequence[_Comparison], place: int, run: Run) -> dict[str, Any]:
-        earlier, compared, later = made[:place], made[place], made[place + 1 :]
+    def _finding(self, made: Sequence[_Comparison], position: int, run: Run) -> dict[str, Any]:
+        earlier, compared, later = made[:position], made[position], made[position + 1 :]
         held, count = compared.found["held"], compared.found["differing"]
         usual = max(held, key=lambda node: [*held.values()].count(held[node]))
         same = [node for node in held if held[node] == held[usual]]
@@ -252,10 +252,10 @@ def _past(node: str, compared: _Comparison, earlier: Sequence[_Comparison], run:
     ]
     past = gone_through(node, max(agreed, default=0), compared.time_ns, run)
     since = f"it last agreed at {agreed[-1] / _SECOND_NS:.1f} s" if agreed else "the start"
-    words = f"since {since}, {node} has had {', '.join(past) or 'no fault'}"
+    text = f"since {since}, {node} has had {', '.join(past) or 'no fault'}"
     # An install has no time of its own, so it may have come before the node last agreed.
     is_installer = node in compared.installers
-    return f"{words}; in this episode it has installed a snapshot" if is_installer else words
+    return f"{text}; in this episode it has installed a snapshot" if is_installer else text
 
 
 def _excerpt(value: str, start: int) -> str:
@@ -275,8 +275,8 @@ def _first_keys(held: Mapping[str, Mapping[str, str]], odd: str, usual: str) -> 
     start = max(0, len(equal) - _SHOWN // 2)
     one, other = (_excerpt(value, start) for value in values)
     named = ", ".join(map(reprlib.repr, more[:_KEYS_NAMED]))
-    words = f"{reprlib.repr(key)} is {one} on {odd} and {other} on {usual}"
-    return f"{words}; the next are {named}" if more else words
+    text = f"{reprlib.repr(key)} is {one} on {odd} and {other} on {usual}"
+    return f"{text}; the next are {named}" if more else text
 
 
 def _facts(made: Sequence[_Comparison]) -> dict[str, int]:

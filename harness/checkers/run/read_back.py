@@ -108,7 +108,7 @@ class ReadBack:
             else:
                 is_due = last.f in answered or last.f == READ_BACK
             if is_due and broken:
-                idle = f"{_words(last)} kept failing, but a node with a broken disk may own that"
+                idle = f"{_text(last)} kept failing, but a node with a broken disk may own that"
             elif is_due:
                 evidence.append(self._finding(last))
         dequeued = [answer.value for answer in reads.answers if plain_name(answer.f) == "dequeue"]
@@ -118,7 +118,7 @@ class ReadBack:
 
     def _finding(self, last: Operation) -> dict[str, Any]:
         what = (
-            f"{_words(last)} failed at {last.node} for {self._limit_ns / 1e9:.0f} s after the last "
+            f"{_text(last)} failed at {last.node} for {self._limit_ns / 1e9:.0f} s after the last "
             f"fault, although other reads succeeded; the last error: {last.error}"
         )
         found = finding(self.name, "data-is-readable", what, time_ns=last.time_ns)
@@ -149,7 +149,7 @@ class FinalAnswers:
                 failures[asked[final.process]] = final
         for operation, last in failures.items():
             if operation not in answered:
-                what = f"the final operation {_words(last)} got no answer; its error: {last.error}"
+                what = f"the final operation {_text(last)} got no answer; its error: {last.error}"
                 if broken_at(run.trace):
                     return untested(self.name, {}, what)
                 return obstructed(self.name, {}, what)
@@ -181,7 +181,7 @@ def all_can_serve(run: Run) -> bool:
     return all_became_ready(run.history) and not broken_at(run.trace)
 
 
-def _words(read: Operation) -> str:
+def _text(read: Operation) -> str:
     if is_call(read.value):
         return call_words(read.f, read.value)
     return read.f if read.value is None else f"{read.f} {brief(read.value)}"

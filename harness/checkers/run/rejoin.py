@@ -36,7 +36,7 @@ _REFUSED = {
     "operation": ("no {} succeeded", "no {} succeeds"),
     "jobs": ("no job took effect", "no job takes effect"),
 }
-"""What an episode saw refused -> the words of the finding, and the message of its signature."""
+"""What an episode saw refused -> the text of the finding, and the message of its signature."""
 
 
 def broken_at(trace: Sequence[Event], time_ns: float = inf) -> set[str]:
@@ -166,9 +166,9 @@ class Rejoin:
         """Yield what clients were refused after an episode, see `nemesis.episodes.refusals`."""
         refused = episode.value.get("refused", ()) if episode.f == "episode" else ()
         for kind, name, error in refused:
-            words, message = _REFUSED[kind]
+            phrase, message = _REFUSED[kind]
             what = (
-                f"{words.format(name)} for {self._limit_s:.0f} s, with no fault in force; "
+                f"{phrase.format(name)} for {self._limit_s:.0f} s, with no fault in force; "
                 f"the last error: {error}"
             )
             more = {"message": message.format(name), "stays_down": True}

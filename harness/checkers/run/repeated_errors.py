@@ -27,9 +27,9 @@ def with_repeated_error(verdict: Verdict, traits: Traits, trace: Sequence[Event]
         most = max(own, key=lambda event: event.repeats, default=None)
         if most is None or gist(most.error) in found["what"]:
             return found
-        place = f" in {most.place}" if most.place else ""
-        words = f"{most.node} logged at least {most.repeats:,} times: {gist(most.error)}{place}"
+        location = f" in {most.place}" if most.place else ""
+        note = f"{most.node} logged at least {most.repeats:,} times: {gist(most.error)}{location}"
         first_line, newline, rest = found["what"].partition("\n")
-        return {**found, "what": f"{first_line}; {words}{newline}{rest}"}
+        return {**found, "what": f"{first_line}; {note}{newline}{rest}"}
 
     return msgspec.structs.replace(verdict, evidence=[*map(with_error, verdict.evidence)])

@@ -60,18 +60,20 @@ def crashes_between(since_ns: int, until_ns: int, run: Run) -> dict[str, int]:
 
 
 def gone_through(node: str, since_ns: int, until_ns: int, run: Run) -> list[str]:
-    """Return in words and in order what has struck `node` in this time; of many, the last."""
+    """Describe, in order, the faults that have hit `node` in this time; of many, the last."""
     events = _between(since_ns, until_ns, run)
-    past = [words for words, _ in groupby(filter(None, (_words(event, node) for event in events)))]
+    past = [
+        phrase for phrase, _ in groupby(filter(None, (_phrase(event, node) for event in events)))
+    ]
     if len(past) > _NAMED_MAX:
         return [f"{len(past) - _NAMED_MAX + 1} earlier faults", *past[1 - _NAMED_MAX :]]
     return past
 
 
-def _words(event: Event, node: str) -> str:
+def _phrase(event: Event, node: str) -> str:
     if isinstance(event, Fault) and node in re.split("[ >]", event.target):
         return _FAULTS.get(event.action) or ("a failing disk" if is_disk_fault(event) else "")
     if isinstance(event, Stopped) and event.node == node and event.cause in _STOPS:
-        is_at_a_place = event.cause in CRASHES and event.message
-        return f"{_STOPS[event.cause]} {event.message}" if is_at_a_place else _STOPS[event.cause]
+        is_at_a_site = event.cause in CRASHES and event.message
+        return f"{_STOPS[event.cause]} {event.message}" if is_at_a_site else _STOPS[event.cause]
     return _OF_OPERATORS.get(type(event), "") if event.node == node else ""

@@ -85,11 +85,11 @@ def _is_doubt(evidence: dict[str, Any]) -> bool:
 
 
 def _after(restore: Restored, found: dict[str, Any]) -> dict[str, Any]:
-    words = (
+    note = (
         f"at {restore.at_ns / _SECOND_NS:.1f} s all nodes got a backup of {restore.saved_at}, "
         f"which had applied the writes until {restore.applied_ns / _SECOND_NS:.1f} s"
     )
-    return found | {"circumstances": "; ".join(filter(None, [words, found.get("circumstances")]))}
+    return found | {"circumstances": "; ".join(filter(None, [note, found.get("circumstances")]))}
 
 
 class Restores:

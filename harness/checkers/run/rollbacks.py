@@ -91,8 +91,8 @@ def _ticks(disk: Disk, demand: str) -> tuple[Tick, ...]:
     starts, endings = disk.fact("starts"), disk.fact("endings")
     if demand == MUST_CATCH_UP:
         article = "an" if disk is OLD else "a"
-        words = f"nodes came back from {article} {disk.adjective} disk"
-        return (Tick(words, f"{{{starts}:{disk.fault}}}", counter=starts),)
+        label = f"nodes came back from {article} {disk.adjective} disk"
+        return (Tick(label, f"{{{starts}:{disk.fault}}}", counter=starts),)
     halted = Tick(
         f"{disk.fault}s halted the node",
         f"{{{disk.fault}s_refused}} of {{{starts}}}",
@@ -128,7 +128,7 @@ class Rollbacks:
             facts[f"{self.name}_refused"] = len(messages)
             facts[f"refusals_of_{self.name}"] = [*dict.fromkeys(messages)]
         if messages and not self._message:
-            endings = (_words(start.ending) for start in starts if start.ending)
+            endings = (_exit_message(start.ending) for start in starts if start.ending)
             facts[disk.fact("endings")] = dict(Counter(endings))
         if self._demand != MUST_REFUSE:
             return Verdict(valid=True, facts=facts)
@@ -161,7 +161,9 @@ class Rollbacks:
             what = f"{node} ended on {its_disk} without {self._message!r}: {gist(ending.message)}"
             return finding(self.name, rule, what, ending, message="it ends with other words")
         if ending and not self._message and (signal := _fault_signal(ending)):
-            what = f"{node} must refuse {its_disk}, but crashed with {signal}: {_words(ending)}"
+            what = (
+                f"{node} must refuse {its_disk}, but crashed with {signal}: {_exit_message(ending)}"
+            )
             return finding(self.name, rule, what, ending, message="it crashes")
         if not ending and start.duration_ns >= self._limit_ns:
             what = (
@@ -172,12 +174,12 @@ class Rollbacks:
         return None
 
 
-def _words(ending: Stopped) -> str:
+def _exit_message(ending: Stopped) -> str:
     return ending.message or f"exit code {ending.exit_code}"
 
 
 def _fault_signal(ending: Stopped) -> str:
-    """A shell reports a signal in its exit code, and the runtimes of Go and Java in words."""
+    """A shell reports a signal in its exit code, and the runtimes of Go and Java as text."""
     code = ending.exit_code
     caught = "SIGSEGV" if _CAUGHT_SIGSEGV.search(ending.message) else ""
     return _FAULT_SIGNALS.get(-code if code < 0 else code - _SIGNALLED, caught)

@@ -36,7 +36,7 @@ class StruckFault(msgspec.Struct, frozen=True, omit_defaults=True):
     target: str = ""
     """A node, or links such as ``n1>n2 n2>n1``."""
     point: str = ""
-    """The crash point of the reference cluster at which it struck."""
+    """The crash point of the reference cluster at which it fired."""
 
 
 def struck_faults(run: Run) -> list[StruckFault]:

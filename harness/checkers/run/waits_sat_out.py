@@ -14,12 +14,12 @@ from reprise.harness.history.joint import plain_name
 from reprise.harness.history.operation import NEMESIS, Operation
 
 WAITED_OUT: Final = "waited_out"
-"""The fact that counts them, by their words."""
+"""The fact that counts them, by their descriptions."""
 _SECOND_NS: Final = 1_000_000_000
 
 
 def waits_sat_out(history: Sequence[Operation], limit_ns: int, final_ns: int) -> list[str]:
-    """Return the words for each wait of the recovery timeout `limit_ns`, and for each last
+    """Return a description of each wait of the recovery timeout `limit_ns`, and for each last
     operation that has failed after its whole timeout `final_ns`.
     """
     return [*dict.fromkeys(_waits(history, limit_ns, final_ns))]

@@ -25,14 +25,14 @@ class WrongAnswers:
                 "answer",
                 f"{operation.f}: {operation.error.removeprefix(WRONG_ANSWER)}",
                 time_ns=operation.time_ns,
-                **_place(operation),
+                **_location(operation),
             )
             for operation in wrong[:EVIDENCE_MAX]
         ]
         return Verdict(valid=not wrong, facts={"wrong_answers": len(wrong)}, evidence=evidence)
 
 
-def _place(operation: Operation) -> dict[str, Any]:
+def _location(operation: Operation) -> dict[str, Any]:
     """Return the node and, in a joint run, the workload, as fields of a finding."""
     fields = {"node": operation.node, WORKLOAD: workload_of(operation.f)}
     return {name: value for name, value in fields.items() if value}

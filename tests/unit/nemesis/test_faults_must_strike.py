@@ -85,7 +85,7 @@ def test_each_fault_that_never_struck_is_named(faults, missed):
     results = finished(*faults).results
 
     whats = [found["what"] for found in results.checkers["exact-faults"].evidence]
-    assert [int(re.match(r"faults\[(\d)\].* never struck: ", what)[1]) for what in whats] == missed
+    assert [int(re.match(r"faults\[(\d)\].* never fired: ", what)[1]) for what in whats] == missed
     assert results.valid == ("unknown" if missed else True)
 
 

@@ -59,7 +59,7 @@ def check_recovery(
             disk=disk,
             parts=parts,
             outbox=_NoOutbox(),
-            strike=_fail_if_fired,
+            crash_action=_fail_if_fired,
             sink=None,
             orders=(),
             below=lambda _: 0,

@@ -195,7 +195,7 @@ class SimWorld:
             disk=slot.disk,
             parts=self._parts,
             outbox=self.make_outbox(slot),
-            strike=lambda order: self._fire(slot, order),
+            crash_action=lambda order: self._fire(slot, order),
             sink=self._recorder.record,
             orders=slot.take_orders(),
             below=self.tape.stream(f"election/{slot.name}").below,

@@ -241,10 +241,10 @@ class ImageChecker:
                 continue
             changed = [name for name in SAME_AFTERWARDS if state[name] != again.state[name]]
             if changed:
-                words = ", ".join(
+                text = ", ".join(
                     f"{name} {state[name]} and {again.state[name]}" for name in changed
                 )
-                what = f"recovery is not idempotent, after {again.how}: {words}"
+                what = f"recovery is not idempotent, after {again.how}: {text}"
                 problems.append(("store-matches-applied-index", what))
         return problems
 

@@ -82,8 +82,8 @@ class LedgerChecker:
                     if not image.inexact and record.path in PROMISES:
                         self._check_mark(node, record, image, last_sync)
                 elif record.operation in _SYNCS:
-                    place = "/".join(record.path.split("/")[:2])
-                    last_sync[place] = SyncRecord(node, record.sequence, record.path)
+                    folder = "/".join(record.path.split("/")[:2])
+                    last_sync[folder] = SyncRecord(node, record.sequence, record.path)
             if part.image is not None:
                 self._compare(node, part.image, image)
 
@@ -96,13 +96,13 @@ class LedgerChecker:
     ) -> None:
         durable_id, part = PROMISES[mark.path]
         group, _, index = mark.source.partition("/")
-        place = f"{group}/{part}"
-        missing = image.unsynced(place, _UNFINISHED)
+        folder = f"{group}/{part}"
+        missing = image.unsynced(folder, _UNFINISHED)
         self.promises += 1
         if not missing:
-            if part == "store" and place in last_sync:
+            if part == "store" and folder in last_sync:
                 entry = (int(group.removeprefix("g")), int(index))
-                self._synced.setdefault(entry, {}).setdefault(node, last_sync[place])
+                self._synced.setdefault(entry, {}).setdefault(node, last_sync[folder])
             return
         if (report := (node, durable_id, mark.path)) in self._reported:
             return

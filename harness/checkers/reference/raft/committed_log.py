@@ -253,8 +253,8 @@ class GroupLog:
             if readable is None:
                 self.unreadable.append(index)
             elif readable is not data:
-                place = (index, self.committed[index])
-                self.entries[place] = (readable, self.entries[place][1])
+                entry_id = (index, self.committed[index])
+                self.entries[entry_id] = (readable, self.entries[entry_id][1])
 
     def data(self, index: int) -> bytes | None:
         """Return the bytes committed at `index`, or None if no event reports them."""

@@ -74,15 +74,15 @@ class ConfigurationRules:
     def _following(self, index: int, term: int) -> Members | None:
         """Return the configuration after an entry; None if the trace lacks a part of the log."""
         found = None
-        for place in self._log.path(index, term):
-            entry = self._log.entries.get(place)
-            found = self._after.get(place)
+        for entry_id in self._log.path(index, term):
+            entry = self._log.entries.get(entry_id)
+            found = self._after.get(entry_id)
             if found or entry is None:
                 break
             if entry[0][:1] == _TAG:
-                found = Members(place[0], *_names(entry[0][1:]))
+                found = Members(entry_id[0], *_names(entry[0][1:]))
                 break
-            found = self.first if place[0] == 1 else None
+            found = self.first if entry_id[0] == 1 else None
         if found:
             self._after[index, term] = found
         return found

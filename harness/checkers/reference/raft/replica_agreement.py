@@ -39,14 +39,14 @@ class Agreement:
         applied = snapshots = 0
         for event in _reports(run.trace, corrupt):
             incarnation = (event.node, event.incarnation)
-            place = (event.group, event.index)
-            known = first.setdefault(place, (event.state_hash, incarnation))
+            group_index = (event.group, event.index)
+            known = first.setdefault(group_index, (event.state_hash, incarnation))
             if type(event) is not Applied:
                 snapshots += 1
             elif known[1] != incarnation:
                 applied += 1
             if known[0] != event.state_hash:
-                mismatches.add(place)
+                mismatches.add(group_index)
         evidence = self._mismatch_findings(run, mismatches) if mismatches else []
         applied += self._check_final_state(run, first, evidence, corrupt)
         facts = {"hashes_compared": applied + snapshots, "snapshot_hashes_compared": snapshots}

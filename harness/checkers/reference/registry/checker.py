@@ -577,7 +577,7 @@ class _RunCheck:
 
 
 def _first_difference(actual: Sequence[str], expected: Sequence[str]) -> str:
-    """Return in words how two lists of rows differ; the rows are given in hexadecimal."""
+    """Describe how two lists of rows differ; the rows are given in hexadecimal."""
     lacking, extra = Counter(expected) - Counter(actual), Counter(actual) - Counter(expected)
     parts = [
         f"{word} {row_phrase(bytes.fromhex(min(rows)))}"

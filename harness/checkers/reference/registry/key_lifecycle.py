@@ -208,8 +208,8 @@ class _RunCheck:
 
     def _check_epoch(self, event: EpochBegun) -> None:
         self._facts["epochs_begun"] += 1
-        place = (event.dek_id, event.node16, event.epoch)
-        first = self._users.setdefault(place, event)
+        epoch_id = (event.dek_id, event.node16, event.epoch)
+        first = self._users.setdefault(epoch_id, event)
         if (first.node, first.incarnation) != (event.node, event.incarnation):
             what = (
                 f"{event.node} (start {event.incarnation}) encrypts under data key "
