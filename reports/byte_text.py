@@ -29,7 +29,9 @@ def line_text(line: bytes) -> str:
         text = plain.decode("ascii", errors="backslashreplace")
     text = text[: LINE_LENGTH_MAX + 1].expandtabs(4)
     if not text.isprintable():
-        text = "".join(one if one.isprintable() else ascii(one)[1:-1] for one in text)
+        text = "".join(
+            character if character.isprintable() else ascii(character)[1:-1] for character in text
+        )
     if len(text) > LINE_LENGTH_MAX:
         return f"{text[:LINE_LENGTH_MAX]}… ({len(line):,} bytes)"
     return text

@@ -43,6 +43,7 @@ def state_lines(results: RunResult) -> list[str]:
         for what, operations in rows.items():
             labels = [f"{node} {what}", *[""] * len(operations)]
             lines += [
-                f"    {label:<19} {one}" for label, one in zip(labels, operations, strict=False)
+                f"    {label:<19} {operation}"
+                for label, operation in zip(labels, operations, strict=False)
             ]
     return lines

@@ -21,7 +21,8 @@ def frames_of_events(
         return {}
     return {
         id(event): [
-            replace(one, excerpt=places.excerpts.get(one.words)) for one in places.stacks[number]
+            replace(frame, excerpt=places.excerpts.get(frame.words))
+            for frame in places.stacks[number]
         ]
         for event, number in zip(trace, places.of_events, strict=True)
         if id(event) in wanted and 0 <= number < len(places.stacks)

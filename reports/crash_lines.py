@@ -73,7 +73,7 @@ def _places(run: RunFolder, only_at_us: Collection[int] | None) -> tuple[list[st
     """Those in the user's own code are preferred, and then the latest."""
     stacks = sorted(read_explanation(run.path).stacks, key=_is_in_own_code)
     if only_at_us is not None:
-        stacks = [one for one in stacks if one.time_ns // 1000 in only_at_us]
+        stacks = [stack for stack in stacks if stack.time_ns // 1000 in only_at_us]
     places = [*dict.fromkeys(map(_place, reversed(stacks)))]
     lines = [f"  crashed:   {place}" for place in reversed(places[:PLACES_MAX])]
     if more := len(places[PLACES_MAX:]):
@@ -84,13 +84,13 @@ def _places(run: RunFolder, only_at_us: Collection[int] | None) -> tuple[list[st
 
 
 def _is_in_own_code(stack: CrashStack) -> bool:
-    return any(one.is_own for one in stack.frames)
+    return any(frame.is_own for frame in stack.frames)
 
 
 def _place(stack: CrashStack) -> str:
     if not stack.frames:
         return f"no stack: {stack.why_missing}"
-    frames = [one for one in stack.frames if one.is_own] or stack.frames
+    frames = [frame for frame in stack.frames if frame.is_own] or stack.frames
     calls = ", from ".join(map(_call, frames[:_FRAMES_MAX]))
     return f"{stack.node} at {calls}" + (f" ({stack.why_missing})" if stack.why_missing else "")
 

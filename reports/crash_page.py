@@ -35,7 +35,7 @@ def render_crash_page(found: Exploration) -> str:
 
 def main_finding(found: Exploration) -> str:
     """Return the first cause that is not accepted, in one sentence; ``""`` if there is none."""
-    for cause in (one for one in found.causes if not one.accepted):
+    for cause in (cause for cause in found.causes if not cause.accepted):
         story = " ".join(f"{line.label} {line.operation}" for line in cause.story)
         where = f" ({cause.lines[0]})" if cause.lines else ""
         return f"{cause.kind}{where}; it fails {story}"

@@ -37,52 +37,64 @@ def faults_in_time(
 
     Without operations these are the faults in force, and the last that hit `node`.
     """
-    begun = [one for one in _faults(trace) if one.begin.at_ns <= at_ns]
+    begun = [fault for fault in _faults(trace) if fault.begin.at_ns <= at_ns]
     if not named:
-        own = [one for one in begun if not node or one.begin.node in ("", node)][-_EARLIER:]
-        return [*own, *(one for one in begun if one.touches(at_ns, at_ns) and one not in own)]
-    first = min(named, key=lambda one: one.invoked.time_ns).invoked
+        own = [fault for fault in begun if not node or fault.begin.node in ("", node)][-_EARLIER:]
+        return [
+            *own,
+            *(fault for fault in begun if fault.touches(at_ns, at_ns) and fault not in own),
+        ]
+    first = min(named, key=lambda operation: operation.invoked.time_ns).invoked
 
     def remoteness(fault: PairedFault) -> tuple[bool, bool, int]:
-        during = any(fault.touches(one.invoked.time_ns, one.ended.time_ns) for one in named)
+        during = any(
+            fault.touches(operation.invoked.time_ns, operation.ended.time_ns) for operation in named
+        )
         return not fault.touches(known_ns, at_ns), not during, abs(fault.begin.at_ns - known_ns)
 
-    chosen = sorted((one for one in begun if one.touches(first.time_ns, at_ns)), key=remoteness)
+    chosen = sorted(
+        (fault for fault in begun if fault.touches(first.time_ns, at_ns)), key=remoteness
+    )
     # The process that got the first operation began with the files that this crash had left.
     crashes = [
-        one
-        for one in begun
-        if isinstance(one.begin, Stopped)
-        and one.begin.node == first.node
-        and one.begin.at_ns < first.time_ns
+        fault
+        for fault in begun
+        if isinstance(fault.begin, Stopped)
+        and fault.begin.node == first.node
+        and fault.begin.at_ns < first.time_ns
     ]
-    return [*chosen, *(one for one in crashes[-1:] if one not in chosen)]
+    return [*chosen, *(crash for crash in crashes[-1:] if crash not in chosen)]
 
 
 def leaders_between(since_ns: int, until_ns: int, trace: Sequence[Event]) -> list[Event]:
     """Return who led at `since_ns`, and the last changes of the leader until `until_ns`."""
-    led = [one for one in trace if isinstance(one, RoleChanged) and one.role == "leader"]
-    before = {service_of(one.node): one for one in led if one.at_ns <= since_ns}
-    return [*before.values(), *[one for one in led if since_ns < one.at_ns <= until_ns][-_LEADERS:]]
+    led = [event for event in trace if isinstance(event, RoleChanged) and event.role == "leader"]
+    before = {service_of(event.node): event for event in led if event.at_ns <= since_ns}
+    return [
+        *before.values(),
+        *[event for event in led if since_ns < event.at_ns <= until_ns][-_LEADERS:],
+    ]
 
 
 def last_restore(node: str, until_ns: int, trace: Sequence[Event]) -> list[Event]:
     """Return the last restore until then, on which all later data rests; that of `node`, if any."""
     restores: list[Event] = [
-        one for one in trace if isinstance(one, Restored) and one.at_ns <= until_ns
+        event for event in trace if isinstance(event, Restored) and event.at_ns <= until_ns
     ]
-    return ([one for one in restores if one.node == node] or restores)[-1:]
+    return ([restore for restore in restores if restore.node == node] or restores)[-1:]
 
 
 def lost_work(events: Sequence[Event], since_ns: int, trace: Sequence[Event]) -> list[Event]:
     """Return what the power losses among `events` took, from `since_ns` on."""
     losses = {
-        (one.node, one.incarnation)
-        for one in events
-        if isinstance(one, Stopped) and one.at_ns >= since_ns
+        (event.node, event.incarnation)
+        for event in events
+        if isinstance(event, Stopped) and event.at_ns >= since_ns
     }
     return [
-        one for one in trace if isinstance(one, WorkLost) and (one.node, one.incarnation) in losses
+        event
+        for event in trace
+        if isinstance(event, WorkLost) and (event.node, event.incarnation) in losses
     ]
 
 

@@ -36,7 +36,10 @@ class Source(Named):
 def completion_of(place: int, history: Sequence[Operation]) -> Operation:
     """Return the completion of the invocation at `place`, or that itself if it has none."""
     later = (history[at] for at in range(place + 1, len(history)))
-    return next((one for one in later if one.process == history[place].process), history[place])
+    return next(
+        (operation for operation in later if operation.process == history[place].process),
+        history[place],
+    )
 
 
 def named_operations(found: Mapping[str, Any], history: Sequence[Operation]) -> list[Named]:
@@ -45,19 +48,19 @@ def named_operations(found: Mapping[str, Any], history: Sequence[Operation]) -> 
     It names them by an index, a dict from results.json, or a transaction with indexes.
     """
     names = steps_of_loss(found, history) or found.get("operations") or ()
-    return [one for name in names if (one := _named(name, history))]
+    return [operation for name in names if (operation := _named(name, history))]
 
 
 def compared_operations(found: Mapping[str, Any], named: Sequence[Named]) -> list[Named]:
     """Return the two operations that the headline names; none if the finding has none."""
-    spans_ns = [(one.invoked.time_ns, one.ended.time_ns) for one in named]
+    spans_ns = [(operation.invoked.time_ns, operation.ended.time_ns) for operation in named]
     return [named[place] for place in compared(found, spans_ns)] if named else []
 
 
 def shown_operations(found: Mapping[str, Any], named: Sequence[Named]) -> list[Named]:
     """Return those that a card has room for: the two of the headline, and the first others."""
     kept = [*dict.fromkeys(map(id, (*compared_operations(found, named), *named)))][:OPERATIONS_MAX]
-    return [one for one in named if id(one) in kept]
+    return [operation for operation in named if id(operation) in kept]
 
 
 def _named(name: Any, history: Sequence[Operation]) -> Named | None:
@@ -70,18 +73,22 @@ def _named(name: Any, history: Sequence[Operation]) -> Named | None:
         if isinstance(name, Mapping)
         else (name,)
     )
-    place = next((one for one in places if isinstance(one, int) and one >= 0), -1)
+    place = next((index for index in places if isinstance(index, int) and index >= 0), -1)
     if not 0 <= place < len(history):
         return None
     ended = history[place]
     earlier = (history[at] for at in range(place, -1, -1))
-    invocations = (one for one in earlier if (one.process, one.type) == (ended.process, "invoke"))
+    invocations = (
+        operation
+        for operation in earlier
+        if (operation.process, operation.type) == (ended.process, "invoke")
+    )
     return Named(next(invocations, ended), ended)
 
 
 def _described(name: Mapping[str, Any], history: Sequence[Operation]) -> Named:
     times = (name.get("completed_ns"), name.get("time_ns"), name.get("invoked_ns"), 0)
-    time_ns = next(one for one in times if one is not None and one >= 0)
+    time_ns = next(time for time in times if time is not None and time >= 0)
     ended = msgspec.convert({**name, "time_ns": time_ns}, prepared(Operation))
     place = name.get("invoked_index")
     if isinstance(place, int) and 0 <= place < len(history) and history[place].type == "invoke":
@@ -96,9 +103,9 @@ def _described(name: Mapping[str, Any], history: Sequence[Operation]) -> Named:
     return Named(invoked, ended)
 
 
-def invocation_phrase(one: Named) -> str:
+def invocation_phrase(operation: Named) -> str:
     """Return ``invoke write 5 at n1``; a history has the node only in the completion."""
-    return _operation_phrase(replace(one.invoked, node=one.ended.node))
+    return _operation_phrase(replace(operation.invoked, node=operation.ended.node))
 
 
 def _operation_phrase(operation: Operation) -> str:
@@ -112,16 +119,16 @@ def _operation_phrase(operation: Operation) -> str:
     return text + (f" at {operation.node}" if operation.node else "")
 
 
-def completion_phrase(found: Mapping[str, Any], one: Named, trace: Sequence[Event]) -> str:
+def completion_phrase(found: Mapping[str, Any], operation: Named, trace: Sequence[Event]) -> str:
     """Return how an operation ended, with what the trace knows of it."""
-    ended, invoked_ns = one.ended, one.invoked.time_ns
+    ended, invoked_ns = operation.ended, operation.invoked.time_ns
     text = _read_phrase(found, ended) or _operation_phrase(ended)
     if answer := answer_to(ended, invoked_ns, trace):
         role = ROLES.get(answer.role, answer.role)
         text += f"; answered as {role} of term {answer.term:,} at applied index {answer.applied:,}"
     elif entries := entries_phrase(ended, invoked_ns, trace):
         text += f"; {entries}"
-    return text + SOURCE if isinstance(one, Source) else text
+    return text + SOURCE if isinstance(operation, Source) else text
 
 
 def _read_phrase(found: Mapping[str, Any], operation: Operation) -> str:

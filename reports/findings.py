@@ -257,16 +257,18 @@ def _card(number: int, kind: FindingKind, context: Context) -> Card:
         at_ns = context.history[-1].time_ns  # a rule about the whole history
     lines, faults_left_out = _story(found, named, at_ns, crashes, context, element=element)
     shown = with_source(shown_operations(found, named), found, named, context.history)
-    left_out = {"more operation": sum(one not in shown for one in named)}
+    left_out = {"more operation": sum(operation not in shown for operation in named)}
     left_out |= {"more fault": faults_left_out, **element.left_out}
-    begun = {(one.invoked.process, one.invoked.time_ns) for one in shown}
+    begun = {(operation.invoked.process, operation.invoked.time_ns) for operation in shown}
     shown += [
-        one for one in element.operations if (one.invoked.process, one.invoked.time_ns) not in begun
+        operation
+        for operation in element.operations
+        if (operation.invoked.process, operation.invoked.time_ns) not in begun
     ]
     of_clients = [
         line
-        for one in shown
-        for line in _operation_lines(found, one, at_ns, context.trace, element.subject)
+        for operation in shown
+        for line in _operation_lines(found, operation, at_ns, context.trace, element.subject)
     ]
     lines = [*of_clients, *(_step_line(step, at_ns) for step in element.steps), *lines]
     what, *sentences = named_finding(str(found.get("what", "no description"))).split("\n")
@@ -298,10 +300,13 @@ def _card(number: int, kind: FindingKind, context: Context) -> Card:
         at=time_phrase(at_ns),
         times=int(found.get("times") or 1),
         more=[*_answered(found, named, context.trace), *_further(found)],
-        others=[_other(one) for one in kind.others],
+        others=[_other(other) for other in kind.others],
         lines=sorted(lines, key=lambda line: (line.sign != STUCK, line.at_us)),
         left_out=", ".join(counted(count, what) for what, count in left_out.items() if count),
-        spans_us=[(one.invoked.time_ns // 1000, one.ended.time_ns // 1000) for one in shown],
+        spans_us=[
+            (operation.invoked.time_ns // 1000, operation.ended.time_ns // 1000)
+            for operation in shown
+        ],
         rows=rows,
         rows_differing=int(found.get("rows_differing") or len(rows)),
         pictures=_pictures(found),
@@ -329,7 +334,7 @@ def _lost_files(
 ) -> tuple[list[str], list[str]]:
     """Return the files of the nodes in the story that lost changes, and those with zeros."""
     # Unless the finding says which files can explain it, all that lost changes may.
-    lost = [path for one in crashes if isinstance(one, WorkLost) for path, _, _ in one.files]
+    lost = [path for crash in crashes if isinstance(crash, WorkLost) for path, _, _ in crash.files]
     files = found.get(UNSYNCED, [*dict.fromkeys(lost)])
     zeros = found.get(ZEROS, [])
     if found.is_stuck or (found.is_consequence and not element.subject and not found.get("node")):
@@ -409,7 +414,9 @@ def _differing(row: Mapping[str, Any]) -> DifferingRow:
 
 def _pictures(found: Mapping[str, Any]) -> list[str]:
     """Draw the cycles of transactions of a finding."""
-    operations = [one for one in found.get("operations") or () if isinstance(one, Mapping)]
+    operations = [
+        operation for operation in found.get("operations") or () if isinstance(operation, Mapping)
+    ]
     cycles = [found["steps"]] if found.get("steps") else list(found.get("cycles") or ())
     return [picture for steps in cycles[:_CYCLES] if (picture := cycle(steps, operations))]
 
@@ -433,15 +440,19 @@ def _time(found: Mapping[str, Any], operations: Sequence[Named]) -> int:
 
 def _operation_lines(
     found: Mapping[str, Any],
-    one: Named,
+    operation: Named,
     at_ns: int,
     trace: Sequence[Event],
     subject: Subject | None,
 ) -> list[Line]:
     """Return the lines of an invocation and its completion."""
-    ends = [(one.invoked, invocation_phrase(one))] if one.invoked is not one.ended else []
-    cut = answer_phrase(one.ended, subject) if subject else ""
-    ends.append((one.ended, cut or completion_phrase(found, one, trace)))
+    ends = (
+        [(operation.invoked, invocation_phrase(operation))]
+        if operation.invoked is not operation.ended
+        else []
+    )
+    cut = answer_phrase(operation.ended, subject) if subject else ""
+    ends.append((operation.ended, cut or completion_phrase(found, operation, trace)))
     return [
         Line(
             at_us=end.time_ns // 1000,
@@ -449,7 +460,7 @@ def _operation_lines(
             who=INJECTOR if end.process == NEMESIS else f"client {end.process}",
             sign=end.type,
             text=text,
-            here=end is one.ended and end.time_ns == at_ns,
+            here=end is operation.ended and end.time_ns == at_ns,
         )
         for end, text in ends
     ]
@@ -482,10 +493,12 @@ def _story(
         if element.subject and len(named) < 2:
             # One answer does not tell when the harm was done, nor is its node a suspect.
             events, faults = [], []
-            known_ns = min((one.invoked.time_ns for one in element.operations), default=0)
+            known_ns = min(
+                (operation.invoked.time_ns for operation in element.operations), default=0
+            )
         ranked = (*element.faults, *faults)
-        events += [*{id(one.begin): one.begin for one in ranked}.values()][:FAULTS_MAX]
-        since_ns = min((one.invoked.time_ns for one in named), default=at_ns)
+        events += [*{id(fault.begin): fault.begin for fault in ranked}.values()][:FAULTS_MAX]
+        since_ns = min((operation.invoked.time_ns for operation in named), default=at_ns)
         events += leaders_between(since_ns, at_ns, trace)
         events += last_restore(node, at_ns, trace)
         events += [] if found.get("is_stuck") else lost_work(events, known_ns, trace)
@@ -494,9 +507,9 @@ def _story(
     stacks = crash_stacks(context.stacks, trace)
     code = frames_of_events(context.places, trace, shown | words.keys())
     lines: list[Line] = []
-    for event in (one for one in trace if id(one) in shown or id(one) in words):
+    for event in (event for event in trace if id(event) in shown or id(event) in words):
         line = _event_line(event, words.get(id(event)) or event_phrase(event), found, at_ns, trace)
-        is_nearest = any(event is one.begin for one in element.faults[:1])
+        is_nearest = any(event is fault.begin for fault in element.faults[:1])
         frames = code.get(id(event), ())
         stack = shown_stack(frames) if line.here and frames else stacks.get(id(event))
         if frames and lines and stack == lines[-1].stack:  # two events of one step
@@ -505,7 +518,9 @@ def _story(
         if isinstance(event, Halted) and any(halt.caused(event) for halt in context.planned):
             line = replace(line, sign="planned", text=f"{line.text} (as planned)")
         lines.append(replace(line, stack=stack, is_nearest_fault=is_nearest))
-    return lines, len({id(one.begin) for one in (*faults, *element.other_faults)} - words.keys())
+    return lines, len(
+        {id(fault.begin) for fault in (*faults, *element.other_faults)} - words.keys()
+    )
 
 
 def _is_routine(event: Event) -> bool:

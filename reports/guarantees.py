@@ -46,7 +46,9 @@ def guarantees(results: Iterable[RunResult], causes: Sequence[Cause] = ()) -> li
     for name, _ in broken_rules - ticked:  # this may concern any tick of its checker
         checkers.pop(name, None)
     if any(traits[name].promise == "data" for name, _ in broken_rules if name in traits):
-        checkers = {name: one for name, one in checkers.items() if not traits[name].rests_on_data}
+        checkers = {
+            name: checker for name, checker in checkers.items() if not traits[name].rests_on_data
+        }
     totals = _totals(runs)
     found = [
         line
@@ -61,11 +63,14 @@ def guarantees(results: Iterable[RunResult], causes: Sequence[Cause] = ()) -> li
                 for fact in numbers[:_USER_FACTS]
             )
             found.append(Guarantee(f"{name} found no violation", shown or "no numbers reported"))
-    for one in used_up_kinds(run.facts for run in runs):
-        why = f"it was refused for good before them: {one.reason}"
-        found.append(Guarantee(f"{one.workload}: {one.kind} after the faults ({why})", ""))
+    for used_up in used_up_kinds(run.facts for run in runs):
+        why = f"it was refused for good before them: {used_up.reason}"
+        found.append(Guarantee(f"{used_up.workload}: {used_up.kind} after the faults ({why})", ""))
     missing = unanswered_kinds(run.facts for run in runs)
-    return found + [Guarantee(f"{one.workload}: the operation {one.kind}", "") for one in missing]
+    return found + [
+        Guarantee(f"{unanswered.workload}: the operation {unanswered.kind}", "")
+        for unanswered in missing
+    ]
 
 
 def checkers_of(runs: Sequence[RunResult]) -> dict[str, CheckerResult]:
@@ -109,7 +114,7 @@ def _line(tick: Tick, totals: Counter[str], facts: Mapping[str, Any], crashes: s
         return all(totals[fact] > 0 for fact, _ in _FACT.findall(text)[:1])
 
     words = _filled(tick.words, totals, facts)
-    if doubts := [_filled(one, totals, facts) for one in tick.doubts if has_happened(one)]:
+    if doubts := [_filled(doubt, totals, facts) for doubt in tick.doubts if has_happened(doubt)]:
         return UndecidedGuarantee(words, "; ".join(doubts))
     if not has_happened(tick.evidence):
         needs = ", and ".join(what for fact, what in tick.needs if totals[fact])

@@ -36,16 +36,22 @@ def incidents(kinds: Sequence[FindingKind]) -> list[Incident]:
     found = [Incident(kind, []) for kind in kinds if not kind.first.is_consequence]
     # Unless a finding names its cause, that is the failure of a node,
     # see `harness.checkers.consequences`.
-    of_nodes = [one for one in found if one.cause.first.node and not one.cause.first.operations]
-    down = {one.node for kind in kinds for one in findings_of(kind) if one.stays_down}
+    of_nodes = [
+        incident
+        for incident in found
+        if incident.cause.first.node and not incident.cause.first.operations
+    ]
+    down = {finding.node for kind in kinds for finding in findings_of(kind) if finding.stays_down}
     for kind in kinds:
         if not kind.first.is_consequence:
             continue
-        named = [one for one in found if _signature(one.cause) == kind.first.follows]
+        named = [incident for incident in found if _signature(incident.cause) == kind.first.follows]
         if named:
             named[0].consequences.append(kind)
         elif of_nodes:
-            nearest = max(of_nodes, key=lambda one: _nearness(one.cause, kind.first, down))
+            nearest = max(
+                of_nodes, key=lambda incident: _nearness(incident.cause, kind.first, down)
+            )
             nearest.consequences.append(kind)
         else:
             found.append(Incident(kind, []))
@@ -54,9 +60,9 @@ def incidents(kinds: Sequence[FindingKind]) -> list[Incident]:
 
 def excused_checkers(found: Sequence[Incident]) -> set[str]:
     """Return the checkers that have found nothing but accepted causes and their consequences."""
-    every = {kind.first.checker for one in found for kind in one.kinds}
-    counting = [one for one in found if not one.is_accepted]
-    return every - {kind.first.checker for one in counting for kind in one.kinds}
+    every = {kind.first.checker for incident in found for kind in incident.kinds}
+    counting = [incident for incident in found if not incident.is_accepted]
+    return every - {kind.first.checker for incident in counting for kind in incident.kinds}
 
 
 def findings_of(kind: FindingKind) -> list[Finding]:
@@ -70,7 +76,7 @@ def _signature(kind: FindingKind) -> str:
 
 def _nearness(cause: FindingKind, consequence: Finding, down: set[str]) -> tuple[bool, bool, bool]:
     """Return whether a cause has the same error, the same node, and a node that stayed `down`."""
-    nodes = {one.node for one in findings_of(cause)}
+    nodes = {finding.node for finding in findings_of(cause)}
     has_same_error = error_and_place(cause.first) == error_and_place(consequence)
     return (
         bool(consequence.message) and has_same_error,
@@ -87,4 +93,4 @@ def accepted_phrase(groups: Sequence[Mapping[str, Any]]) -> str:
         (len(listed), "accepted cause", "accepted causes"),
         (len(known), "known weakness of a dependency", "known weaknesses of dependencies"),
     )
-    return " and ".join(counted(count, one, many) for count, one, many in counts if count)
+    return " and ".join(counted(count, singular, many) for count, singular, many in counts if count)

@@ -115,7 +115,7 @@ class StoreIndex:
         root = str(self._store.root)
         read = {}
         for top, are_nights in ((root, False), (f"{root}/nights", True)):
-            for folder in (one for parent in _folders_in(top) for one in _folders_in(parent)):
+            for folder in (child for parent in _folders_in(top) for child in _folders_in(parent)):
                 version, row = self._read.get(folder, ((), None))
                 if version != (now := _version_of(folder)):
                     row = self._row_of(RunFolder(Path(folder)), is_night=are_nights)
@@ -288,14 +288,14 @@ def _night(store: Store, path: Path) -> IndexRow:
     proves_nothing = counts.get("unknown") or counts.keys() == {"skipped"}
     verdict = "invalid" if bad else "unknown" if proves_nothing else "valid"
     page = path.with_name("index.html")
-    entries = [one for one in results.entries if one.get("grade") == "failed"]
+    entries = [entry for entry in results.entries if entry.get("grade") == "failed"]
     return IndexRow(
         kind="night",
         verdict=verdict if results.ended else _UNFINISHED,
         name=path.parent.parent.name,
         started=path.parent.name,
         commits=_commits(results.commits),
-        planted=", ".join(str(one["planted"]) for one in entries if one.get("planted")),
+        planted=", ".join(str(entry["planted"]) for entry in entries if entry.get("planted")),
         remark=", ".join(f"{count} {grade}" for grade, count in counts.items()),
         link=str(page.relative_to(store.root)) if page.exists() else "",
     )
@@ -328,7 +328,11 @@ def _planned(folder: RunFolder) -> RunResult:
 def _remark(results: RunResult) -> str:
     """Return the first finding of a failed run, or its seeded bug."""
     if results.valid is not True:
-        wanted = {name: one for name, one in results.checkers.items() if one.valid == results.valid}
+        wanted = {
+            name: checker
+            for name, checker in results.checkers.items()
+            if checker.valid == results.valid
+        }
         if kinds := finding_kinds(wanted):
             return summary(kinds[0].first)
     return f"bug {results.bug}" if results.bug else ""

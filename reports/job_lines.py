@@ -28,7 +28,8 @@ def job_standing(
     for summary, place in zip(summaries, places, strict=False):
         found = [*violations_in(summary), *map(Finding.of, summary.violations)]
         breaches += [
-            Breach(one, link(one.get("run") or summary.run), f"with {place}") for one in found
+            Breach(finding, link(finding.get("run") or summary.run), f"with {place}")
+            for finding in found
         ]
     return standing_of(summaries, breaches)
 

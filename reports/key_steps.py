@@ -86,6 +86,7 @@ def _state(lane: Lane, line: Line) -> str:
     before = [span.state for span in lane.spans if span.start_us <= line.at_us][-2:] or ["down"]
     if line.who == lane.node and line.sign in _ROUTINE:
         return next(
-            (one for one in before[::-1] if one not in ("down", "halted", "planned")), "running"
+            (earlier for earlier in before[::-1] if earlier not in ("down", "halted", "planned")),
+            "running",
         )
     return before[-1]

@@ -54,9 +54,9 @@ def logged_lines(
     for log in logs:
         prefix = f"{log.node} logged: "
         whats = {
-            str(one.get("logged") or what.removeprefix(prefix)): what
-            for one in evidence
-            if (what := str(one.get("what"))).startswith(prefix)
+            str(finding.get("logged") or what.removeprefix(prefix)): what
+            for finding in evidence
+            if (what := str(finding.get("what"))).startswith(prefix)
         }
         if log.times is not None:
             found = log.find([*whats]).items()
@@ -92,7 +92,7 @@ def merged_logs(
         offsets = [log.offset_at(at_us * 1000 + 999) for at_us in _moments_us(cards)]
         rows += _rows(log, _pieces(log, [*quoted, *offsets], room), quoted)
     findings = [
-        _finding(one, one.at_us) for one in cards if one.at_us >= 0 and one.what not in places
+        _finding(card, card.at_us) for card in cards if card.at_us >= 0 and card.what not in places
     ]
     others = [*_events(cards, trace), *findings] if rows else []
     return Logs(
@@ -162,12 +162,12 @@ def _events(cards: Sequence[Card], trace: Sequence[Event]) -> list[LogRow]:
         LogRow(0, "", "event", "the run begins"),
         *(
             LogRow(
-                effective_ns(one) // 1000,
-                one.node,
+                effective_ns(event) // 1000,
+                event.node,
                 "event",
-                words.get(id(one)) or event_phrase(one),
+                words.get(id(event)) or event_phrase(event),
             )
-            for one in nearest
+            for event in nearest
         ),
         *(LogRow(line.at_us, line.who, "event", line.text) for line in lines),
     ]

@@ -28,9 +28,13 @@ def first_of_cards(causes: Sequence[CardFacts]) -> Mapping[str, str]:
     is known best.
     """
     leaders: dict[str, CardFacts] = {}
-    for cause in sorted(causes, key=lambda one: (not _cure(one), not _origin(one))):
-        others = (one for one in causes if one.id in leaders and one.section == cause.section)
-        same = (leaders[one.id] for one in others if _is_same_bug(cause, one, leaders[one.id]))
+    for cause in sorted(causes, key=lambda cause: (not _cure(cause), not _origin(cause))):
+        others = (
+            other for other in causes if other.id in leaders and other.section == cause.section
+        )
+        same = (
+            leaders[other.id] for other in others if _is_same_bug(cause, other, leaders[other.id])
+        )
         leaders[cause.id] = next(same, cause)
     return {name: leader.id for name, leader in leaders.items()}
 

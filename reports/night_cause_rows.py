@@ -178,7 +178,7 @@ def cause_rows(plan: NightPlan, night: NightFolder, *, is_portable: bool) -> lis
     expects: dict[str, str] = {step.name: step.expect for step in plan.steps}
     memory = replace(read_memory(night.store, plan.name), expects=expects)
     rows = []
-    for cause in sorted(memory.causes, key=lambda one: PROMISES.index(one.example.promise)):
+    for cause in sorted(memory.causes, key=lambda cause: PROMISES.index(cause.example.promise)):
         row = _row(cause, memory, night.path.name, steps.get(cause.entry))
         kept = read_bisection(night.store, plan.name, cause)
         if row.fails_night or (kept.result and kept.result.commit):
@@ -188,7 +188,9 @@ def cause_rows(plan: NightPlan, night: NightFolder, *, is_portable: bool) -> lis
             with suppress(HarnessError, OSError):
                 row = _with_reproducer(row, cause, night.store, _build_from_here(plan), kept.good)
         worded = portable_command if is_portable else as_called
-        row = replace(row, commands={name: worded(one) for name, one in row.commands.items()})
+        row = replace(
+            row, commands={name: worded(command) for name, command in row.commands.items()}
+        )
         if row.report and not is_portable:
             row = replace(row, report=str(night.store / row.report))
         rows.append(row)
@@ -225,8 +227,10 @@ def cause_lines(cause: CauseRow, others: Sequence[CauseRow] = ()) -> list[str]:
         lines += [f"it leads to: {consequence.words}" for consequence in cause.consequences]
         lines += [f"{name}: {command}" for name, command in cause.commands.items()]
         lines += [f"report: {cause.report}"] if cause.report else []
-    for one in (cause, *others) if cause.fails_night else ():
-        lines += [f"to accept it, add to {one.accept_file}: {line}" for line in one.accept_lines]
+    for member in (cause, *others) if cause.fails_night else ():
+        lines += [
+            f"to accept it, add to {member.accept_file}: {line}" for line in member.accept_lines
+        ]
     return [" ".join(line.splitlines()) for line in lines]
 
 
@@ -241,8 +245,11 @@ def commit_lines(cause: CauseRow) -> list[str]:
     commits = [*result.candidates.items()] if result else []
     is_older = result is not None and result.end == "already there"
     if cause.changes and cause.state != "open" and not (commits or is_older):
-        commits = [(one.id or "edits,", one.subject) for one in cause.changes.commits]
-    lines += [f"  since then: {one[:7]} {subject}" for one, subject in commits[:_COMMITS_SHOWN]]
+        commits = [(commit.id or "edits,", commit.subject) for commit in cause.changes.commits]
+    lines += [
+        f"  since then: {commit_id[:7]} {subject}"
+        for commit_id, subject in commits[:_COMMITS_SHOWN]
+    ]
     lines += ["  and more commits on the page"] if commits[_COMMITS_SHOWN:] else []
     return [*lines, cause.changes.remark] if cause.changes and cause.changes.remark else lines
 
@@ -254,7 +261,7 @@ def _card_facts(row: CauseRow, store: Path) -> CardFacts:
             signatures = signatures_of(RunFolder(store / row.run).read_results())
     section = (row.is_history, row.fails_night, row.state if not row.fails_night else "")
     return CardFacts(
-        row.id, section, row.bisection, {digest([row.entry, one]) for one in signatures}
+        row.id, section, row.bisection, {digest([row.entry, signature]) for signature in signatures}
     )
 
 
@@ -287,7 +294,7 @@ def _row(cause: KnownCause, memory: Memory, night: str, step: Step | None) -> Ca
         reproducer=cause.reproducer,
         nights=dict(zip(nights, marks, strict=True)),
         good_commit=cause.good_commit if cause.state != "fixed" else "",
-        planted=next((planted_bug(one.bug, one.compat) for one in scenarios), ""),
+        planted=next((planted_bug(scenario.bug, scenario.compat) for scenario in scenarios), ""),
         accept_lines=tuple(without_covered(lines)) if cause.example.world else lines,
         accept_file=Path(step.accept).name if step and step.accept else file,
         run=cause.example.run,
@@ -300,7 +307,9 @@ def _status(cause: KnownCause, step: Step | None, *, is_seen: bool) -> list[str]
     if cause.state == "fixed":
         changes = f" ({cause.changes})" if cause.changes else ""
         sentences = [f"The program has changed{changes}. {_clean_runs(cause)}"]
-        if step.accept and any(cause.is_accepted_by(one.accept) for one in step.scenarios):
+        if step.accept and any(
+            cause.is_accepted_by(scenario.accept) for scenario in step.scenarios
+        ):
             file = Path(step.accept).name
             sentences.append(f"Remove it from {file}, or no night will fail if it comes back.")
         return sentences
@@ -369,9 +378,9 @@ def _with_reproducer(
             story=Story(crash),
         )
     last = RunFolder(store / (cause.last_run or row.run))
-    for one in (run, last):
-        if one.results.exists() and not one.report.exists():
-            write_report(one)
+    for stored in (run, last):
+        if stored.results.exists() and not stored.report.exists():
+            write_report(stored)
     shrunk = shrunk_for(run, row.cause)
     what, story = _story((shrunk or run).path, row.cause, is_shrunk=shrunk is not None)
     return replace(

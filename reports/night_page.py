@@ -75,9 +75,9 @@ def write_pages(plan: NightPlan, night: NightFolder) -> None:
     """Write all pages with the entries finished so far. Each file is replaced atomically."""
     view = view_of(plan, night)
     reports = [run.report for row in view.rows for run in row.runs]
-    reports += [one for cause in view.causes for one in (cause.report, cause.last_report) if one]
+    reports += [path for cause in view.causes for path in (cause.report, cause.last_report) if path]
     reports += map(str, further_evidence(view))
-    for report in dict.fromkeys(night.store / one for one in reports):
+    for report in dict.fromkeys(night.store / path for path in reports):
         night.include(report.parent)
     index = night.index.relative_to(night.path.parents[2])
     pages = {
@@ -183,7 +183,7 @@ def heading_of(view: NightView) -> str:
 
 def entry_lines(view: NightView, row: NightRow, *, is_portable: bool) -> list[str]:
     """Return the line of an entry, and below it what it has proved, or found beyond the causes."""
-    width = max(len(" ".join(one.name.splitlines())) for one in view.rows)
+    width = max(len(" ".join(row.name.splitlines())) for row in view.rows)
     first, *others = row.words.splitlines()
     logs = [line for line in others[-1:] if line.startswith("  logs of all nodes: ")]
     words = "".join([first.removesuffix(" Its log ends:"), *logs])
@@ -202,7 +202,7 @@ def entry_lines(view: NightView, row: NightRow, *, is_portable: bool) -> list[st
         command = details(run).command if is_portable else here
         report = f"{folder_in_store(run)}/report.html" if is_portable else run.report
         below += [f"reproduce: {command}", f"report: {report}"]
-    return [line, *(f"{'':<14}{one}" for one in below)]
+    return [line, *(f"{'':<14}{text}" for text in below)]
 
 
 def tested_code_lines(view: NightView) -> list[str]:
@@ -217,11 +217,11 @@ def tested_code_lines(view: NightView) -> list[str]:
 def _summary_of_causes(view: NightView) -> list[str]:
     lines = [f"causes: {causes_phrase(view.causes)}"]
     # The line above counts the accepted causes, and the page has their details.
-    listed = [one for one in view.causes if not one.is_history and one.state != "accepted"]
-    for number, first in enumerate(one for one in listed if one.leads_card):
+    listed = [cause for cause in view.causes if not cause.is_history and cause.state != "accepted"]
+    for number, first in enumerate(cause for cause in listed if cause.leads_card):
         if number == _DETAILED_MAX:
             lines.append("  the page has the details of these:")
-        others = [one for one in listed if one.card == first.id and one is not first]
+        others = [cause for cause in listed if cause.card == first.id and cause is not first]
         for cause in (first, *others):
             state = cause.state.upper() if cause.fails_night else cause.state
             lines.append(f"  {state:<10}  {cause.signature}")

@@ -35,14 +35,16 @@ def night_standing(view: NightView, link: Callable[[Path], str]) -> Standing:
             ]:
                 own.append(Breach(found, f"{link(_beside(folder, run).report)}#findings"))
         # Its reproducer may have shown a cause that the entry's own runs have missed.
-        shown = {(one.found.checker, name_of(one.found.invariant)) for one in own}
-        for cause in (one for one in view.causes if one.entry == row.name and one.state != "fixed"):
+        shown = {(breach.found.checker, name_of(breach.found.invariant)) for breach in own}
+        for cause in (
+            cause for cause in view.causes if cause.entry == row.name and cause.state != "fixed"
+        ):
             if (cause.cause.checker, name_of(cause.cause.anomaly)) not in shown:
                 found = finding_of(cause.cause, is_accepted=not cause.fails_night)
                 is_old = [*cause.nights.values()][-1:] == ["not seen"]
                 when = " on an earlier night" if is_old else ""
                 own.append(Breach(found, f"#cause-{cause.id}", when, is_old))
-        breaches += [one._replace(where=f"in “{row.name}”{one.where}") for one in own]
+        breaches += [breach._replace(where=f"in “{row.name}”{breach.where}") for breach in own]
     return standing_of(runs, breaches)
 
 

@@ -109,12 +109,12 @@ def night_view(
         seed=progress.seed,
         ended=progress.ended,
         rows=tuple(sorted(rows, key=lambda row: (not row.new, GRADES.index(row.grade)))),
-        counts={one: counts[one] for one in GRADES if counts[one]},
+        counts={grade: counts[grade] for grade in GRADES if counts[grade]},
         past=shown,
         causes=tuple(causes),
         commits=tuple(dict.fromkeys(step.commit for step in plan.steps if step.commit.id)),
         why_no_commits=tuple(
-            dict.fromkeys(filter(None, (one.why_no_commit for one in plan.steps)))
+            dict.fromkeys(filter(None, (step.why_no_commit for step in plan.steps)))
         ),
     )
 
@@ -163,7 +163,9 @@ def _row(
     return NightRow(
         number=number,
         since=since,
-        planted=next((planted_bug(one.bug, one.compat) for one in step.scenarios), ""),
+        planted=next(
+            (planted_bug(scenario.bug, scenario.compat) for scenario in step.scenarios), ""
+        ),
         name=step.name,
         kind=step.kind,
         grade=now,
@@ -182,8 +184,8 @@ def _row(
 
 def _flaky(grades: Sequence[str]) -> str:
     """Return the rate of the grades that are not ``passed``, if some are and some are not."""
-    finished = [one for one in grades if one not in ("unfinished", "skipped")]
-    failed = sum(one != "passed" for one in finished)
+    finished = [grade for grade in grades if grade not in ("unfinished", "skipped")]
+    failed = sum(grade != "passed" for grade in finished)
     if failed in (0, len(finished)):
         return ""
     return f"not passed in {failed} of {len(finished)} ({failed / len(finished):.0%})"

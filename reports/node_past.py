@@ -63,24 +63,28 @@ def past_of(found: Finding, at_ns: int, context: Context) -> NodePast:
 
 
 def _last_done(node: str, at_ns: int, trace: Sequence[Event]) -> str:
-    events = [one for one in rare_events(trace) if one.at_ns <= at_ns]
-    deeds = [one.begin for one in _faults(trace) if one.begin.at_ns <= at_ns]
-    deeds += [one for one in events if isinstance(one, Repaired | Restored)]
-    deeds = sorted((one for one in deeds if _hits(one, node)), key=lambda one: one.at_ns)
+    events = [event for event in rare_events(trace) if event.at_ns <= at_ns]
+    deeds = [fault.begin for fault in _faults(trace) if fault.begin.at_ns <= at_ns]
+    deeds += [event for event in events if isinstance(event, Repaired | Restored)]
+    deeds = sorted((deed for deed in deeds if _hits(deed, node)), key=lambda deed: deed.at_ns)
     if not deeds:
         return f"nothing was done to {node}" if node else ""
     # All later data rests on a restore, however long ago it was.
-    restores = [one for one in deeds[:-_DEEDS_MAX] if isinstance(one, Restored)]
-    shown = [_deed(one, with_node=not node) for one in (*restores[-1:], *deeds[-_DEEDS_MAX:])]
-    starts = [one for one in events if isinstance(one, Started) and one.node == node]
-    again = [one.at_ns for one in starts if one.at_ns >= deeds[-1].at_ns]
+    restores = [deed for deed in deeds[:-_DEEDS_MAX] if isinstance(deed, Restored)]
+    shown = [_deed(deed, with_node=not node) for deed in (*restores[-1:], *deeds[-_DEEDS_MAX:])]
+    starts = [event for event in events if isinstance(event, Started) and event.node == node]
+    again = [start.at_ns for start in starts if start.at_ns >= deeds[-1].at_ns]
     started = f"; started at {_seconds(again[0])}{_change_of(node, events)}" if again else ""
     return (f"{node}: " if node else "") + ", ".join(shown) + started
 
 
 def _change_of(node: str, events: Sequence[Event]) -> str:
     """Return the last change of the node's version, if it has had one."""
-    own = [one.version for one in events if isinstance(one, VersionStarted) and one.node == node]
+    own = [
+        event.version
+        for event in events
+        if isinstance(event, VersionStarted) and event.node == node
+    ]
     changes = [(before, after) for before, after in pairwise(own) if before != after]
     if not changes:
         return ""
@@ -105,13 +109,16 @@ def _deed(event: Event, *, with_node: bool) -> str:
 
 def _life_ns(node: str, at_ns: int, context: Context) -> tuple[int, int]:
     """Return when the process of a node began, and when something ended it after `at_ns`."""
-    own = [one for one in rare_events(context.trace) if one.node == node]
-    starts = [one.at_ns for one in own if isinstance(one, Started) and one.at_ns <= at_ns]
+    own = [event for event in rare_events(context.trace) if event.node == node]
+    starts = [event.at_ns for event in own if isinstance(event, Started) and event.at_ns <= at_ns]
     ends = [
-        one.at_ns
-        for one in own
-        if one.at_ns > at_ns
-        and (isinstance(one, Stopped) or (isinstance(one, Fault) and one.action == "clean-stop"))
+        event.at_ns
+        for event in own
+        if event.at_ns > at_ns
+        and (
+            isinstance(event, Stopped)
+            or (isinstance(event, Fault) and event.action == "clean-stop")
+        )
     ]
     last_ns = max(at_ns, context.history[-1].time_ns) if context.history else at_ns
     return max(starts, default=0), min([*ends, last_ns])

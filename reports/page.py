@@ -132,13 +132,13 @@ def render(data: ReportData) -> str:
     end_ns = _end_ns(data)
     nodes = _nodes(data)
     # The page shows missing stimuli separately.
-    checkers = {name: one for name, one in results.checkers.items() if name != STIMULI}
+    checkers = {name: checker for name, checker in results.checkers.items() if name != STIMULI}
     every = incidents(shown_kinds(results))
-    shown = [one for one in every if not one.is_accepted]
-    evidence = [found for one in shown for found in findings_of(one.cause)]
+    shown = [incident for incident in every if not incident.is_accepted]
+    evidence = [found for incident in shown for found in findings_of(incident.cause)]
     places = logged_lines(evidence, data.logs)
     context = data.context
-    found = cards([with_time_of_line(one, places) for one in evidence], context)
+    found = cards([with_time_of_line(finding, places) for finding in evidence], context)
     planned = context.planned
     needed = stimuli(results)
     idle = idle_facts_of_raft(results.facts) if results.system else []
@@ -171,9 +171,11 @@ def render(data: ReportData) -> str:
         shrink_command=shrink_command(results),
         has_places=bool(data.explanation.places.of_events),
         scenario=data.scenario.strip(),
-        consequences=[one.consequences for one in shown],
+        consequences=[incident.consequences for incident in shown],
         accepted=(results.search or results).accepted or results.accepted,
-        accepted_kinds=[kind for one in every if one.is_accepted for kind in one.kinds],
+        accepted_kinds=[
+            kind for incident in every if incident.is_accepted for kind in incident.kinds
+        ],
         stories=stories,
         logs=merged_logs(data.logs, found, data.trace, places),
         diagrams=_diagrams(found, data.activity, nodes),
@@ -181,7 +183,7 @@ def render(data: ReportData) -> str:
         cards_total=len(evidence),
         kinds_total=len(shown),
         stimuli=needed,
-        facts=single_facts(results.facts, without=[*idle, *(one.fact for one in needed)]),
+        facts=single_facts(results.facts, without=[*idle, *(stimulus.fact for stimulus in needed)]),
         tables=tables(results.facts, without=_shown_elsewhere(results)),
         checkers=_checkers(checkers, excused_checkers(every), idle),
         events=f"{len(data.trace):,}",

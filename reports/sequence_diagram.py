@@ -115,7 +115,7 @@ def _joined(rows: list[Row]) -> list[Row]:
     begin, end = rows[0], rows[-1]
     node, begins, path = begin.text.partition(" begins to sync ")
     if not begins or end.text not in (
-        f"{node} has synced {one}" for one in (path, f"the directory {path}")
+        f"{node} has synced {synced}" for synced in (path, f"the directory {path}")
     ):
         return rows
     duration = duration_phrase((end.at_us - begin.at_us) * 1000)
@@ -187,7 +187,7 @@ class _Gap:
             parts[0] += f" ({self._messages[False]:,} never arrived)"
         for node in sorted({node for node, _ in self._calls}):
             writes, syncs, others = (
-                self._calls[node, one] for one in ("write", "sync", "other call")
+                self._calls[node, call_kind] for call_kind in ("write", "sync", "other call")
             )
             files = [*self._files[node]]
             names = ", ".join(files[:_FILES_MAX]) + (" and more" if files[_FILES_MAX:] else "")

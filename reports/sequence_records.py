@@ -67,22 +67,24 @@ def chosen_records(card: Card, records: Iterable[Numbered]) -> list[Numbered]:
     added_us = min((begin for begin, _ in card.spans_us), default=0)
     ends: dict[tuple[int, str], _Ends] = {}
     mentions = _Ends(_MENTIONS)
-    for one in records:
+    for numbered in records:
         # What happens in the instant of a crash comes before it.
-        stretch, sort = bisect_right(moments, one.at_us - 1), sort_of(one.record)
+        stretch, sort = bisect_right(moments, numbered.at_us - 1), sort_of(numbered.record)
         if sort:
             if (stretch, sort) not in ends:
                 ends[stretch, sort] = _Ends(_KEPT[sort][in_operation[stretch]])
-            ends[stretch, sort].add(one)
-        is_later = element and one.at_us >= added_us
-        if is_later and sort in ("message", "content") and mention.search(one.record.data):
-            mentions.add(one)
-    ranked = [(0, one) for one in mentions.first]
+            ends[stretch, sort].add(numbered)
+        is_later = element and numbered.at_us >= added_us
+        if is_later and sort in ("message", "content") and mention.search(numbered.record.data):
+            mentions.add(numbered)
+    ranked = [(0, mention) for mention in mentions.first]
     for (stretch, _), kept in ends.items():
         weight = 1 if in_operation[stretch] else 3
         for records_of_end in (kept.first if stretch else [], kept.last[::-1]):
-            ranked += [(weight * (place + 1), one) for place, one in enumerate(records_of_end)]
-    best = {one.number: one for _, one in sorted(ranked)}
+            ranked += [
+                (weight * (place + 1), mention) for place, mention in enumerate(records_of_end)
+            ]
+    best = {mention.number: mention for _, mention in sorted(ranked)}
     return sorted([*best.values()][:RECORDS_MAX])
 
 
@@ -94,10 +96,10 @@ class _Ends:
         self.first: list[Numbered] = []
         self.last: list[Numbered] = []
 
-    def add(self, one: Numbered) -> None:
+    def add(self, numbered: Numbered) -> None:
         if self._count:
-            insort(self.first, one)
-            insort(self.last, one)
+            insort(self.first, numbered)
+            insort(self.last, numbered)
             del self.first[self._count :], self.last[: -self._count]
 
 
@@ -105,7 +107,7 @@ def never_synced(shown: Sequence[Numbered], records: Iterable[Numbered]) -> dict
     """Return the writes among `shown` that no sync had covered when their node lost its power:
     their numbers, and the times of these losses.
     """
-    watched = {one.number for one in shown}
+    watched = {mention.number for mention in shown}
     written: dict[tuple[str, str], list[int]] = {}
     syncing: dict[tuple[str, str], int] = {}
     """Node and file -> how many of its `written` are older than the last sync that has begun."""
@@ -128,7 +130,9 @@ def never_synced(shown: Sequence[Numbered], records: Iterable[Numbered]) -> dict
             written[file] = written.pop((call.node, call.source), [])
             syncing.pop(file, None)
         elif call.operation in ("power_loss", "settled"):
-            numbers = [one for key in [*written] if key[0] == call.node for one in written.pop(key)]
+            numbers = [
+                number for key in [*written] if key[0] == call.node for number in written.pop(key)
+            ]
             if call.operation == "power_loss":
                 lost |= dict.fromkeys([*numbers, *failed.pop(call.node, ())], at_us)
     return lost

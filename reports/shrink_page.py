@@ -92,7 +92,11 @@ def run_events(history: Sequence[Operation], trace: Sequence[Event]) -> list[Run
         for place, operation in enumerate(history)
         if operation.process != NEMESIS
     ]
-    faults = [(place, one) for place, one in enumerate(history) if one.process == NEMESIS]
+    faults = [
+        (place, operation)
+        for place, operation in enumerate(history)
+        if operation.process == NEMESIS
+    ]
     # The nemesis acts one fault at a time: every second operation is the completion of the one
     # before.
     for (place, invoked), end in zip_longest(faults[::2], faults[1::2]):

@@ -73,8 +73,10 @@ def breaches_of_search(shown: RunResult, link: Callable[[str], str]) -> Iterator
     if none was kept.
     """
     search = shown.search or Summary()
-    for one in search.violations:
-        yield Breach(Finding.of(one), link(one["run"]), f"with seed {one['seed']}")
+    for violation in search.violations:
+        yield Breach(
+            Finding.of(violation), link(violation["run"]), f"with seed {violation['seed']}"
+        )
 
 
 def standing_of(runs: Sequence[RunResult], breaches: Sequence[Breach]) -> Standing:
@@ -86,7 +88,10 @@ def standing_of(runs: Sequence[RunResult], breaches: Sequence[Breach]) -> Standi
     ticks = tick_lines(judged or runs, checkers)
     # The checkers that cannot vouch for their other lines.
     doubted = {
-        name for run in judged for name, one in run.checkers.items() if one.valid == "unknown"
+        name
+        for run in judged
+        for name, checker in run.checkers.items()
+        if checker.valid == "unknown"
     }
     if not judged and any(run.valid is not True for run in runs):
         doubted.update(traits)
@@ -116,7 +121,8 @@ def standing_of(runs: Sequence[RunResult], breaches: Sequence[Breach]) -> Standi
     for (words, failure), found_in in broken.items():
         # A write that was really lost shows more than the rule which would have kept it.
         best = next(
-            (one for one in found_in if one.found.checker == owners.get(words)), found_in[0]
+            (breach for breach in found_in if breach.found.checker == owners.get(words)),
+            found_in[0],
         )
         where = f" ({best.where})" if best.where else ""
         lines[words] = BrokenGuarantee(words, f"broken: {failure}" if failure else "broken")

@@ -96,7 +96,9 @@ def story(found: Mapping[str, Any], at_ns: int, trace: Sequence[Event]) -> list[
         of_group = [event for event in trace if event.group == group]
         chosen += _of_entry(of_group, int(found["index"]), node, at_ns)
     if "epoch_row" in found:  # A node decides on a registration by its own row alone.
-        chosen = [one for one in chosen if one.node == node and not isinstance(one, _OF_ELECTIONS)]
+        chosen = [
+            event for event in chosen if event.node == node and not isinstance(event, _OF_ELECTIONS)
+        ]
         chosen = [event for event in chosen if event.at_ns <= at_ns]
     chosen.sort(key=lambda event: abs(event.at_ns - at_ns))
     chosen = [*_wrote_the_state(found, at_ns, trace), *chosen]
@@ -115,14 +117,20 @@ def _decisive(trace: Sequence[Event]) -> list[Event]:
 def _wrote_the_state(found: Mapping[str, Any], at_ns: int, trace: Sequence[Event]) -> list[Event]:
     """Return where the finding's node last applied the entries that wrote the rows in question."""
     place = (found.get("node"), found.get("group") or 0)
-    own = [one for one in trace if type(one) is Applied and (one.node, one.group) == place]
-    own = [one for one in own if one.at_ns <= at_ns]
-    rows = {one.row_before for one in own if one.index == found.get("index") and one.at_ns == at_ns}
+    own = [
+        event for event in trace if type(event) is Applied and (event.node, event.group) == place
+    ]
+    own = [event for event in own if event.at_ns <= at_ns]
+    rows = {
+        event.row_before
+        for event in own
+        if event.index == found.get("index") and event.at_ns == at_ns
+    }
     entries = {row["actual_entry"] for row in found.get("rows", ())}
     wrote = {
-        one.index: one
-        for one in own
-        if one.index in entries or (one.row_writes and one.row_after in rows)
+        event.index: event
+        for event in own
+        if event.index in entries or (event.row_writes and event.row_after in rows)
     }
     return list(wrote.values())
 

@@ -39,11 +39,13 @@ class StoryChart(msgspec.Struct, frozen=True):
 def story_chart(card: Card) -> StoryChart | None:
     """Return None if neither the finding nor a line of its story has a time."""
     lines = [line for line in card.lines if line.at_us >= 0]
-    events = [StoryEvent(one.at_us, one.who or "network", one.text, one.here) for one in lines]
+    events = [StoryEvent(line.at_us, line.who or "network", line.text, line.here) for line in lines]
     times_us = [line.at_us for line in lines]
     if card.at_us >= 0:
         # A fault may end long after the violation, and would squeeze all else into a corner.
-        led = [one for one in lines if one.at_us <= card.at_us or one.sign not in _ENDS_OF_FAULTS]
+        led = [
+            line for line in lines if line.at_us <= card.at_us or line.sign not in _ENDS_OF_FAULTS
+        ]
         times_us = [card.at_us, *(line.at_us for line in led)]
         times_us = _before_a_long_wait(led, card.at_us) or times_us
         if not any(event.here for event in events):
@@ -60,7 +62,7 @@ def story_chart(card: Card) -> StoryChart | None:
 
 def _before_a_long_wait(lines: Sequence[Line], at_us: int) -> list[int]:
     """Return the times up to the last event at a node, if a client saw the result much later."""
-    at_nodes = [one for one in lines if one.sign not in _OF_CLIENTS and one.who != INJECTOR]
+    at_nodes = [line for line in lines if line.sign not in _OF_CLIENTS and line.who != INJECTOR]
     last_us = max((line.at_us for line in at_nodes), default=-1)
     early = [line for line in lines if line.at_us <= last_us]
     if not any(line.sign in _OF_CLIENTS for line in early):  # faults alone tell no story

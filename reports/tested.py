@@ -53,7 +53,9 @@ def table_of(search: Summary, results: RunResult) -> Table:
         service, space, role = target.partition(" ")
         name = service_name(results, service) + space + role
         rows += [Row(name, where, faults) for where, faults in places.items()]
-    headings = [one for one in _HEADINGS.values() if any(one in row.faults for row in rows)]
+    headings = [
+        heading for heading in _HEADINGS.values() if any(heading in row.faults for row in rows)
+    ]
     # A single run has no gaps.
     gaps = in_vain(search.facts) if search.gaps is None else search.gaps
     return Table(headings, rows, [*_first_gaps(search), *gaps])
@@ -136,7 +138,7 @@ def _phrase_of(table: Table, *headings: str) -> str:
     plain: defaultdict[str, list[str]] = defaultdict(list)
     at_places: defaultdict[str, list[str]] = defaultdict(list)
     for row in table.rows:
-        for fault in (fault for one in headings for fault in row.faults.get(one, ())):
+        for fault in (fault for heading in headings for fault in row.faults.get(heading, ())):
             plain[row.target] += [] if row.place else [fault]
             at_places[row.target] += [f"{fault}: {row.place}"] if row.place else []
     parts = []

@@ -15,9 +15,9 @@ CAPPED: Final = f"a checker keeps at most {EVIDENCE_MAX} findings"
 def shown_kinds(results: RunResult) -> list[FindingKind]:
     """Return the kinds of findings of a run; of an invalid one only those that make it so."""
     checkers = {
-        name: one
-        for name, one in results.checkers.items()
-        if name != STIMULI and (results.valid is not False or one.valid is False)
+        name: checker
+        for name, checker in results.checkers.items()
+        if name != STIMULI and (results.valid is not False or checker.valid is False)
     }
     return finding_kinds(checkers)
 

@@ -28,8 +28,8 @@ _STORED_RUN: Final = re.compile(r"(/|/.*/)([^/]+/\d{8}T\d{6}[^/]*(?:/.*)?)")
 def stimuli(results: RunResult) -> list[Stimulus]:
     """Return the stimuli in results.json, missing ones first."""
     found = [
-        Stimulus(fact=one["fact"], needed=one["needed"], seen=one["seen"])
-        for one in results.stimuli
+        Stimulus(fact=stimulus["fact"], needed=stimulus["needed"], seen=stimulus["seen"])
+        for stimulus in results.stimuli
     ]
     return sorted(found, key=lambda stimulus: stimulus.met)
 
@@ -93,7 +93,7 @@ def planted_bug(bug: str, compat: str) -> str:
 
 def badge_of(planted: str) -> str:
     """Return the badge for one or more texts of `planted_bug`, which nights store as they are."""
-    only_rules = all(one.startswith("--compat") for one in planted.split(", "))
+    only_rules = all(option.startswith("--compat") for option in planted.split(", "))
     return "rules of elastickv" if only_rules else "planted bug"
 
 

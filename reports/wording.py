@@ -179,7 +179,7 @@ def compact(value: Any) -> str:
         rest = {name: part for name, part in value.items() if name != "full_node_id"}
         return f"{writer_name(identity)} {compact(rest)}"
     if is_call(value):
-        args = f"({', '.join(compact(one) or 'null' for one in value[ARGS])})"
+        args = f"({', '.join(compact(argument) or 'null' for argument in value[ARGS])})"
         return f"{args} → {compact(value[RESULT]) or 'null'}" if has_answer(value) else args
     text = msgspec.json.encode(value, enc_hook=repr).decode()
     return text if len(text) <= VALUE_LENGTH_MAX else text[: VALUE_LENGTH_MAX - 1] + "…"
@@ -253,8 +253,8 @@ def version_phrase(program: str) -> str:
     Each of several versions has its name and a colon before it.
     """
     return "; ".join(
-        found[0] if (found := re.match(r".*?\d\.\d\S*(?<!:)(?!\S)", one)) else one
-        for one in program.split("; ")
+        found[0] if (found := re.match(r".*?\d\.\d\S*(?<!:)(?!\S)", statement)) else statement
+        for statement in program.split("; ")
     )
 
 
@@ -552,6 +552,6 @@ _PHRASES: Final[dict[type, Callable[[Any], str]]] = {
 }
 
 
-def counted(number: int, one: str, many: str = "") -> str:
+def counted(number: int, singular: str, many: str = "") -> str:
     """Return ``1 seed`` or ``1,200 seeds``; `many` is an irregular plural."""
-    return f"{number:,} {one if number == 1 else many or one + 's'}"
+    return f"{number:,} {singular if number == 1 else many or singular + 's'}"

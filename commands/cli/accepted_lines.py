@@ -25,10 +25,10 @@ def accepted_in_short(summaries: Sequence[Summary]) -> list[str]:
     """Count the accepted causes, name the weaknesses of dependencies, and give advice for entries
     that may hide other bugs.
     """
-    groups = [group for one in summaries for group in one.accepted]
+    groups = [group for summary in summaries for group in summary.accepted]
     if not groups:
         return []
-    repairs = sum(one.facts.get(REPAIRS, 0) for one in summaries)
+    repairs = sum(summary.facts.get(REPAIRS, 0) for summary in summaries)
     repaired = (
         f", with {counted(repairs, 'repair')} that production would need too" if repairs else ""
     )

@@ -29,5 +29,5 @@ def with_accepted(scenario: Scenario, file: Path | None, *, accept_all: bool) ->
 
 def write_accepted(file: Path, summaries: Iterable[Summary]) -> str:
     """Add the causes of `summaries` to `file`, and return that in words. Raises UserMistake."""
-    new = add_accepted(file, [entry for one in summaries for entry in one.accepted_entries])
+    new = add_accepted(file, [entry for summary in summaries for entry in summary.accepted_entries])
     return "\n  ".join([f"added to {file}:", *new]) if new else f"nothing was added to {file}"

@@ -31,7 +31,10 @@ def command_values(command: str, request: Path) -> dict[str, Any]:
 
     given, folders = json.loads(request.read_text())
     add_project(folders)
-    names = {one.name for one in import_module(f"reprise.commands.cli.{command}").command.params}
+    names = {
+        parameter.name
+        for parameter in import_module(f"reprise.commands.cli.{command}").command.params
+    }
     given = {name: value for name, value in given.items() if value not in (None, "")}
     if not isinstance(given.get("accept", ""), str):
         raise UserMistake(f"accept: give the path of a file, not {type(given['accept']).__name__}")

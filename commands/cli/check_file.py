@@ -140,7 +140,7 @@ def _shortened(found: Mapping[str, Any]) -> dict[str, Any]:
     """Return a finding with short values; it keeps all its operations and steps."""
     short: dict[str, Any] = shortened(dict(found))
     whole = {name: found[name] for name in ("operations", "steps") if name in found}
-    short |= {name: [shortened(one) for one in items] for name, items in whole.items()}
+    short |= {name: [shortened(item) for item in items] for name, items in whole.items()}
     return short | {"what": short_lines(found["what"])}
 
 
@@ -165,7 +165,7 @@ def model_for(options: CheckOptions) -> Judge:
             raise UserMistake(f"{_SETTINGS[name]} does not apply to the model {options.model}")
     if _is_any(options.initial):
         if not model.any_initial:
-            able = ", ".join(name for name, one in JUDGES.items() if one.any_initial)
+            able = ", ".join(name for name, judge in JUDGES.items() if judge.any_initial)
             raise UserMistake(
                 f"--initial any does not apply to the model {options.model}, only to {able}"
             )

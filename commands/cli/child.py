@@ -46,7 +46,9 @@ def explore(given: dict[str, Any]) -> int:
         for name in given.keys() - {*OF_A_PROGRAM, "store"}:
             raise UserMistake(f"explore has no argument {name!r}")
         # Click calls a value that is a function, and takes its result.
-        wrapped = {name: lambda one=one: one for name, one in given.items() if one is not None}
+        wrapped = {
+            name: lambda value=value: value for name, value in given.items() if value is not None
+        }
         return {"explore": {**wrapped, **named}}
 
     return run_command(["explore", "--json"], values)

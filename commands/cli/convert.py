@@ -138,7 +138,7 @@ def _convert(file: Path, values: dict[str, Any], out: BinaryIO) -> None:
     if values["to"] not in WRITERS:
         raise unknown_name("format to write", values["to"], [*WRITERS, VIEWER])
     operations, _ = load_operations(path, name)
-    among = workloads_among(one.f for one in operations) if name == "jsonl" else []
+    among = workloads_among(operation.f for operation in operations) if name == "jsonl" else []
     if among and (values["workload"] or values["to"] != "jsonl"):
         require_workload(values["workload"], among, path, "choose one with --workload")
         operations = part_of(operations, values["workload"], places=False)
@@ -170,10 +170,12 @@ def _write(operations: list[Operation], to: str, origin: str, out: BinaryIO) -> 
 
 def _of_the_workload(operations: list[Operation]) -> list[Operation]:
     """Return `operations` without those beside the load, at which other tools would stop."""
-    beside = [*dict.fromkeys(one.f for one in operations if one.f in BESIDE_THE_LOAD)]
+    beside = [
+        *dict.fromkeys(operation.f for operation in operations if operation.f in BESIDE_THE_LOAD)
+    ]
     if beside:
         click.echo(f"reprise: left out, as no other tool knows them: {', '.join(beside)}", err=True)
-    return [one for one in operations if one.f not in beside]
+    return [operation for operation in operations if operation.f not in beside]
 
 
 def _to_viewer(path: Path, name: str, values: dict[str, Any], out: BinaryIO) -> None:

@@ -53,8 +53,10 @@ def cause_lines(cause: CrashCause, who: str, *, prepared: bool = True) -> list[s
         rows.append(f"{start}{line.named_line}".rstrip())
         if line.named_line in cause.lines:
             around = [f"through {line.source[0]}"] if line.named else []
-            around += [f"from {one}" for one in line.source[line.named + 1 :][:_CALLERS_SHOWN]]
-            rows += [f"{'':{len(start)}}  {one}" for one in around]
+            around += [
+                f"from {caller}" for caller in line.source[line.named + 1 :][:_CALLERS_SHOWN]
+            ]
+            rows += [f"{'':{len(start)}}  {text}" for text in around]
     return [
         f'  ! {who}: "{gist(cause.symptom)}"' if who else f"  ! {gist(cause.symptom)}",
         *rows,

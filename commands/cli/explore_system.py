@@ -189,8 +189,8 @@ def explore_running_cluster(
     found = planner.result(searched)
     if searched.valid_example:
         runner.remove(searched.valid_example[0].run)
-    for one in found.findings:
-        write_report(open_run(Path(one.folder)))
+    for finding in found.findings:
+        write_report(open_run(Path(finding.folder)))
     phase = f"a node that {'starts again' if restart else 'serves'} in a running cluster"
     blocks = _describe(found, system, phase, power=power)
     blocks += [Block(Need.DETAIL, [f"  unknown: {reason}"]) for reason in found.unknown[:_SHOWN]]
@@ -294,8 +294,10 @@ def _finding_blocks(found: OperationCrashes) -> list[Block]:
         [*cause_lines(cause, ""), Verbatim(f"    image:     {cause.image}")]
         for cause in found.causes
     ] or [
-        [f"  ! before {one.crash.operation} {one.crash.number} ({one.path}): {one.what}"]
-        for one in found.findings
+        [
+            f"  ! before {finding.crash.operation} {finding.crash.number} ({finding.path}): {finding.what}"
+        ]
+        for finding in found.findings
     ]
     most = _CAUSES_SHOWN if found.causes else _SHOWN
     blocks = [

@@ -35,7 +35,12 @@ def finding_blocks(results: RunResult, card: Card | None = None) -> list[Block]:
     """Return those lines; with the `card` of the first finding, also what its node went through."""
     kinds = shown_kinds(results) if results.valid is False else []
     kinds = kinds or alike(results.evidence)
-    excused = [kind for one in incidents(kinds) if one.is_accepted for kind in one.consequences]
+    excused = [
+        kind
+        for incident in incidents(kinds)
+        if incident.is_accepted
+        for kind in incident.consequences
+    ]
     kinds = [kind for kind in kinds if matters(kind.first, results) and kind not in excused]
     followers = [kind for kind in kinds if kind.first.follows or _repeats(kind, kinds[0])]
     kinds = [kind for kind in kinds if kind not in followers]

@@ -79,7 +79,7 @@ class Command(click.Command):
             return
         name, purpose = self.sibling
         other = root.command.get_command(root, name)
-        if other and any(option in one.opts for one in other.params):
+        if other and any(option in parameter.opts for parameter in other.params):
             raise UserMistake(
                 f"{option} is an option of {name}, not of {self.name}; use reprise {name} {purpose}"
             )

@@ -62,17 +62,17 @@ def command(system: str, option: tuple[tuple[str, Any], ...], json: bool, quiet:
     ):
         found, unchecked, failure = _lint(under_test, folder.path, promises)
     valid = _verdict(found)
-    lost, took_s = sum(one.lost for one in found), time.monotonic() - started_s
+    lost, took_s = sum(method.lost for method in found), time.monotonic() - started_s
     lines = [headline(valid, f"client of {name}", f"{lost} lost replies", f"{took_s:.0f} s")]
     lines += [f"    {failure}"] if failure else _lines(found, unchecked)
     methods = {
-        one.method: {
-            "valid": _verdict([one]),
-            "lost_replies": one.lost,
-            "problem": one.problem,
-            "failure": one.failure,
+        method.method: {
+            "valid": _verdict([method]),
+            "lost_replies": method.lost,
+            "problem": method.problem,
+            "failure": method.failure,
         }
-        for one in found
+        for method in found
     }
     results = {"valid": valid, "system": name, "methods": methods, "unchecked": unchecked}
     print_result("\n".join(lines), {**results, "failure": failure}, json=json, quiet=quiet)
@@ -83,21 +83,21 @@ def _verdict(found: list[MethodLint]) -> Any:
     """Return False for a problem, and ``unknown`` if a method fails without any fault or no effect
     was ever left without a reply.
     """
-    if any(one.problem for one in found):
+    if any(method.problem for method in found):
         return False
-    worked = not any(one.failure for one in found)
-    return True if worked and any(one.confirmed for one in found) else "unknown"
+    worked = not any(method.failure for method in found)
+    return True if worked and any(method.confirmed for method in found) else "unknown"
 
 
 def _lines(found: list[MethodLint], unchecked: list[str]) -> list[str]:
-    width = max([len(one.method) for one in found], default=0)
+    width = max([len(method.method) for method in found], default=0)
     lines = []
-    for one in found:
-        outcome = one.problem or "a lost reply leaves its outcome unknown"
-        if not one.problem and not one.confirmed:
-            reason = one.failure or "it had no effect whose reply could be lost"
+    for method in found:
+        outcome = method.problem or "a lost reply leaves its outcome unknown"
+        if not method.problem and not method.confirmed:
+            reason = method.failure or "it had no effect whose reply could be lost"
             outcome = f"not checked: {reason}"
-        lines.append(f"  {'!' if one.problem else ' '} {one.method:{width}}  {outcome}")
+        lines.append(f"  {'!' if method.problem else ' '} {method.method:{width}}  {outcome}")
     if unchecked:
         lines.append(
             f"    not checked: {', '.join(unchecked)} (the client cannot read back what they do)"

@@ -19,14 +19,14 @@ def night_lines(view: NightView, index: Path) -> list[str]:
     """Return them for a `view` whose paths open from here."""
     if not view.counts.keys() & {"failed", "error"}:
         return [*map(from_here, render_summary(view, index, is_portable=False).splitlines())]
-    listed = [one for one in view.causes if not one.is_history and one.state != "accepted"]
+    listed = [cause for cause in view.causes if not cause.is_history and cause.state != "accepted"]
     blocks = [Block(Need.ALWAYS, [heading_of(view)])]
     for row in view.rows:
         blocks += _of_entry(view, row)
     if view.causes:
         blocks.append(Block(Need.ALWAYS, [f"causes: {causes_phrase(view.causes)}"]))
-    for number, first in enumerate(one for one in listed if one.leads_card):
-        others = [one for one in listed if one.card == first.id and one is not first]
+    for number, first in enumerate(cause for cause in listed if cause.leads_card):
+        others = [cause for cause in listed if cause.card == first.id and cause is not first]
         blocks += _of_card(first, others, is_first=not number)
     blocks.append(Block(Need.SETTING, tested_code_lines(view)))
     blocks.append(Block(Need.ALWAYS, [Verbatim(f"  index: {index}")]))
@@ -35,10 +35,10 @@ def night_lines(view: NightView, index: Path) -> list[str]:
 
 def _of_entry(view: NightView, row: NightRow) -> list[Block]:
     first, *below = entry_lines(view, row, is_portable=False)
-    below = [Verbatim(one) if one.lstrip().startswith(_TO_COPY) else one for one in below]
+    below = [Verbatim(text) if text.lstrip().startswith(_TO_COPY) else text for text in below]
     if row.grade in ("passed", "skipped"):
         return [Block(Need.CONTEXT, narrowed([first])), Block(Need.SETTING, below)]
-    is_explained = any(one.entry == row.name and one.fails_night for one in view.causes)
+    is_explained = any(cause.entry == row.name and cause.fails_night for cause in view.causes)
     label = f"  {row.grade.upper():<10}  "
     lines = wrapped(label, first.removeprefix(label), 2 if is_explained else None)
     return [Block(Need.EVIDENCE, lines), Block(Need.EVIDENCE, below)]
@@ -46,8 +46,10 @@ def _of_entry(view: NightView, row: NightRow) -> list[Block]:
 
 def _of_card(cause: CauseRow, others: list[CauseRow], *, is_first: bool) -> list[Block]:
     signatures = [
-        Verbatim(f"  {one.state.upper() if one.fails_night else one.state:<10}  {one.signature}")
-        for one in (cause, *others)
+        Verbatim(
+            f"  {member.state.upper() if member.fails_night else member.state:<10}  {member.signature}"
+        )
+        for member in (cause, *others)
     ]
     told = wrapped(_INDENT, " ".join(cause.what.split()), _LINES_OF_FINDING)
     if cause.state != "fixed":

@@ -234,8 +234,8 @@ def _short_pass(summary: Summary) -> list[str]:
     ]
     # A valid trial, and a run that was cut off with nothing overdue, are only counted.
     is_plain = all(
-        one["outcome"] == "valid" or (one["why"] == "cut off" and not one["what"])
-        for one in summary.set_aside
+        finding["outcome"] == "valid" or (finding["why"] == "cut off" and not finding["what"])
+        for finding in summary.set_aside
     )
     runs = [f"  runs:      {runs_phrase(summary.runs)}"] if summary.set_aside else []
     end = [*(runs if is_plain else account_lines(summary)), *_promise(summary, is_short=True)]
@@ -259,7 +259,7 @@ def _print_lines(lines: Iterable[str]) -> None:
 
 def _sharing_hint(summary: Summary) -> list[str]:
     """Return how to declare shared data, if a trial of joint workloads has failed in its data."""
-    is_trial = any(DISTURBED in one.facts for one in summary.checkers.values())
+    is_trial = any(DISTURBED in checker.facts for checker in summary.checkers.values())
     workload = Finding.of(summary.evidence[0]).workload if summary.evidence else ""
     if not (is_trial and workload):
         return []
@@ -319,8 +319,8 @@ def print_worlds(summaries: Sequence[Summary], places: Sequence[str], page: str 
 
     `places` say what ran in each part, and `page` shows them all.
     """
-    parts = [one for one in summaries if one.valid is not True and not one.failed]
-    if failed := [one for one in parts if one.valid is False]:
+    parts = [summary for summary in summaries if summary.valid is not True and not summary.failed]
+    if failed := [part for part in parts if part.valid is False]:
         verdict = narrowed(_job_lines(summaries, places, page, with_reason=False))
         blocks = _blocks(failed[0])[: -1 if page else None]  # the page links its report
         for summary, part in zip(summaries, job_of(summaries, places).parts, strict=False):
@@ -373,9 +373,9 @@ def _job_lines(
     lines += wrapped("  gaps:      ", gaps)
     lines += wrapped("  cluster:   ", cluster_phrase(runs))
     lines += accepted_in_short(runs)
-    lines += [line for one in runs for line in allowed_lines(one)]
+    lines += [line for run in runs for line in allowed_lines(run)]
     lines += _promise(runs[0], verbose=False)
-    lines += [line for one in runs[1:] for line in _limits(one) if line not in lines]
+    lines += [line for run in runs[1:] for line in _limits(run) if line not in lines]
     lines += wrapped("  words:     ", explained(runs[0].workload, runs[0].system))
     return [*lines, f"  report:    {page}"] if page else lines
 
@@ -533,8 +533,8 @@ def print_json(results: Mapping[str, Any]) -> None:
 
 def _accepted_phrase(summaries: Iterable[Summary]) -> str:
     """Return for the headline of a pass how many causes the user's own entries have excused."""
-    passed = [one for one in summaries if one.valid is True]
-    groups = [group for one in passed for group in one.accepted if group["entries"]]
+    passed = [summary for summary in summaries if summary.valid is True]
+    groups = [group for summary in passed for group in summary.accepted if group["entries"]]
     return f"; {accepted_phrase(groups)}" if groups else ""
 
 

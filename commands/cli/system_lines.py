@@ -68,18 +68,22 @@ def _file_of(module: str) -> Path | None:
 
 
 def _definitions(kind: object, name: str) -> Iterator[_Place]:
-    owner = next((one for one in getattr(kind, "__mro__", ()) if name in vars(one)), None)
+    owner = next((base for base in getattr(kind, "__mro__", ()) if name in vars(base)), None)
     if owner and (file := _file_of(owner.__module__)):
         for node in ast.walk(ast.parse(read_bytes(file, BYTES_MAX))):
             if isinstance(node, ast.ClassDef) and node.name == owner.__name__:
-                yield from ((file, one.lineno) for one in reversed(node.body) if _sets(one, name))
+                yield from (
+                    (file, statement.lineno)
+                    for statement in reversed(node.body)
+                    if _sets(statement, name)
+                )
 
 
 def _sets(statement: ast.stmt, name: str) -> bool:
     if isinstance(statement, ast.FunctionDef | ast.AsyncFunctionDef | ast.ClassDef):
         return statement.name == name
-    names = (one for one in ast.walk(statement) if isinstance(one, ast.Name))
-    return any(one.id == name and isinstance(one.ctx, ast.Store) for one in names)
+    names = (node for node in ast.walk(statement) if isinstance(node, ast.Name))
+    return any(name_node.id == name and isinstance(name_node.ctx, ast.Store) for name_node in names)
 
 
 def _in_compose(file: Path, named: re.Match[str]) -> Iterator[_Place]:
@@ -90,12 +94,14 @@ def _in_compose(file: Path, named: re.Match[str]) -> Iterator[_Place]:
     from reprise.cluster.systems.compose.surroundings import Surroundings, text_of
 
     try:
-        trees = {one: yaml.compose(text_of(one)) for one in reversed(Surroundings(file).merged)}
+        trees = {
+            merged: yaml.compose(text_of(merged)) for merged in reversed(Surroundings(file).merged)
+        }
     except yaml.YAMLError:
         return
     tables = [[SETTINGS]]
     if node := named["service"]:  # the nodes of a service with replicas have numbers
-        tables = [["services", one, SETTINGS] for one in (node, re.sub(r"-\d+$", "", node))]
+        tables = [["services", service, SETTINGS] for service in (node, re.sub(r"-\d+$", "", node))]
     ways = [[*table, named["key"]] for table in tables]
     if not node and not named["top"]:  # the system also has the keys of its own nodes
         ways.append(["services", "*", SETTINGS, named["key"]])
@@ -107,7 +113,7 @@ def _in_compose(file: Path, named: re.Match[str]) -> Iterator[_Place]:
     ]
     # Lists of several files are merged, so the place with the quoted value comes first.
     if quoted := re.match(r"[^;']*('[^']*')", named.string[named.end() :]):
-        found.sort(key=lambda one: quoted[1] not in repr(one[2]) or one[1].value == SETTINGS)
+        found.sort(key=lambda match: quoted[1] not in repr(match[2]) or match[1].value == SETTINGS)
     yield from ((part, key.start_mark.line + 1) for part, key, _ in found)
 
 

@@ -17,5 +17,5 @@ class NewNamePromise(Promise):
     def no_id_repeats(self) -> None:
         """A rule is a method with asserts. This one looks at the whole run."""
         ids = Counter(repr(call.result) for call in self.acknowledged(self.new_id))
-        for one, times in ids.items():
-            assert times == 1, f"the id {one} was given out {times} times"
+        for given_id, times in ids.items():
+            assert times == 1, f"the id {given_id} was given out {times} times"

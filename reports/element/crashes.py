@@ -24,29 +24,29 @@ class Stack(msgspec.Struct, frozen=True):
 
 def code_of(frames: Sequence[Frame]) -> dict[str, Excerpt]:
     """Return the source around those of `frames` that have it, by their words."""
-    return {one.words: one.excerpt for one in frames if one.excerpt}
+    return {frame.words: frame.excerpt for frame in frames if frame.excerpt}
 
 
 def crash_stacks(stacks: Sequence[CrashStack], trace: Sequence[Event]) -> dict[int, Stack]:
     """Return the stacks of crashes, by the ids of their events."""
-    return {id(_crash_near(one.node, one.time_ns, trace)): _shown(one) for one in stacks}
+    return {id(_crash_near(stack.node, stack.time_ns, trace)): _shown(stack) for stack in stacks}
 
 
 def shown_stack(frames: Sequence[Frame]) -> Stack:
     """Return the stack of a step of the reference cluster, all of whose frames are its own."""
-    first, *callers = (one.words for one in frames)
+    first, *callers = (frame.words for frame in frames)
     return Stack([first], callers, "", code_of(frames))
 
 
 def _crash_near(node: str, at_ns: int, trace: Sequence[Event]) -> Event | None:
-    ends = [one for one in trace if isinstance(one, Stopped) and one.node == node]
-    crashes = [one for one in ends if one.cause in ("kill", "power")]
-    return min(crashes, key=lambda one: abs(one.at_ns - at_ns), default=None)
+    ends = [event for event in trace if isinstance(event, Stopped) and event.node == node]
+    crashes = [end for end in ends if end.cause in ("kill", "power")]
+    return min(crashes, key=lambda crash: abs(crash.at_ns - at_ns), default=None)
 
 
 def _shown(stack: CrashStack) -> Stack:
-    own = [one.words for one in stack.frames if one.is_own][:FRAMES_MAX]
-    others = [one.words for one in stack.frames if not one.is_own]
+    own = [frame.words for frame in stack.frames if frame.is_own][:FRAMES_MAX]
+    others = [frame.words for frame in stack.frames if not frame.is_own]
     others = others[: _LIBRARY_FRAMES if own else FRAMES_MAX]
     more = len(stack.frames) - len(own) - len(others)
     if not stack.frames:

@@ -57,8 +57,8 @@ def search_activity(
                 mentions.add(_sent("sent", record, data, statements))
     writes.end()
     return {
-        node: _sent("sent its last message", one, one.data, statements)
-        for node, one in last.items()
+        node: _sent("sent its last message", message, message.data, statements)
+        for node, message in last.items()
     }
 
 
@@ -77,12 +77,12 @@ def last_deeds(activity: Activity, node: str, span_ns: tuple[int, int]) -> list[
             if parse := _PARSE.match(record.data):
                 statements[node, parse[1]] = parse[2]
         if is_deed and record.at_ns > since_ns:
-            last = sorted([*last, record], key=lambda one: one.at_ns)[-_DEEDS_MAX:]
+            last = sorted([*last, record], key=lambda deed: deed.at_ns)[-_DEEDS_MAX:]
     return [
-        _sent(f"{BEFORE_THE_END} sent", one, one.data, statements)
-        if isinstance(one, Message)
-        else Step(one.at_ns, node, WRITE, f"{BEFORE_THE_END} {_change(one)}")
-        for one in last
+        _sent(f"{BEFORE_THE_END} sent", deed, deed.data, statements)
+        if isinstance(deed, Message)
+        else Step(deed.at_ns, node, WRITE, f"{BEFORE_THE_END} {_change(deed)}")
+        for deed in last
     ]
 
 
@@ -147,13 +147,13 @@ class _Fates:
             self._settle_disk(call)
 
     def _remove(self, writes: dict[Step, int], call: DiskCall) -> None:
-        for step in [one for one, offset in writes.items() if offset >= call.offset]:
+        for step in [write for write, offset in writes.items() if offset >= call.offset]:
             del writes[step]
             self._settle(step, "not synced")
             step.text += f"; {_REMOVALS[call.operation]} at {time_phrase(call.at_ns)}"
 
     def _settle_disk(self, call: DiskCall) -> None:
-        for step in [one for one in self._unsynced if one.node == call.node]:
+        for step in [write for write in self._unsynced if write.node == call.node]:
             if call.operation == "power_loss":
                 self._settle(step, f"not synced at the power loss at {time_phrase(call.at_ns)}")
                 step.lost_ns = call.at_ns

@@ -20,38 +20,40 @@ def operations_like(
 ) -> Iterator[Named]:
     """Yield the completed operations of the workload, and of the store, that `wrong` is of."""
     invoked: dict[int, Operation] = {}
-    for one in history:
-        if one.process == NEMESIS or (wrong and workload_of(one.f) != workload_of(wrong.invoked.f)):
+    for operation in history:
+        if operation.process == NEMESIS or (
+            wrong and workload_of(operation.f) != workload_of(wrong.invoked.f)
+        ):
             continue
-        if one.type == "invoke":
-            invoked[one.process] = one
-        elif not (wrong and by_store) or service_of(one.node) == service_of(wrong.ended.node):
-            yield Named(invoked.pop(one.process, one), one)
+        if operation.type == "invoke":
+            invoked[operation.process] = operation
+        elif not (wrong and by_store) or service_of(operation.node) == service_of(wrong.ended.node):
+            yield Named(invoked.pop(operation.process, operation), operation)
 
 
 def episodes(history: Sequence[Operation]) -> Iterator[tuple[int, int, dict[str, Any]]]:
     """Yield when each operation of the nemesis began and ended, and its fields at both ends."""
     begun: Operation | None = None
-    for one in (one for one in history if one.process == NEMESIS):
-        if begun is None or begun.f != one.f:
-            begun = one
+    for fault in (operation for operation in history if operation.process == NEMESIS):
+        if begun is None or begun.f != fault.f:
+            begun = fault
             continue
-        if isinstance(one.value, dict):
+        if isinstance(fault.value, dict):
             given = begun.value if isinstance(begun.value, dict) else {}
-            yield begun.time_ns, one.time_ns, given | one.value
+            yield begun.time_ns, fault.time_ns, given | fault.value
         begun = None
 
 
-def is_request(one: Named, value: Scalar) -> bool:
+def is_request(operation: Named, value: Scalar) -> bool:
     """Return whether an operation writes `value`, or takes it out of a queue."""
-    ended = one.ended
+    ended = operation.ended
     if is_call(ended.value):
         return not is_read(ended.value) and value in _values_of_call(ended)
     if plain_name(ended.f) in ("add", "dequeue"):
         return bool(ended.value == value)
     return any(
         access.is_write and (value in access.values or value == str(access.key))
-        for access in accesses(one.invoked)
+        for access in accesses(operation.invoked)
     )
 
 
@@ -61,9 +63,11 @@ def other_names(value: Scalar, requests: Sequence[Named]) -> list[Scalar]:
         return []
     result = call.get(RESULT)
     is_id = isinstance(result, int | str) and any(map(str.isdigit, str(result)))
-    numbers = [one for one in call[ARGS] if type(one) is int] if result == value else []
+    numbers = (
+        [argument for argument in call[ARGS] if type(argument) is int] if result == value else []
+    )
     names = [*numbers, result] if is_id else numbers
-    return [one for one in names if one != value and is_recognisable(one)]
+    return [name for name in names if name != value and is_recognisable(name)]
 
 
 def turning_reads(value: Scalar, wrong: Named, operations: Sequence[Named]) -> list[Named]:
@@ -71,13 +75,16 @@ def turning_reads(value: Scalar, wrong: Named, operations: Sequence[Named]) -> l
     call, later = wrong.ended.value, wrong
     if not is_read(call) or value in scalars(call.get(RESULT)):
         return []
-    for one in reversed(operations):
-        ended = one.ended
+    for operation in reversed(operations):
+        ended = operation.ended
         is_earlier = ended.type == "ok" and ended.time_ns < wrong.ended.time_ns
-        if is_earlier and (ended.f, one.invoked.value) == (wrong.ended.f, wrong.invoked.value):
+        if is_earlier and (ended.f, operation.invoked.value) == (
+            wrong.ended.f,
+            wrong.invoked.value,
+        ):
             if value in scalars(ended.value.get(RESULT)):
-                return [one, later]
-            later = one
+                return [operation, later]
+            later = operation
     return []
 
 
@@ -98,9 +105,11 @@ def answer_phrase(ended: Operation, subject: Subject) -> str:
     if isinstance(ended.value, dict) and isinstance(events := ended.value.get("events"), list):
         return f"{ended.f} at {ended.node} returned {_part_with(value, events)}"
     steps = [
-        f"wrote {compact(one.values)}" if one.is_write else f"read {_part_with(value, one.values)}"
-        for one in accesses(ended)
-        if one.key == subject.key
+        f"wrote {compact(access.values)}"
+        if access.is_write
+        else f"read {_part_with(value, access.values)}"
+        for access in accesses(ended)
+        if access.key == subject.key
     ]
     start = f"ok {ended.f} at {ended.node}; of the key {subject.key} it "
     return start + ", then ".join(steps) if steps else ""
@@ -112,7 +121,7 @@ def _part_with(value: Scalar, answer: list[Any] | dict[Any, Any]) -> str:
         if key == str(value) or not isinstance(inner, list | dict):
             break
         answer = inner
-    items = [{key: one} for key, one in answer.items()] if isinstance(answer, dict) else answer
+    items = [{key: item} for key, item in answer.items()] if isinstance(answer, dict) else answer
     having = [item for item in items if str(value) in map(str, scalars(item))]
     there = {0: "is missing", 1: "is among them"}.get(len(having), f"is there {len(having)} times")
     rows = ", ".join(compact(item) for item in having[:_ITEMS_SHOWN] if item != value)

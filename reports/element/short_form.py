@@ -54,7 +54,9 @@ def _most_telling(all_lines: list[Line], card: Card, count: int) -> list[Line]:
     answers = _around_wrong_value(card)
     lines = [line for line in all_lines if line.sign != "invoke" or line in answers]
     if not card.subject:
-        lines = [one for one in lines if one.stack and one.stack.own and one.sign != DEAD_WAIT][-1:]
+        lines = [
+            line for line in lines if line.stack and line.stack.own and line.sign != DEAD_WAIT
+        ][-1:]
     if not lines:
         return []
     fault = next((line for line in lines if line.is_nearest_fault), lines[-1])
@@ -74,9 +76,9 @@ def _most_telling(all_lines: list[Line], card: Card, count: int) -> list[Line]:
             return 2, distance_us
         if line.sign in (LOG, MESSAGE, WRITE):
             # A step that is done again explains a second effect, however much later it comes.
-            same = [one for one in lines if _deed(one) == _deed(line)]
+            same = [other for other in lines if _deed(other) == _deed(line)]
             if len(same) == 2:
-                distance_us = min(abs(one.at_us - fault.at_us) for one in same)
+                distance_us = min(abs(other.at_us - fault.at_us) for other in same)
             return (1 if line.who == fault.who else 2), distance_us
         return (2 if line.sign in ("stopped", "exited", *_OUTCOMES) else 3), distance_us
 

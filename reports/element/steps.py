@@ -84,7 +84,7 @@ class Mentions:
             for place, group in enumerate(groups.values())
             for repeat, step in enumerate(group.first[: 1 if group.count > 2 * _REPEATS else None])
         ]
-        best = sorted(ranked, key=lambda one: (one[0], one[1].at_ns))[:STEPS_MAX]
+        best = sorted(ranked, key=lambda pair: (pair[0], pair[1].at_ns))[:STEPS_MAX]
         shown = Counter(id(group) for _, _, group in best)
         steps = []
         for _, step, group in best:

@@ -41,8 +41,10 @@ def subject_of(found: Mapping[str, Any], named: Sequence[Named]) -> Subject | No
         return Subject(value, f"element {compact(value)}")
     pair = compared_operations(found, named)
     if pair and is_call(call := pair[1].ended.value):
-        return next((Subject(one, compact(one)) for one in scalars(call[ARGS])), None)
-    for key, value in _disputed([*pair[::-1], *(one for one in named if one not in pair)]):
+        return next(
+            (Subject(argument, compact(argument)) for argument in scalars(call[ARGS])), None
+        )
+    for key, value in _disputed([*pair[::-1], *(other for other in named if other not in pair)]):
         name = f"element {value}" if key is None else f"the value {value} of the key {key}"
         return Subject(value, name, key)
     return next((Subject(key, f"the key {key}") for key in scalars(found.get("key"))), None)
@@ -51,8 +53,8 @@ def subject_of(found: Mapping[str, Any], named: Sequence[Named]) -> Subject | No
 def accesses(operation: Operation) -> list[Access]:
     """Return what an operation on registers, lists or a queue does; nothing for any other."""
     match plain_name(operation.f), operation.value:
-        case "txn", [*steps] if all(isinstance(one, list | tuple) and one[2:] for one in steps):
-            return [Access(one[1], [*scalars(one[2])], one[0] != "r") for one in steps]
+        case "txn", [*steps] if all(isinstance(step, list | tuple) and step[2:] for step in steps):
+            return [Access(step[1], [*scalars(step[2])], step[0] != "r") for step in steps]
         case "cas", [key, [old, new]]:
             return [
                 Access(key, [*scalars(old)], is_write=False),
@@ -65,19 +67,19 @@ def accesses(operation: Operation) -> list[Access]:
     return []
 
 
-def accesses_of(one: Named) -> list[Access]:
+def accesses_of(operation: Named) -> list[Access]:
     """In a counterexample of linearizability, only the invocation has the key."""
-    return accesses(one.ended) or [
-        access._replace(values=access.values or [*scalars(one.ended.value)])
-        for access in accesses(one.invoked)
+    return accesses(operation.ended) or [
+        access._replace(values=access.values or [*scalars(operation.ended.value)])
+        for access in accesses(operation.invoked)
     ]
 
 
 def _disputed(named: Sequence[Named]) -> Iterator[tuple[Any, Scalar]]:
     """Yield keys and values: first those read twice, then those that a read lacks, then any."""
-    operations = {id(one): one for one in named}.values()
-    done = [(one, access) for one in operations for access in accesses_of(one)]
-    reads = [(one, access) for one, access in done if not access.is_write]
+    operations = {id(operation): operation for operation in named}.values()
+    done = [(operation, access) for operation in operations for access in accesses_of(operation)]
+    reads = [(operation, access) for operation, access in done if not access.is_write]
     dequeued = [value for _, read in reads if read.key is None for value in read.values]
     for key, values in [(None, dequeued), *((read.key, read.values) for _, read in reads)]:
         yield from ((key, value) for value, times in Counter(values).items() if times > 1)

@@ -67,9 +67,9 @@ def element_story(
     """
     story = _of_element(found, named, at_ns, context)
     waits = waits_in(found)
-    losses_ns = {one.power_lost_ns for one in waits if one.is_stuck}
-    losses = [one for one in paired_faults(context.trace) if one.begin.at_ns in losses_ns]
-    faults = [*losses, *(one for one in story.faults if one not in losses)]
+    losses_ns = {wait.power_lost_ns for wait in waits if wait.is_stuck}
+    losses = [fault for fault in paired_faults(context.trace) if fault.begin.at_ns in losses_ns]
+    faults = [*losses, *(fault for fault in story.faults if fault not in losses)]
     return msgspec.structs.replace(story, steps=[*story.steps, *wait_steps(waits)], faults=faults)
 
 
@@ -84,23 +84,31 @@ def _of_element(
     until_ns = NEVER if at_ns < 0 or found.get("invariant") == "lost" else at_ns
     operations = [*operations_like(wrong, context.history, by_store="store" in found)]
     requests = [
-        one for one in operations if one.invoked.time_ns <= until_ns and is_request(one, value)
+        operation
+        for operation in operations
+        if operation.invoked.time_ns <= until_ns and is_request(operation, value)
     ]
     shown = requests[-_REQUESTS_MAX:]
-    since_ns = min((one.invoked.time_ns for one in shown), default=0)
-    later = [one for one in operations if one.ended.time_ns >= since_ns]
+    since_ns = min((operation.invoked.time_ns for operation in shown), default=0)
+    later = [operation for operation in operations if operation.ended.time_ns >= since_ns]
     reads = turning_reads(value, named[-1], later) if named else []
     needle = Needle([value, *other_names(value, requests)])
     mentions, last_messages = _search(needle, since_ns, until_ns, context)
     steps = mentions.chosen()
     hidden = mentions.counts - Counter(step.sign for step in steps)
     left_out = {_NOUNS[sign]: count for sign, count in hidden.items()}
-    touches = [Step(end.time_ns, one.ended.node, "", "") for one in (*shown, *reads) for end in one]
+    touches = [
+        Step(end.time_ns, operation.ended.node, "", "")
+        for operation in (*shown, *reads)
+        for end in operation
+    ]
     faults, others = _faults([*touches, *steps], mentions, (since_ns, until_ns), context)
-    steps += [step for one in faults[:1] for step in _before_the_end(one, steps, context)]
+    steps += [step for fault in faults[:1] for step in _before_the_end(fault, steps, context)]
     if _is_overdue(found):
         stall, causes = _stall(until_ns, context)
-        faults += [one for one in causes if all(one.begin.node != own.begin.node for own in faults)]
+        faults += [
+            cause for cause in causes if all(cause.begin.node != own.begin.node for own in faults)
+        ]
         cleared = _not_suspected(found, shown, context)
         steps += [*stall, *_last_signs(mentions, last_messages, cleared, until_ns, context)]
     return ElementStory(
@@ -118,7 +126,7 @@ def _without_subject(
     found: Mapping[str, Any], named: Sequence[Named], at_ns: int, context: Context
 ) -> ElementStory:
     is_of_rule = "(rule: " in str(found.get("what")) and all(
-        is_call(one.ended.value) for one in named
+        is_call(operation.ended.value) for operation in named
     )
     if FOLLOWED not in found and not is_of_rule:
         return ElementStory()
@@ -126,7 +134,9 @@ def _without_subject(
         _NO_VALUE if FOLLOWED in found else "This run has not kept the values of the assertion."
     )
     until_ns = NEVER if at_ns < 0 else at_ns
-    faults = [one for one in paired_faults(context.trace)[::-1] if one.begin.at_ns <= until_ns]
+    faults = [
+        fault for fault in paired_faults(context.trace)[::-1] if fault.begin.at_ns <= until_ns
+    ]
     steps = []
     if _is_overdue(found):
         cleared = _not_suspected(found, named, context)
@@ -190,14 +200,14 @@ def _faults(
                 distances_ns.append(after_ns if is_own else after_ns + _SOON_NS)
         return min(distances_ns)
 
-    during = [one for one in paired_faults(context.trace) if one.touches(*span_ns)]
+    during = [fault for fault in paired_faults(context.trace) if fault.touches(*span_ns)]
     during.sort(key=distance_ns)
     nearest: list[PairedFault] = []
     for fault in during:
-        of_node = sum(one.begin.node == fault.begin.node for one in nearest)
+        of_node = sum(other.begin.node == fault.begin.node for other in nearest)
         if len(nearest) < _FAULTS_MAX and of_node < _FAULTS_OF_NODE and distance_ns(fault) < NEVER:
             nearest.append(fault)
-    return nearest, [one for one in during if one not in nearest]
+    return nearest, [other for other in during if other not in nearest]
 
 
 def _before_the_end(fault: PairedFault, steps: Sequence[Step], context: Context) -> list[Step]:
@@ -208,28 +218,32 @@ def _before_the_end(fault: PairedFault, steps: Sequence[Step], context: Context)
     if isinstance(fault.begin, Stopped):
         end_ns = fault.begin.at_ns
     elif isinstance(fault.end, Started):
-        stops = [one for one in context.trace if isinstance(one, Stopped) and one.node == node]
-        ends_ns = (one.at_ns for one in stops if one.at_ns >= fault.begin.at_ns)
+        stops = [
+            event for event in context.trace if isinstance(event, Stopped) and event.node == node
+        ]
+        ends_ns = (stop.at_ns for stop in stops if stop.at_ns >= fault.begin.at_ns)
         end_ns = next(ends_ns, fault.end.at_ns)
     else:
         return []
-    own_ns = [one.at_ns for one in steps if node in (one.node, one.peer) and one.at_ns <= end_ns]
+    own_ns = [
+        step.at_ns for step in steps if node in (step.node, step.peer) and step.at_ns <= end_ns
+    ]
     if not own_ns:
         return []
     logs = [log for log in context.logs if log.node == node and log.times]
-    last = [one for log in logs for one in last_lines(log, end_ns, f"{BEFORE_THE_END} logged")]
+    last = [line for log in logs for line in last_lines(log, end_ns, f"{BEFORE_THE_END} logged")]
     if context.activity:
         last += last_deeds(context.activity, node, (max(own_ns), end_ns))
-    return [one for one in last if one.at_ns > max(own_ns)]
+    return [line for line in last if line.at_ns > max(own_ns)]
 
 
 def _stall(until_ns: int, context: Context) -> tuple[list[Step], list[PairedFault]]:
     """Return after which episode work stalled, and its last faults, or else the run's last."""
-    faults = [one for one in paired_faults(context.trace) if one.begin.at_ns <= until_ns]
+    faults = [fault for fault in paired_faults(context.trace) if fault.begin.at_ns <= until_ns]
     for began_ns, ended_ns, episode in episodes(context.history):
         if episode.get("is_overdue") and ended_ns <= until_ns:
             step = Step(ended_ns, INJECTOR, STALL, f"work is overdue after {_episode(episode)}")
-            return [step], [one for one in faults if one.touches(began_ns, ended_ns)][-2:]
+            return [step], [fault for fault in faults if fault.touches(began_ns, ended_ns)][-2:]
     return [], faults[-1:]
 
 
@@ -249,10 +263,10 @@ def _not_suspected(
     that have served, and the dependencies, at which no look is taken.
     """
     waits, nodes = waits_in(found), {log.node for log in context.logs}
-    if stuck := {one.node for one in waits if one.is_stuck}:
+    if stuck := {wait.node for wait in waits if wait.is_stuck}:
         return nodes - stuck
-    served = {one.ended.node for one in operations} if len(nodes) > 1 else set()
-    return served | (nodes - {one.node for one in waits} if waits else set())
+    served = {operation.ended.node for operation in operations} if len(nodes) > 1 else set()
+    return served | (nodes - {wait.node for wait in waits} if waits else set())
 
 
 def _last_signs(

@@ -15,7 +15,9 @@ def wait_steps(waits: Sequence[Wait]) -> list[Step]:
 
 def _is_worth_a_line(wait: Wait, waits: Sequence[Wait]) -> bool:
     """Idle threads say nothing, but a node without any stack must say why."""
-    return bool(telling(wait.frames)) or wait is next(one for one in waits if one.node == wait.node)
+    return bool(telling(wait.frames)) or wait is next(
+        other for other in waits if other.node == wait.node
+    )
 
 
 def _step(wait: Wait) -> Step:
@@ -40,10 +42,12 @@ def _step(wait: Wait) -> Step:
 
 def _stack(wait: Wait) -> Stack:
     first = telling(wait.frames)
-    rest = [one for one in wait.frames if one not in first]
-    rest = [one for one in rest if one.is_own or not first][: max(0, FRAMES_MAX - len(first))]
+    rest = [frame for frame in wait.frames if frame not in first]
+    rest = [frame for frame in rest if frame.is_own or not first][: max(0, FRAMES_MAX - len(first))]
     more = len(wait.frames) - len(first) - len(rest)
     remark = f"and {more:,} more in results.json" if more else ""
     if wait.why_missing:
         remark = f"no {'lines' if wait.frames else 'stack'}: {wait.why_missing}"
-    return Stack([one.words for one in first], [one.words for one in rest], remark, code_of(first))
+    return Stack(
+        [frame.words for frame in first], [frame.words for frame in rest], remark, code_of(first)
+    )

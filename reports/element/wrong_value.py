@@ -27,9 +27,12 @@ def with_source(
     write = _write_seen_by(pair[1], found, history) if pair else None
     if write is None:
         return [*shown]
-    if all(one.invoked is not write.invoked for one in shown):
+    if all(operation.invoked is not write.invoked for operation in shown):
         return [Source(*write), *shown]
-    return [Source(*one) if one.invoked is write.invoked else one for one in shown]
+    return [
+        Source(*operation) if operation.invoked is write.invoked else operation
+        for operation in shown
+    ]
 
 
 def _write_seen_by(
@@ -40,18 +43,18 @@ def _write_seen_by(
     if wrong.ended.type != "ok" or not seen or not seen[0].values:
         return None
     writes = [
-        one
-        for one in _writes(seen[0]._replace(is_write=True), history)
-        if one.invoked is not wrong.invoked
-        if "store" not in found or service_of(one.ended.node) == service_of(wrong.ended.node)
+        write
+        for write in _writes(seen[0]._replace(is_write=True), history)
+        if write.invoked is not wrong.invoked
+        if "store" not in found or service_of(write.ended.node) == service_of(wrong.ended.node)
     ]
-    earlier = [one for one in writes if one.invoked.time_ns <= wrong.ended.time_ns]
+    earlier = [write for write in writes if write.invoked.time_ns <= wrong.ended.time_ns]
     has_failed = "failed_write" in found
-    likely = [one for one in earlier if (one.ended.type == "fail") == has_failed]
+    likely = [write for write in earlier if (write.ended.type == "fail") == has_failed]
     return next(reversed(likely or earlier or writes[:1]), None)
 
 
 def _writes(access: Access, history: Sequence[Operation]) -> Iterator[Named]:
-    for place, one in enumerate(history):
-        if one.type == "invoke" and access in accesses(one):
-            yield Named(one, completion_of(place, history))
+    for place, operation in enumerate(history):
+        if operation.type == "invoke" and access in accesses(operation):
+            yield Named(operation, completion_of(place, history))

@@ -33,7 +33,7 @@ _FAULTS: Final = {
 
 def keys_phrase(runs: Sequence[RunResult]) -> str:
     """Return under which data keys `runs` have had rollbacks and replays; ``""`` for none."""
-    ages = [age for age in KEY_AGES if any(_has(runs, under_key(one, age)) for one in _TRIED)]
+    ages = [age for age in KEY_AGES if any(_has(runs, under_key(fact, age)) for fact in _TRIED)]
     if not ages:
         return ""
     missing = [

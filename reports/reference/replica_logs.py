@@ -244,7 +244,9 @@ def kept_states(states: Sequence[State], moments_us: Sequence[int], limit: int) 
 
 def _by_importance(states: Sequence[State], moments_us: Sequence[int], limit: int) -> Iterator[int]:
     """Yield both ends, the moments, a sample, the crashes and starts, and what is near these."""
-    chosen = [bisect_right(states, at_us, key=lambda one: one.at_us) - 1 for at_us in moments_us]
+    chosen = [
+        bisect_right(states, at_us, key=lambda state: state.at_us) - 1 for at_us in moments_us
+    ]
     lives = [(state.process, state.phase) for state in states]
     changes = [at for at in range(1, len(states)) if lives[at] != lives[at - 1]]
     yield from (0, len(states) - 1, *chosen)
@@ -282,9 +284,9 @@ def _described(trace: Sequence[Event], around_us: int) -> dict[str, str]:
         if type(event) is Applied:
             first.setdefault((event.group, event.index, event.term), event)
     nearest = heapq.nsmallest(
-        DESCRIBED_MAX, first.values(), key=lambda one: abs(one.at_ns // 1000 - around_us)
+        DESCRIBED_MAX, first.values(), key=lambda event: abs(event.at_ns // 1000 - around_us)
     )
     return {
-        f"{one.group} {one.index} {one.term}": event_phrase(one).partition(": ")[2]
-        for one in nearest
+        f"{event.group} {event.index} {event.term}": event_phrase(event).partition(": ")[2]
+        for event in nearest
     }

@@ -33,8 +33,11 @@ def events_of(history: Sequence[Operation]) -> Events:
     """Return the events of a history that has been read. Equal values are not compared."""
     builder = EventsBuilder()
     with without_collector():
-        values = [one.value for one in history]
-        errors, nodes = [one.error for one in history], [one.node for one in history]
+        values = [operation.value for operation in history]
+        errors, nodes = (
+            [operation.error for operation in history],
+            [operation.node for operation in history],
+        )
         builder.add(history, range(len(history)), errors, nodes)
         return builder.events(
             lambda keys: [values[key] if type(key) is int else key for key in keys]

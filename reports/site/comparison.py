@@ -87,7 +87,7 @@ def _options(run: Result) -> dict[str, Any]:
 
 def _facts(run: Result) -> dict[str, str]:
     """Return all facts but those of operations, which `_operations` has."""
-    found = {one.name: one.value for one in single_facts(run.facts)}
+    found = {fact.name: fact.value for fact in single_facts(run.facts)}
     for table in tables(run.facts):
         if not table.heads:
             found |= {f"{table.title}: {name}": value for name, value in table.rows}
@@ -125,11 +125,11 @@ def _first_difference(
     left: Sequence[Operation], right: Sequence[Operation]
 ) -> tuple[str, list[Line]]:
     """Return where the histories differ first, and the operations around that place."""
-    for place, (one, other) in enumerate(zip_longest(left, right)):
-        if one != other:
+    for place, (mine, other) in enumerate(zip_longest(left, right)):
+        if mine != other:
             first = max(0, place - NEAR)
             shown = range(first, min(place + NEAR + 1, max(len(left), len(right))))
-            at = min(event.time_ns for event in (one, other) if event is not None)
+            at = min(event.time_ns for event in (mine, other) if event is not None)
             lines = [Line(str(n), _event(left, n), _event(right, n)) for n in shown]
             return f"event {place}, {time_phrase(at)} after the start", lines
     return "", []
@@ -138,9 +138,16 @@ def _first_difference(
 def _event(history: Sequence[Operation], place: int) -> str:
     if place >= len(history):
         return "(the history has ended)"
-    one = history[place]
-    if one.process == NEMESIS:
-        return f"{one.time_ns / 1e9:.6f} s {INJECTOR} {injection_phrase(one)}"
-    who = f"client {one.process}"
-    words = [f"{one.time_ns / 1e9:.6f} s", who, one.type, one.f, compact(one.value), one.error]
+    operation = history[place]
+    if operation.process == NEMESIS:
+        return f"{operation.time_ns / 1e9:.6f} s {INJECTOR} {injection_phrase(operation)}"
+    who = f"client {operation.process}"
+    words = [
+        f"{operation.time_ns / 1e9:.6f} s",
+        who,
+        operation.type,
+        operation.f,
+        compact(operation.value),
+        operation.error,
+    ]
     return " ".join(word for word in words if word)

@@ -59,7 +59,7 @@ class _StoredResult(Result):
         root = self._store.resolve()
         in_store = any(folder.resolve() == root for folder in path.absolute().parents)
         files = [path.absolute(), *path.absolute().rglob("*")] if in_store else []
-        if any(inside(root, str(one)) is None for one in files):
+        if any(inside(root, str(file)) is None for file in files):
             return ()
         return super()._checked_history(path)
 

@@ -68,7 +68,7 @@ def cure_of(commit: str, reverts: Reverts, test: TestCommit, likely: Sequence[Hu
 
     files, places = {hunk.file for hunk in likely}, {hunk.place for hunk in likely}
     first = tuple(
-        one for one in reverts.edits if one.file in files and reverts.shown(one).place in places
+        edit for edit in reverts.edits if edit.file in files and reverts.shown(edit).place in places
     )
     try:
         cure.before = test(commit, None).runs
@@ -117,13 +117,13 @@ def _steps(
 ) -> End:
     def is_open(commit: str) -> bool:
         """Once git has found the commit, it leaves its last suggestion as it was."""
-        return commit not in [one.commit for one in tested] and commit in clone.candidates()
+        return commit not in [result.commit for result in tested] and commit in clone.candidates()
 
     def try_commit(commit: str) -> None:
         tested.append(test(commit))
         clone.mark(commit, tested[-1].mark)
 
-    for suspect in (one for one in likely if one in clone.candidates()):
+    for suspect in (suspect for suspect in likely if suspect in clone.candidates()):
         for commit in filter(is_open, (suspect, clone.parent(suspect))):
             try_commit(commit)
     if not _has_good(tested):
@@ -136,4 +136,4 @@ def _steps(
 
 
 def _has_good(tested: Sequence[TestedCommit]) -> bool:
-    return any(one.mark == "good" for one in tested)
+    return any(result.mark == "good" for result in tested)

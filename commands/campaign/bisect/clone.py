@@ -55,10 +55,10 @@ def commit_range(repository: Path, good: str, bad: str) -> tuple[str, str]:
     return first, last
 
 
-def last_common_commit(repository: Path, one: str, other: str) -> str:
+def last_common_commit(repository: Path, commit: str, other: str) -> str:
     """Return the newest commit that both descend from; ``""`` if the repository has none."""
     with suppress(UserMistake):
-        return git_text(repository, "merge-base", one, other)
+        return git_text(repository, "merge-base", commit, other)
     return ""
 
 

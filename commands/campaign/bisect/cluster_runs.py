@@ -65,7 +65,7 @@ def run_cluster_commit(request_file: str) -> None:
     end_when_asked()
     os.environ["PYTHONBREAKPOINT"] = "0"  # one that was committed would wait for ever
     todays, owns = (
-        partial(one, request, file.parent) for one in (_in_todays_harness, _in_own_harness)
+        partial(way, request, file.parent) for way in (_in_todays_harness, _in_own_harness)
     )
     runs = _runs(request, todays, keep=partial(write_answer, file))
     needed, ratio = request.clean_needed or 1, request.runs_per_useful_run

@@ -164,8 +164,10 @@ def count_seed(runs: Runs, seed: Seed, request: Question, failed: RunResult) -> 
         runs.unknown += 1
         return
     cause, results = request.cause, finished.results
-    shown = [one.signature for one in causes_of(results)]
-    runs.other_causes += [one for one in shown if one not in (cause.signature, *runs.other_causes)]
+    shown = [shown_cause.signature for shown_cause in causes_of(results)]
+    runs.other_causes += [
+        signature for signature in shown if signature not in (cause.signature, *runs.other_causes)
+    ]
     fix = Fix(cause, failed, bool(finished.scenario.faults), seed.is_neighbour)
     if fails_for(cause.signature, results, finished.history):
         runs.hits += 1
@@ -218,8 +220,13 @@ def _repeats(request: Request, failed: RunResult, folder: Path) -> Generator[See
         run=run, scenario=scenario, cause=request.cause, words="", program="", reach=request.reach
     )
     with closing(Repeater(failure, folder)) as repeater:
-        for one in seeded:
-            yield try_seed(lambda one: repeater.run(one).finished, request.cause, failed, one)
+        for seeded_scenario in seeded:
+            yield try_seed(
+                lambda candidate: repeater.run(candidate).finished,
+                request.cause,
+                failed,
+                seeded_scenario,
+            )
 
 
 def _simulate(scenario: Scenario) -> Finished | None:

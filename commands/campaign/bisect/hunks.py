@@ -45,7 +45,9 @@ def edits_in(file: str, diff: bytes) -> Edits:
         start = int(first) - bool(length)  # an empty range names the line before it
         return range(start, start + length)
 
-    return tuple(Edit(file, lines(*one[:2]), lines(*one[2:])) for one in _HEADER.findall(diff))
+    return tuple(
+        Edit(file, lines(*header[:2]), lines(*header[2:])) for header in _HEADER.findall(diff)
+    )
 
 
 def lines_of(content: bytes) -> list[bytes]:
@@ -71,7 +73,7 @@ def smaller_cures(
     in_vain: list[set[Edit]] = []
 
     def cures(part: Edits) -> bool:
-        if any(one.issuperset(part) for one in in_vain):
+        if any(tried.issuperset(part) for tried in in_vain):
             return False
         if (mark := test(part)) == "bad":
             in_vain.append({*part})
@@ -82,7 +84,7 @@ def smaller_cures(
         yield (suspects := likely)
     while len(suspects) > 1:
         parts = _parts(suspects, count)
-        rests = [tuple(one for one in suspects if one not in part) for part in parts]
+        rests = [tuple(suspect for suspect in suspects if suspect not in part) for part in parts]
         if cure := next(filter(cures, dict.fromkeys([*parts, *rests])), None):
             count = 2 if cure in parts else max(2, len(parts) - 1)
             yield (suspects := cure)

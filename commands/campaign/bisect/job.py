@@ -94,11 +94,13 @@ def bisect_run(order: Order) -> tuple[Bisection, Path]:
             finally:
                 order.keep()
 
-        likely = [*dict.fromkeys(one.commit for one in order.likely if one.commit)]
+        likely = [*dict.fromkeys(earlier.commit for earlier in order.likely if earlier.commit)]
         result = bisect(clone, good, bad, test, likely)
         if order.with_hunks and result.commit:
             reverts = Reverts(clone.folder, result.commit, str(place / code) if code else ".")
-            alike = (one.guilty_hunks for one in order.likely if one.commit == result.commit)
+            alike = (
+                earlier.guilty_hunks for earlier in order.likely if earlier.commit == result.commit
+            )
             result.cure = cure_of(result.commit, reverts, test, next(filter(None, alike), ()))
     keeps_program = tomllib.loads(run.read_scenario()).get("keep_program", True)
     private = {(place / name).as_posix() for name in project.private} if project else set()
@@ -126,9 +128,11 @@ def find_program(run: RunFolder, here: Path) -> tuple[Project | None, Path, Path
 
 def note_guilty_hunks(run: RunFolder, cause: Cause, result: Bisection) -> None:
     """Tell a run and its shrunk form where ``replay --debug`` should stop."""
-    for one in {run.path, smallest_run(run, cause).path} if result.guilty_hunks else ():
-        known = read_explanation(one).guilty_hunks
-        add_to_explanation(one, guilty_hunks=known | {cause.signature.words: result.guilty_hunks})
+    for run_path in {run.path, smallest_run(run, cause).path} if result.guilty_hunks else ():
+        known = read_explanation(run_path).guilty_hunks
+        add_to_explanation(
+            run_path, guilty_hunks=known | {cause.signature.words: result.guilty_hunks}
+        )
 
 
 def _tester(
@@ -182,7 +186,7 @@ def _mask(
         return replace(hunk, lines=tuple(lines))
 
     result.candidates = {commit: masked(subject) for commit, subject in result.candidates.items()}
-    result.tested = [replace(one, subject=masked(one.subject)) for one in result.tested]
+    result.tested = [replace(tested, subject=masked(tested.subject)) for tested in result.tested]
     if result.cure:
         result.cure.hunks = [*map(published, result.cure.hunks)]
 

@@ -67,7 +67,7 @@ class Reverts:
     def shown(self, edit: Edit) -> Hunk:
         """Return an edit with its lines."""
         change = self._changes[edit.file]
-        old, new = ([] if edit.is_whole_file else self._lines(one) for one in change[2:])
+        old, new = ([] if edit.is_whole_file else self._lines(blob) for blob in change[2:])
         file = edit.file.encode(errors="surrogateescape").decode(errors="replace")
         return hunk_between(file, self._commit, (old, edit.old), (new, edit.new))
 
@@ -82,7 +82,7 @@ class Reverts:
         return edits_in(file, diff) or [Edit(file)]
 
     def _lines(self, blob: str) -> list[str]:
-        return [one.decode(errors="replace").rstrip() for one in lines_of(self._content(blob))]
+        return [line.decode(errors="replace").rstrip() for line in lines_of(self._content(blob))]
 
     def _content(self, blob: str) -> bytes:
         return git_bytes(self._clone, "cat-file", "blob", blob)

@@ -54,8 +54,10 @@ def similar_cause(cause: Cause, others: Sequence[Cause], distinct: Collection[Ca
 
     The `distinct` causes show beside it in one program, so they are other bugs.
     """
-    similar = (one for one in others if one.checker == cause.checker and one not in distinct)
-    return next((one.words for one in similar), "")
+    similar = (
+        other for other in others if other.checker == cause.checker and other not in distinct
+    )
+    return next((other.words for other in similar), "")
 
 
 def mark_of(runs: Runs, clean_needed: int, runs_per_useful_run: float = 1.0) -> Mark | None:
@@ -73,7 +75,7 @@ def mark_of(runs: Runs, clean_needed: int, runs_per_useful_run: float = 1.0) -> 
 
 def confidence_in(tested: Sequence[TestedCommit], rate: FailureRate) -> float | None:
     """Return a lower bound for the chance that no commit with the cause was taken for good."""
-    good = [one.runs for one in tested if one.mark == "good"]
+    good = [result.runs for result in tested if result.mark == "good"]
     if not good:
         return None
     doubts = [chance_of_missing(rate.failed, rate.runs, runs.clean) for runs in good]

@@ -201,7 +201,7 @@ def _attend(command: Sequence[str], request: Request) -> int:
 def _has_lost_reader() -> bool:
     """Return whether our output goes to a closed pipe, as after ``| head``."""
     with suppress(OSError):
-        pipes = [one for one in (1, 2) if stat.S_ISFIFO(os.fstat(one).st_mode)]
+        pipes = [descriptor for descriptor in (1, 2) if stat.S_ISFIFO(os.fstat(descriptor).st_mode)]
         # Only then is the writing end "readable". Python on macOS may lack `poll`.
         return bool(select.select(pipes, [], [], 0)[0])
     return False

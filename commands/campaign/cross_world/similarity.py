@@ -41,9 +41,9 @@ def main_events(history: Sequence[Operation], trace: Sequence[Event]) -> list[st
     return [word for _, word in words]
 
 
-def similarity_of(one: Sequence[str], other: Sequence[str]) -> float:
+def similarity_of(events: Sequence[str], other: Sequence[str]) -> float:
     """Return the similarity of two lists of events, from 0.0 to 1.0."""
-    return SequenceMatcher(None, one, other, autojunk=False).ratio()
+    return SequenceMatcher(None, events, other, autojunk=False).ratio()
 
 
 def _word(event: Event) -> str:

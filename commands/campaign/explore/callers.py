@@ -54,7 +54,7 @@ class Callers:
         if self._makes("output", caller):
             return _has_io_name(line) and line.partition(":")[0] == caller.partition(":")[0]
         is_shared = len(function.lines) == 1 and len(function.callers) > 1
-        syncs_above = any(self._makes("sync", one) for one in function.callers)
+        syncs_above = any(self._makes("sync", caller) for caller in function.callers)
         return _has_io_name(line) or (is_shared and syncs_above)
 
     def _makes(self, kind: str, line: str) -> bool:
@@ -64,7 +64,9 @@ class Callers:
     def _functions(self) -> dict[str, _Function]:
         found: dict[str, _Function] = defaultdict(_Function)
         # The first wins: a write with O_SYNC is recorded with a sync after it.
-        kinds = {one.stack: one.kind for one in reversed(self._recording.operations)}
+        kinds = {
+            operation.stack: operation.kind for operation in reversed(self._recording.operations)
+        }
         for stack, kind in kinds.items():
             source = self.source_of(self._recording.stacks[stack])
             for at, line in enumerate(source):

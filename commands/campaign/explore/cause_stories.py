@@ -39,11 +39,11 @@ class Stories:
     def __init__(self, disk: ReplayedDisk, callers: Callers) -> None:
         self._disk, self._operations, self._callers = disk, disk.operations, callers
         self._programs = {stack.program for stack in disk.recording.stacks} - {""}
-        exclusive = {one.path for one in self._operations if one.exclusive}
+        exclusive = {operation.path for operation in self._operations if operation.exclusive}
         self._renamed_to = {
-            one.source: one.path
-            for one in self._operations
-            if one.kind in ("rename", "exchange") and one.source in exclusive
+            operation.source: operation.path
+            for operation in self._operations
+            if operation.kind in ("rename", "exchange") and operation.source in exclusive
         }
         """A temporary file may have any name, so it is known by the one that it gets."""
 
@@ -88,8 +88,8 @@ class Stories:
             lines=self._lines(self._blamed(state)),
             entry=f"{kind}: {self._in_short(state)}",
             rough_entries={
-                self._in_short(one): self._lines(self._blamed(one))
-                for one in (state, *reduced.rough_states)
+                self._in_short(candidate): self._lines(self._blamed(candidate))
+                for candidate in (state, *reduced.rough_states)
             },
             before_first_output=reduced.before_first_output,
             minimal=reduced.minimal,
@@ -224,7 +224,9 @@ class Stories:
         return state.lost or ([] if at_start else [state.point - 1])
 
     def _lines(self, indexes: Sequence[int]) -> list[str]:
-        return [*dict.fromkeys(filter(None, (self.line("", one).named_line for one in indexes)))]
+        return [
+            *dict.fromkeys(filter(None, (self.line("", index).named_line for index in indexes)))
+        ]
 
     def _in_short(self, state: CrashState) -> str:
         """Return a crash in words that stay the same if lines move, or the load gets longer."""

@@ -54,7 +54,9 @@ def find_causes(
     # Reducing may meet further failures.
     while waiting := checked.failures[done:]:
         done += len(waiting)
-        for state, symptom in sorted(waiting, key=lambda one: (one[0].point, len(one[0].lost))):
+        for state, symptom in sorted(
+            waiting, key=lambda failure: (failure[0].point, len(failure[0].lost))
+        ):
             if symptom.message not in finders:
                 finders[symptom.message] = _Finder(checked, points, kind_of, go_on, symptom.message)
             finders[symptom.message].add(state)
@@ -86,7 +88,11 @@ class _Finder:
         self._checked, self._disk, self._points = checked, checked.disk, points
         self._kind_of, self._go_on, self._message = kind_of, go_on, message
         self._first_output = next(
-            (at for at, one in enumerate(self._disk.operations) if one.kind == "output"),
+            (
+                at
+                for at, operation in enumerate(self._disk.operations)
+                if operation.kind == "output"
+            ),
             len(self._disk.operations),
         )
         self._by_loss: dict[Hashable, Reduced] = {}
@@ -149,8 +155,8 @@ class _Finder:
             yield replace(state, lost=tuple(fewer))
         if len(lost) == 1:
             unsynced = set(self._unsynced(state))
-            undone = [one for one in image_of(self._disk, state).undone if one in unsynced]
-            later = sorted((one for one in undone if one > lost[0]), reverse=True)
+            undone = [index for index in image_of(self._disk, state).undone if index in unsynced]
+            later = sorted((index for index in undone if index > lost[0]), reverse=True)
             yield from (replace(state, lost=(index,)) for index in later[:_IMPLIED_MAX])
 
     def _unsynced(self, state: CrashState) -> list[int]:
@@ -231,11 +237,11 @@ class _Finder:
         after = takewhile(symptom_at, self._points[bisect_right(self._points, point) :])
         open_rows: dict[str | None, list[int]] = {}
         row_of: dict[int, list[int]] = {}
-        for one in (*reversed(before), point, *after):
-            symptom = symptom_at(one)
+        for candidate in (*reversed(before), point, *after):
+            symptom = symptom_at(candidate)
             message = symptom.message if symptom and self._message is not None else None
-            row_of[one] = open_rows.setdefault(message, [])
-            row_of[one].append(one)
+            row_of[candidate] = open_rows.setdefault(message, [])
+            row_of[candidate].append(candidate)
             while next(reversed(open_rows)) != message:
                 open_rows.popitem()
         return row_of[point]

@@ -274,7 +274,7 @@ class _Exploring:
     def _findings(self, folder: Path) -> list[CrashFinding]:
         """Keep the first state that has failed before each operation."""
         found: dict[tuple[str, int], CrashFinding] = {}
-        for state, symptom in sorted(self._checked.failures, key=lambda one: one[0].point):
+        for state, symptom in sorted(self._checked.failures, key=lambda failure: failure[0].point):
             crash, path = self._named[state.point]
             if (key := (crash.operation, crash.number)) not in found:
                 kept = _keep(
@@ -288,11 +288,13 @@ class _Exploring:
         callers = Callers(recording, SourceLines(recording.stacks).of)
         stories, end_s = Stories(self._disk, callers), time.monotonic() + CAUSES_S
         causes = []
-        for one in find_causes(self._checked, stories.kind_of, lambda: time.monotonic() < end_s):
-            causes.append(cause := stories.cause(one))
+        for reduced in find_causes(
+            self._checked, stories.kind_of, lambda: time.monotonic() < end_s
+        ):
+            causes.append(cause := stories.cause(reduced))
             cause.before_first_output = False  # the phase says that
             cause.image = _keep(
-                self._disk, one.state, one.symptom.log, folder / f"cause-{len(causes)}"
+                self._disk, reduced.state, reduced.symptom.log, folder / f"cause-{len(causes)}"
             )
         return causes
 

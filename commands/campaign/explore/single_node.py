@@ -144,10 +144,10 @@ class SingleNode:
         # What a client sees of a node that exits depends on the moment.
         reasons = [problem, line] if self._host.is_running else [line or problem]
         reasons, nodes = [*filter(None, reasons)], [self._node.name]
-        roughly = (rough_line(line, crash) if one == line else one for one in reasons)
-        rough = "; ".join(without_particulars(one, nodes) for one in roughly)
+        roughly = (rough_line(line, crash) if reason == line else reason for reason in reasons)
+        rough = "; ".join(without_particulars(reason, nodes) for reason in roughly)
         error, place = crash or (line, "")
-        errors = (signed_error(error if one == line else one, nodes) for one in reasons)
+        errors = (signed_error(error if reason == line else reason, nodes) for reason in reasons)
         symptom = self._symptom(f"{what}: {_with_log(problem, line)}", "; ".join(errors))
         return msgspec.structs.replace(symptom, rough_message=rough, place=place)
 

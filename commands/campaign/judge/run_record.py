@@ -132,17 +132,19 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     def __post_init__(self) -> None:
         if self.causes:
             force_setattr(self, "cause", self.causes[0].stored)
-            force_setattr(self, "further_causes", tuple(one.stored for one in self.causes[1:]))
+            force_setattr(self, "further_causes", tuple(cause.stored for cause in self.causes[1:]))
 
     @property
     def accepted_causes(self) -> tuple[Cause, ...]:
         """The signatures of its accepted causes."""
-        return tuple(dict.fromkeys(one.signature for one in self.sightings if one.is_accepted))
+        return tuple(
+            dict.fromkeys(sighting.signature for sighting in self.sightings if sighting.is_accepted)
+        )
 
     @property
     def seen(self) -> frozenset[Seen]:
         """All its causes."""
-        return frozenset((one.signature, one.is_accepted) for one in self.sightings)
+        return frozenset((sighting.signature, sighting.is_accepted) for sighting in self.sightings)
 
     @property
     def outcome(self) -> Outcome:
@@ -226,5 +228,7 @@ def record_of(results: RunResult, run: str = "", kind: Kind = SEED) -> RunRecord
         is_complete=results.is_complete,
         is_masked=results.is_masked,
         needs_more_time=results.needs_more_time and not results.is_cut_off,
-        user_checkers=tuple(name for name, one in results.checkers.items() if one.user_defined),
+        user_checkers=tuple(
+            name for name, checker in results.checkers.items() if checker.user_defined
+        ),
     )

@@ -71,19 +71,19 @@ class Judgement(msgspec.Struct, frozen=True):
 
 def judge(goals: Goals, attempts: Sequence[RunRecord], wall_s: float = 0.0) -> Judgement:
     """Return the verdict on all attempts that were begun for `goals`, in `wall_s` seconds."""
-    if failure := next((one for one in attempts if one.is_failure), None):
+    if failure := next((attempt for attempt in attempts if attempt.is_failure), None):
         return Judgement(False, failure)
     if doubt := _first_doubt(attempts):
         return Judgement("unknown", doubt, _reasons_for(doubt))
-    if lost := [one for one in attempts if one.outcome == "error"]:
+    if lost := [attempt for attempt in attempts if attempt.outcome == "error"]:
         return Judgement("unknown", reasons=[f"seed {lost[0].seed} could not be run"])
-    seeds = [one for one in attempts if one.state == COUNTED and not one.is_masked]
-    if not any(one.state in (COUNTED, CRASH_STATE) for one in attempts):
+    seeds = [attempt for attempt in attempts if attempt.state == COUNTED and not attempt.is_masked]
+    if not any(attempt.state in (COUNTED, CRASH_STATE) for attempt in attempts):
         reason = f"no seed has ended; search longer (--budget {budget_for_a_run(wall_s)})"
         return Judgement("unknown", reasons=_unmet(goals, attempts) or [reason])
     # Enough for all kinds of fault at this pace, and at least twice as long.
     budget_s = wall_s * max(2, SEEDS_FOR_ALL_KINDS / max(1, len(seeds)))
-    is_masked = any(one.state == COUNTED and one.is_masked for one in attempts)
+    is_masked = any(attempt.state == COUNTED and attempt.is_masked for attempt in attempts)
     lacks = _what_seeds_lack(goals, seeds, _minutes(budget_s), is_masked=is_masked)
     if reasons := [*lacks, *_unmet(goals, attempts)]:
         return Judgement("unknown", reasons=reasons)
@@ -97,10 +97,14 @@ def is_suspect(record: RunRecord, attempts: Sequence[RunRecord]) -> bool:
     if not record.waited_s:
         return False
     is_state = record.kind in OF_RECORDINGS
-    alike = [one for one in attempts if (one.kind in OF_RECORDINGS) == is_state]
-    usual_s = [one.waited_s for one in alike if one.outcome == "passed" and one.waited_s]
+    alike = [attempt for attempt in attempts if (attempt.kind in OF_RECORDINGS) == is_state]
+    usual_s = [
+        attempt.waited_s for attempt in alike if attempt.outcome == "passed" and attempt.waited_s
+    ]
     # One that was still in its first start is compared with the slowest start of the others.
-    start_s = record.first_start_s or max((one.first_start_s for one in attempts), default=0.0)
+    start_s = record.first_start_s or max(
+        (attempt.first_start_s for attempt in attempts), default=0.0
+    )
     starts = _FAR_LONGER if len(usual_s) >= _PASSES_MIN else _STARTS_UNTIL_MEASURED
     limit_s = max(STUCK_MIN_S, starts * start_s, _FAR_LONGER * max(usual_s, default=0.0))
     return bool(start_s) and record.waited_s >= limit_s
@@ -108,21 +112,27 @@ def is_suspect(record: RunRecord, attempts: Sequence[RunRecord]) -> bool:
 
 def _first_doubt(attempts: Sequence[RunRecord]) -> RunRecord | None:
     """Return an attempt that keeps the others from a pass, although none has failed."""
-    for one in sorted(attempts, key=lambda one: not one.run):
-        is_lost_state = one.outcome == "error" and one.kind in OF_RECORDINGS
+    for attempt in sorted(attempts, key=lambda attempt: not attempt.run):
+        is_lost_state = attempt.outcome == "error" and attempt.kind in OF_RECORDINGS
         # A node that does not come back may lack what `setup` did. Wrong data has no such excuse.
-        is_wrong = one.kind == CONTROL and any(
-            sign.promise == "data" and not (sign.is_accepted or sign.follows) for sign in one.signs
+        is_wrong = attempt.kind == CONTROL and any(
+            sign.promise == "data" and not (sign.is_accepted or sign.follows)
+            for sign in attempt.signs
         )
         # Not every suspect is marked: the first is recorded with no other to compare it with.
-        is_stuck = (one.state, one.outcome) == (COUNTED, "unknown") and is_suspect(one, attempts)
-        is_off_disks = (one.state, one.outcome) == (DISK_CONTROL, "unknown")
-        if one.blocks_pass or is_lost_state or is_wrong or is_stuck or is_off_disks:
-            return one
+        is_stuck = (attempt.state, attempt.outcome) == (COUNTED, "unknown") and is_suspect(
+            attempt, attempts
+        )
+        is_off_disks = (attempt.state, attempt.outcome) == (DISK_CONTROL, "unknown")
+        if attempt.blocks_pass or is_lost_state or is_wrong or is_stuck or is_off_disks:
+            return attempt
     for state in (COUNTED, CRASH_STATE):
-        ended = sorted((one for one in attempts if one.state == state), key=lambda one: not one.run)
+        ended = sorted(
+            (attempt for attempt in attempts if attempt.state == state),
+            key=lambda attempt: not attempt.run,
+        )
         unknown, masked, passed = (
-            [one for one in ended if one.outcome == outcome]
+            [attempt for attempt in ended if attempt.outcome == outcome]
             for outcome in ("unknown", "masked", "passed")
         )
         if len(unknown) > UNKNOWN_SHARE_MAX * len(ended):
@@ -144,8 +154,12 @@ def _reasons_for(doubt: RunRecord) -> list[str]:
 
 def _unmet(goals: Goals, attempts: Sequence[RunRecord]) -> list[str]:
     """Return why needed goals keep the attempts from a pass. An accepted cause meets none."""
-    clean = [one for one in attempts if one.outcome == "passed" and not one.accepted_causes]
-    passed = {name for one in clean for name in one.covered}
+    clean = [
+        attempt
+        for attempt in attempts
+        if attempt.outcome == "passed" and not attempt.accepted_causes
+    ]
+    passed = {name for attempt in clean for name in attempt.covered}
     missing = (goal.if_missing for goal in goals.wanted if not goal.is_in(passed))
     return [*dict.fromkeys(filter(None, missing))]
 
@@ -176,15 +190,15 @@ def _what_seeds_lack(
             f"give the search more time (--budget {budget}), or the nemesis {CRASH_REPLAY}"
         )
     if goals.all_operations:
-        for one in unanswered_kinds([facts]):
-            how_long = f" (--budget {budget})" if one.reason.endswith(SEARCH_LONGER) else ""
-            reasons.append(f"{one.workload}: {one.reason}{how_long}")
+        for unanswered in unanswered_kinds([facts]):
+            how_long = f" (--budget {budget})" if unanswered.reason.endswith(SEARCH_LONGER) else ""
+            reasons.append(f"{unanswered.workload}: {unanswered.reason}{how_long}")
     return reasons
 
 
 def _kinds_missing(goals: Goals, facts: Mapping[str, Any]) -> list[str]:
     struck = struck_kinds(facts)
-    return [one for one in KINDS_OF_FAULT if one in goals.kinds_of_fault and one not in struck]
+    return [kind for kind in KINDS_OF_FAULT if kind in goals.kinds_of_fault and kind not in struck]
 
 
 def _had_other_faults(facts: Mapping[str, Any]) -> bool:
@@ -199,11 +213,13 @@ def _thin(
     goals: Goals, attempts: Sequence[RunRecord], budget_s: float, wall_s: float
 ) -> dict[str, Any]:
     """Return `Summary.thin`. The missing kinds of fault alone would need `budget_s`."""
-    facts = summed_facts(one for one in attempts if one.state == COUNTED)
+    facts = summed_facts(attempt for attempt in attempts if attempt.state == COUNTED)
     in_vain = kinds_without_effect(facts)  # more time is no remedy
-    missing = [one for one in _kinds_missing(goals, facts) if one not in in_vain]
-    covered = {name for one in attempts for name in one.covered}
-    left = [one for one in goals.wanted if not (one.is_in(covered) or one.name in goals.earlier)]
+    missing = [kind for kind in _kinds_missing(goals, facts) if kind not in in_vain]
+    covered = {name for attempt in attempts for name in attempt.covered}
+    left = [
+        goal for goal in goals.wanted if not (goal.is_in(covered) or goal.name in goals.earlier)
+    ]
     if not (missing or left):
         return {}
     if left:
@@ -211,8 +227,8 @@ def _thin(
             _seconds_for_all(goals, covered, wall_s), budget_s if missing else wall_s + 1
         )
     thin = {
-        "crash_states": any(one.kind != SEED for one in left),
-        "untried": [one.name for one in left if one.kind == SEED],
+        "crash_states": any(goal.kind != SEED for goal in left),
+        "untried": [goal.name for goal in left if goal.kind == SEED],
         "time": long_wait_words(facts.get(SPENT, {})),
     }
     return {"missing": missing, "budget": _minutes(budget_s)} | {
@@ -242,6 +258,6 @@ def _makes_up_for(masked: Sequence[RunRecord], valid: Sequence[RunRecord]) -> bo
     """Return whether a valid run has read its data back, after faults if the search had any."""
 
     def had_faults(records: Sequence[RunRecord]) -> bool:
-        return any(struck_kinds(one.facts) for one in records)
+        return any(struck_kinds(record.facts) for record in records)
 
     return had_faults(valid) if had_faults(masked) else bool(valid)

@@ -40,11 +40,17 @@ def bisect_causes(plan: NightPlan, night: NightFolder, bar: Progress, notice: Sa
     prove_fixes(plan, night, bar, began_s)
     steps = {step.name: step for step in plan.steps}
     memory = read_memory(night.store, plan.name)
-    causes = [one for one in memory.causes if memory.fails_night(one) and one.entry in steps]
+    causes = [
+        cause for cause in memory.causes if memory.fails_night(cause) and cause.entry in steps
+    ]
     kept = [(cause, read_bisection(night.store, plan.name, cause)) for cause in causes]
     # A reproducer that often fails needs few runs, and its result tells the others where to look.
     kept.sort(
-        key=lambda one: (not is_quick(one[0], steps[one[0].entry]), one[1].turns, -_rate(one[0]))
+        key=lambda pair: (
+            not is_quick(pair[0], steps[pair[0].entry]),
+            pair[1].turns,
+            -_rate(pair[0]),
+        )
     )
     for cause, own in kept:
         step = steps[cause.entry]

@@ -34,7 +34,7 @@ def budget_s(plan: NightPlan, cause: KnownCause, step: Step) -> float:
 def is_quick(cause: KnownCause, step: Step) -> bool:
     """Return whether `cause` is a simulated failure of the reference cluster."""
     return cause.example.world == "sim" and all(
-        subject_of(one.system).quick_seeds for one in step.scenarios
+        subject_of(scenario.system).quick_seeds for scenario in step.scenarios
     )
 
 

@@ -33,7 +33,11 @@ def note_changes(plan: NightPlan, step: Step, cause: KnownCause, store: Path) ->
     run, good = RunFolder(store / cause.example.run), cause.good_commit
     if not (good and step.commit.id and cause.example.run and run.path.is_dir()):
         return
-    systems = [Path(one.system).parent for one in step.scenarios if Path(one.system).is_absolute()]
+    systems = [
+        Path(scenario.system).parent
+        for scenario in step.scenarios
+        if Path(scenario.system).is_absolute()
+    ]
     for folder in (*systems, Path(step.folder), ROOT):
         if (commits := commits_between(folder, good, step.commit)) is not None:
             break
@@ -49,7 +53,7 @@ def note_changes(plan: NightPlan, step: Step, cause: KnownCause, store: Path) ->
     remarks = [f"Further {what}: {count:,}." for what, count in more.items() if count]
     if dropped := commits_between(folder, step.commit.id, Commit(good)):
         names = "; ".join(
-            f"{one.id[:7]} {mask.text(one.subject)}" for one in dropped[:_DROPPED_MAX]
+            f"{commit.id[:7]} {mask.text(commit.subject)}" for commit in dropped[:_DROPPED_MAX]
         )
         remarks.append(
             "Tonight's commit is not based on that one. The branch has lost or rewritten "
@@ -58,7 +62,7 @@ def note_changes(plan: NightPlan, step: Step, cause: KnownCause, store: Path) ->
     changes = Changes(
         since=good,
         commits=tuple(
-            replace(one, subject=mask.text(one.subject)) for one in commits[:_COMMITS_MAX]
+            replace(commit, subject=mask.text(commit.subject)) for commit in commits[:_COMMITS_MAX]
         ),
         hunks=tuple(hunks[:_HUNKS_MAX]),
         remark=" ".join(remarks),

@@ -68,8 +68,8 @@ class Gatherer:
         """
         self._ignored, self._build = ignored, build
         # A build that finds its image in the cache makes none, so earlier nights tell too.
-        self._built = {name for one in known for name in one.built if build}
-        self._known_files = {name for one in known for name in one.files}
+        self._built = {name for contents in known for name in contents.built if build}
+        self._known_files = {name for contents in known for name in contents.files}
         self._written = {*written}
         self._began_ns = time.time_ns()
         self._files: dict[str, str] = {}
@@ -87,7 +87,9 @@ class Gatherer:
         for top in tops:
             hashes[module_name(top)].add(self._packages[top])
         return Contents(
-            files={name: one for name, one in self._files.items() if name not in self._written},
+            files={
+                name: content for name, content in self._files.items() if name not in self._written
+            },
             folders={**self._folders},
             written=sorted(self._written),
             packages={name: " ".join(sorted(found)) for name, found in hashes.items()},
@@ -149,8 +151,8 @@ class Gatherer:
             names = [name for name in _names_in(folder) or () if not _STRAY.search(name)]
             if not any(_is_module(folder / name) for name in names):
                 further |= {folder / name for name in names if not is_document(Path(name))}
-        ignored = [one for one in self._ignored if not home.is_relative_to(one)]
-        files = [one for one in {*used, *further} if not any(map(one.is_relative_to, ignored))]
+        ignored = [path for path in self._ignored if not home.is_relative_to(path)]
+        files = [path for path in {*used, *further} if not any(map(path.is_relative_to, ignored))]
         for file in files:
             if was_written(file, self._began_ns):
                 self._written.add(os.path.relpath(file, home))
@@ -181,6 +183,6 @@ def _is_module(path: Path) -> bool:
 def _names_in(folder: Path) -> list[str] | None:
     """Return None for a folder that cannot be read, or has too many names to be a program's."""
     with suppress(OSError):
-        names = sorted(one.name for one in folder.iterdir() if one.name.isprintable())
+        names = sorted(child.name for child in folder.iterdir() if child.name.isprintable())
         return names if len(names) <= FILES_MAX else None
     return None

@@ -112,7 +112,7 @@ def _observation(
         others=others | ({TRACKED: tracked} if tracked else {}),
     )
     is_clean = is_complete and not any(
-        one.endswith(FOR_LACK_OF_TIME) for one in exploration.left_out
+        gap.endswith(FOR_LACK_OF_TIME) for gap in exploration.left_out
     )
     return Observation(
         entry=step.name,

@@ -57,21 +57,23 @@ def build_and_load(
     systems = _systems_of(loaded)
     kept = frozenset(name for system in systems for name in kept_variables(system))
     images = _built_images(loaded, systems, began_s) if build_command else None
-    steps = tuple(replace(with_commit(one), built_images=images) for one in loaded.steps)
+    steps = tuple(replace(with_commit(step), built_images=images) for step in loaded.steps)
     built = built.masked(secrets_around(plan.parent, kept=kept).mask())
     return replace(loaded, steps=steps, keep_variables=kept), built
 
 
 def _systems_of(plan: NightPlan) -> list[type[System]]:
     systems = []
-    for name in dict.fromkeys(one.system for step in plan.steps for one in step.scenarios):
+    for name in dict.fromkeys(
+        scenario.system for step in plan.steps for scenario in step.scenarios
+    ):
         with suppress(UserMistake):  # the reference cluster has no class
             systems.append(load_system(name))
     return systems
 
 
 def _built_images(plan: NightPlan, systems: list[type[System]], began_s: float) -> frozenset[str]:
-    worlds = {one.world for step in plan.steps for one in step.scenarios}
+    worlds = {scenario.world for step in plan.steps for scenario in step.scenarios}
     if "docker" in worlds or any(map(deployment_in, systems)):
         with suppress(ValueError):  # the entry that needs Docker says what is wrong with it
             return images_made_since(began_s)

@@ -235,7 +235,9 @@ def _with_accepted(step: Step, own: str, of_plan: str, about: PlanContext) -> St
         step,
         accept=str(file),
         accepts_all=about.accept_all,
-        scenarios=tuple(replace(one, accept=[*one.accept, *lines]) for one in step.scenarios),
+        scenarios=tuple(
+            replace(scenario, accept=[*scenario.accept, *lines]) for scenario in step.scenarios
+        ),
     )
 
 

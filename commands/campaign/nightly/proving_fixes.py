@@ -25,7 +25,7 @@ def prove_fixes(plan: NightPlan, night: NightFolder, bar: Progress, began_s: flo
             if cause.state == "open" and cause.has_changed and not cause.problem
             if (result := read_bisection(night.store, plan.name, cause).result) and result.commit
         ]
-        end_s = began_s + max((budget_s(plan, one, step) for one in causes), default=0) / 2
+        end_s = began_s + max((budget_s(plan, cause, step) for cause in causes), default=0) / 2
         if step.scenarios and (left_s := end_s - time.monotonic()) > 0:
             bar.say(f"{step.name}: trying whether its causes are fixed ({len(causes)})")
             run_reproducers(plan, number, night, causes, FIXES, notice=bar.say, time_s=left_s)

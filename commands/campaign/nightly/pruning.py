@@ -61,7 +61,12 @@ def _runs_of(night: NightFolder, store: Path) -> Iterable[RunFolder]:
         return
     runs = [run for entry in results.get("entries", ()) for run in entry.get("runs", ())]
     names = [name_in_store(Path(run["report"]).parent) for run in runs]
-    names += [seen.run for one in observations_of(night) for seen in one.seen if seen.is_accepted]
+    names += [
+        seen.run
+        for observation in observations_of(night)
+        for seen in observation.seen
+        if seen.is_accepted
+    ]
     for name in dict.fromkeys(filter(None, names)):
         folder = RunFolder(store.absolute() / name)
         if folder.results.exists() or folder.scenario.exists():

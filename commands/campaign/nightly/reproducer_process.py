@@ -82,7 +82,7 @@ def run_reproducers(
 def _one_run_each_s(causes: Sequence[KnownCause], places: Sequence[Path]) -> float:
     """Return how long the reproducers in real time took, of the first causes that fail a night."""
     total_s = 0.0
-    for cause in [one for one in causes if one.state in FAILING][:SHRUNK_MAX]:
+    for cause in [cause for cause in causes if cause.state in FAILING][:SHRUNK_MAX]:
         with suppress(HarnessError, OSError):  # its own process says what is wrong with it
             results = reproducer_of(cause, places).read_results()
             total_s += results.duration_ns / 1e9 if results.world != "sim" else 0.0

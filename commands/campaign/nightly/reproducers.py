@@ -244,7 +244,8 @@ def with_later_findings(record: RunRecord, causes: Sequence[KnownCause]) -> RunR
         Sign(cause, follows=record.causes[0].stored)
         for cause in missing
         if any(
-            one.signed_as and one.invariant == cause.anomaly for one in findings_of(cause, results)
+            finding.signed_as and finding.invariant == cause.anomaly
+            for finding in findings_of(cause, results)
         )
     ]
     return replace(record, signs=(*record.signs, *later))

@@ -57,7 +57,7 @@ def _message(path: str, summary: str) -> dict[str, Any]:
     if _TEAMS.fullmatch(path):
         lines = [line for line in summary.splitlines() if line.strip()]
         body = [
-            {"type": "TextBlock", "text": one, "wrap": True, "spacing": "None"} for one in lines
+            {"type": "TextBlock", "text": line, "wrap": True, "spacing": "None"} for line in lines
         ]
         card = {"type": "AdaptiveCard", "version": "1.4", "body": body}
         attachment = {"contentType": "application/vnd.microsoft.card.adaptive", "content": card}

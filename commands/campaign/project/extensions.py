@@ -54,7 +54,7 @@ def add_project(folders: Iterable[str]) -> None:
     its replays.
     """
     _PROJECT[:] = folders
-    sys.path += [one for one in _PROJECT if one not in sys.path]
+    sys.path += [folder for folder in _PROJECT if folder not in sys.path]
 
 
 def _file(name: str) -> Path:
@@ -85,11 +85,11 @@ def register(workloads: Iterable[str], nemeses: Iterable[str], folder: Path | No
             if (folder / name).is_file():
                 _FILES[name] = str((folder / name).absolute())
     workload_entries, nemesis_entries = installed_in(*sys.path)
-    for one in workload_entries:
-        if one.name not in WORKLOADS:
-            _add_workload(one.name, _with_promise(one.load()))
-    for one in nemesis_entries:
-        NEMESES.setdefault(one.name, one.load())
+    for entry_point in workload_entries:
+        if entry_point.name not in WORKLOADS:
+            _add_workload(entry_point.name, _with_promise(entry_point.load()))
+    for entry_point in nemesis_entries:
+        NEMESES.setdefault(entry_point.name, entry_point.load())
     for name in filter(is_file, workloads):
         if name not in WORKLOADS:
             _add_workload(name, _module(name, "workload", folder))
@@ -222,15 +222,19 @@ def _add_workload(name: str, module: ModuleType) -> None:
 
 def _with_promise(module: ModuleType) -> ModuleType:
     """Give a module with a promise what other workloads spell out. Raises UserMistake."""
-    classes = {one for one in vars(module).values() if isinstance(one, type)}
-    own = {one for one in classes if issubclass(one, Promise) and one.__module__ == module.__name__}
-    promises = own - {base for one in own for base in one.__bases__}
+    classes = {value for value in vars(module).values() if isinstance(value, type)}
+    own = {
+        defined
+        for defined in classes
+        if issubclass(defined, Promise) and defined.__module__ == module.__name__
+    }
+    promises = own - {base for promise in own for base in promise.__bases__}
     if len(promises) == 1:
         [promise] = promises
         vars(module).setdefault("workload", lambda _options: promise.workload())
         vars(module).setdefault("METHODS", tuple(define(promise).actions))
     elif promises and not hasattr(module, "workload"):
-        names = ", ".join(sorted(one.__name__ for one in promises))
+        names = ", ".join(sorted(promise.__name__ for promise in promises))
         raise UserMistake(
             f"{module.__file__} has several promises ({names}); keep one in each file"
         )

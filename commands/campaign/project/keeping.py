@@ -150,10 +150,10 @@ def project_of(scenario: Scenario, used: Used, run: Path) -> Project | None:
     named = {*found.files}
     for file in _only_read(used.watched, used, main, run):
         found.add(file)
-    files = [one for one in found.files if _belongs(one, main) and not one.is_relative_to(run)]
+    files = [file for file in found.files if _belongs(file, main) and not file.is_relative_to(run)]
     read = [] if used.deployment else _only_read([*used.opened, *used.watched], used, main, run)
-    folders = [one for one in read if os.path.isdir(one) and _belongs(one, main)]  # noqa: PTH112 - never raises
-    listed = [one for one in folders if not is_installed(one / "file", main.parent)]
+    folders = [path for path in read if os.path.isdir(path) and _belongs(path, main)]  # noqa: PTH112 - never raises
+    listed = [folder for folder in folders if not is_installed(folder / "file", main.parent)]
     written = _written([*files, *map(Path, used.watched)], used, main, run) - {*own}
     root = Path(os.path.commonpath([file.parent for file in (main, *files)]))
 
@@ -174,7 +174,9 @@ def project_of(scenario: Scenario, used: Used, run: Path) -> Project | None:
         private=[*map(relative, private)],
         executable=[relative(file) for file in sorted({main, *files}) if os.access(file, os.X_OK)],
         extensions={name: relative(file) for name, file in extensions.items() if file in files},
-        python_path=[relative(one) for one in found.python_path_used if one.is_relative_to(root)],
+        python_path=[
+            relative(folder) for folder in found.python_path_used if folder.is_relative_to(root)
+        ],
         deployment=record_of(used.deployment, Path(scenario.system)) if used.deployment else None,
         is_observed=used.is_observed and len(found.files) < FILES_MAX,
         only_watched=sorted(relative(file) for file in files if file not in named),
@@ -218,7 +220,7 @@ def _words(value: object) -> list[str]:
     if isinstance(value, dict):
         return _words([*value.values()])
     if isinstance(value, list):
-        return [word for one in value for word in _words(one)]
+        return [word for item in value for word in _words(item)]
     return [value] if isinstance(value, str) else []
 
 

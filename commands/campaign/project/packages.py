@@ -23,7 +23,7 @@ def package_of(file: Path) -> Path | None:
 
 def package_hash(top: Path) -> str:
     """Return the hash of all files of a package, since runs differ in the modules they import."""
-    files = [top, *sorted(one for one in top.rglob("*") if not is_cache(one.relative_to(top)))]
+    files = [top, *sorted(path for path in top.rglob("*") if not is_cache(path.relative_to(top)))]
     hashes = "".join(map(hash_of, files))
     return sha256(hashes.encode()).hexdigest()[:12] if hashes else ""
 
@@ -43,8 +43,10 @@ def _releases(folder: Path) -> dict[str, str]:
     from importlib.metadata import distributions  # noqa: PLC0415 - slow, and only nights need it
 
     releases: dict[str, str] = {}
-    for one in distributions(path=[str(folder)]):
-        lines = (one.read_text("RECORD") or one.read_text("top_level.txt") or "").splitlines()
+    for distribution in distributions(path=[str(folder)]):
+        lines = (
+            distribution.read_text("RECORD") or distribution.read_text("top_level.txt") or ""
+        ).splitlines()
         if tops := {line.partition(",")[0].partition("/")[0] for line in lines}:
-            releases |= dict.fromkeys(tops, f"{one.name} {one.version}")
+            releases |= dict.fromkeys(tops, f"{distribution.name} {distribution.version}")
     return releases

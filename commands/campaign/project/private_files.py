@@ -53,7 +53,7 @@ def private_among(
 
     In a text, the keys that are `replaceable` do not count.
     """
-    declared = {Path(one).resolve() for one in deployment.private_files} if deployment else set()
+    declared = {Path(file).resolve() for file in deployment.private_files} if deployment else set()
     passwords = _passwords_from_outside(deployment) if deployment else tuple(keys)
     in_texts = passwords if deployment else tuple(key for key in keys if key not in replaceable)
 
@@ -80,11 +80,11 @@ def has_private_name(file: Path) -> bool:
 def _passwords_from_outside(deployment: Deployment) -> tuple[str, ...]:
     """One that stands in the compose file is kept with that anyway."""
     written = text_of(Path(deployment.files[0]))
-    taken = [one.value for one in deployment.taken if not one.is_stored]
+    taken = [variable.value for variable in deployment.taken if not variable.is_stored]
     outside = "\n".join([*taken, *deployment.secrets.values])
     known = deployment.secrets.passwords
     return tuple(
-        one for one in known if one in outside and not (one in written or is_ordinary(one))
+        file for file in known if file in outside and not (file in written or is_ordinary(file))
     )
 
 

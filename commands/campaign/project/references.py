@@ -66,9 +66,9 @@ class References:
 
     def add_command(self, words: Sequence[str]) -> None:
         """Add what the words of a command name; they may be scripts, or values of variables."""
-        paths = [*dict.fromkeys(Path(one) for word in words for one in paths_in(word))]
+        paths = [*dict.fromkeys(Path(path) for word in words for path in paths_in(word))]
         folders = [self._whole(path) for path in paths if os.path.isdir(path)]  # noqa: PTH112 - never raises
-        folders = [one for one in folders if not is_installed(one / "file", self._project)]
+        folders = [folder for folder in folders if not is_installed(folder / "file", self._project)]
         for path in paths:
             self.add(path)
             if path.suffix == ".py" and is_readable(path):
@@ -172,7 +172,11 @@ def paths_in(word: str) -> Iterator[str]:
 def _texts(nodes: Iterable[ast.AST]) -> list[str]:
     """Return the short strings of one line among `nodes`."""
     values = [node.value for node in nodes if isinstance(node, ast.Constant)]
-    return [one for one in values if isinstance(one, str) and len(one) < 256 and one.isprintable()]
+    return [
+        value
+        for value in values
+        if isinstance(value, str) and len(value) < 256 and value.isprintable()
+    ]
 
 
 def script_of(file: Path) -> bytes:

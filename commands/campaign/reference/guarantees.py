@@ -70,7 +70,7 @@ def needed_under_keys(scenario: Scenario) -> dict[str, int]:
     tried = [rollbacks] if options.get("poison", "rollback") == "rollback" else []
     if options.get(AIMED_KILL) and "durability" not in options:
         tried += replays
-    return {under_key(one, age): 1 for one in tried for age in KEY_AGES}
+    return {under_key(fact, age): 1 for fact in tried for age in KEY_AGES}
 
 
 def standing_alone(scenario: Scenario) -> Scenario:

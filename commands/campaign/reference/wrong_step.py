@@ -59,7 +59,9 @@ def last_visit(visits: Sequence[Visit], place: int, node: str, only: str = "") -
 
     With `only`, no other node counts.
     """
-    before = [at for at, one in enumerate(visits) if one.events <= place and only in ("", one.node)]
+    before = [
+        at for at, visit in enumerate(visits) if visit.events <= place and only in ("", visit.node)
+    ]
     return max(before, key=lambda at: (visits[at].node == node, at), default=None)
 
 

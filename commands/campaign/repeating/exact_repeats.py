@@ -96,8 +96,8 @@ class _Replay:
         if not self.last.stacks or self.job.copy.changed or self.base != self.job.run.path:
             return False
         before = read_explanation(self.base).stacks
-        if sum(bool(one.frames) for one in self.last.stacks) < sum(
-            bool(one.frames) for one in before
+        if sum(bool(stack.frames) for stack in self.last.stacks) < sum(
+            bool(stack.frames) for stack in before
         ):
             return False  # this machine lacks a tool
         store_stacks(self.last, self.job.run)
@@ -168,7 +168,7 @@ def replay_exactly(job: Job, times: int | None) -> Conclusion:
 def _program_has_changed(job: Job, again: dict[str, Any]) -> bool:
     parts = (PROGRAM, LIBRARY, SYSTEM_FILE)
     return bool(job.copy.changed) or any(
-        one.startswith(parts) for one in again["other_environment"]
+        variable.startswith(parts) for variable in again["other_environment"]
     )
 
 

@@ -28,7 +28,9 @@ _AFTER_CRASH_NS = 1000
 
 def look_into(job: Job, look: Look) -> Conclusion:
     """Replay the run as far as `look` says, and keep its files as they are then."""
-    crashes = [one for one in armed_crashes(job.run.read_trace()) if one.end.node == look.debugged]
+    crashes = [
+        crash for crash in armed_crashes(job.run.read_trace()) if crash.end.node == look.debugged
+    ]
     crash = _crash_at(look.until_s, crashes)
     if crash is not None:
         look = msgspec.structs.replace(look, until_s=crash.end.at_ns / 1e9)

@@ -139,7 +139,7 @@ def _points(
     if hits(facts) < hits(failed):
         yield from ((True, pattern, earlier) for earlier in range(1, nth))
         family = f"{pattern.partition('.')[0]}.*"
-        for point in (one for one in ALL_POINTS if one not in FAILURE_POINTS):
+        for point in (point for point in ALL_POINTS if point not in FAILURE_POINTS):
             if fnmatchcase(point, family) and not fnmatchcase(point, pattern):
                 yield False, point, 1
 

@@ -33,7 +33,8 @@ def image_sources(scenario: Scenario, system: System) -> dict[str, ImageSource]:
     own, folder = image_source(scenario, system), files_of(scenario, system)
     stated = {name: _stated(service, folder) for name, service in make_services(system).items()}
     return {
-        name: own if name == OWN or one == ImageSource() else one for name, one in stated.items()
+        name: own if name == OWN or source == ImageSource() else source
+        for name, source in stated.items()
     }
 
 

@@ -98,7 +98,7 @@ def judge_run(
         entry_writes=entry_writes,
         unmet_faults=unmet_faults,
         refused_disks=refused_disks,
-        is_cut_off=any(isinstance(one, Unfinished) for one in plan.test.checkers),
+        is_cut_off=any(isinstance(checker, Unfinished) for checker in plan.test.checkers),
     )
     judgement = judge(
         compose_checkers([*plan.test.checkers, *([raft] if raft else ())], reserved=[MASKED]),
@@ -129,7 +129,7 @@ def judge_run(
             **about_the_run,
         ),
         history=journal.operations,
-        trace=[one for one in trace if type(one) is not Backtrace],
+        trace=[event for event in trace if type(event) is not Backtrace],
         draws=draws,
     )
     return _with_accepted(finished)

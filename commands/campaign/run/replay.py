@@ -33,10 +33,12 @@ def chosen_cause(run: RunFolder, signature: str) -> Cause | None:
     if not signature or not causes:
         return next(iter(causes), None)
     every = [*causes, *followers_of(run.read_results())]  # a night may know one of these
-    exact = [one for one in every if signature in (one.signature.words, one.signature.stored)]
-    found = exact or [one for one in causes if signature in one.words]
+    exact = [
+        cause for cause in every if signature in (cause.signature.words, cause.signature.stored)
+    ]
+    found = exact or [cause for cause in causes if signature in cause.words]
     if len(found) != 1:
-        choices = "; ".join(one.signature.words for one in causes)
+        choices = "; ".join(cause.signature.words for cause in causes)
         raise UserMistake(f"--cause {signature!r} must name one cause of the run: {choices}")
     return found[0]
 

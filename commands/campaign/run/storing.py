@@ -64,7 +64,9 @@ def store_finished(
     store_run(msgspec.structs.replace(finished, results=results), folder)
     summary = Summary.of_run(results, run=str(folder.path), report=str(folder.report))
     if summary.accepted:
-        summary = summary.replace(accepted=[one | {"run": summary.run} for one in summary.accepted])
+        summary = summary.replace(
+            accepted=[group | {"run": summary.run} for group in summary.accepted]
+        )
     return with_cpu_parts(summary, [finished.cpu_parts])
 
 

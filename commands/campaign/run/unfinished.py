@@ -65,6 +65,6 @@ def without_verdict(
 def _waiting_for(folder: RunFolder) -> str:
     """Return the oldest operation of the history that has no completion, or ``""``."""
     with suppress(OSError, HarnessError):
-        for one in pending_operations(folder.read_history().operations):
-            return f"{one.f}, begun at {one.time_ns / 1e9:.1f} s, had not ended"
+        for operation in pending_operations(folder.read_history().operations):
+            return f"{operation.f}, begun at {operation.time_ns / 1e9:.1f} s, had not ended"
     return ""

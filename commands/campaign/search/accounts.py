@@ -57,7 +57,11 @@ def outcome_of(record: RunRecord) -> str:
 
 def accounts_of(seeds: Sequence[RunRecord], others: Sequence[RunRecord]) -> dict[str, Any]:
     """Return the fields of a `harness.run_result.Summary` that account for these runs."""
-    others = [one for one in others if one.run or one.kind not in (*OF_RECORDINGS, DISK_CONTROL)]
+    others = [
+        record
+        for record in others
+        if record.run or record.kind not in (*OF_RECORDINGS, DISK_CONTROL)
+    ]
     counts = Counter(map(outcome_of, [*seeds, *others]))
     return {
         "runs": {"begun": counts.total(), **{outcome: counts[outcome] for outcome in OUTCOMES}},
@@ -71,8 +75,8 @@ def causes_in(seeds: Sequence[RunRecord], others: Sequence[RunRecord]) -> list[G
     of_seeds = _by_cause(seeds)
     known = {group.signature for group in of_seeds}
     # A late run adds to no count, which would then depend on the number of workers.
-    findings = [one for one in others if one.is_finding and one.speaks_of_program]
-    late = _by_cause(sorted(findings, key=lambda one: not one.run))
+    findings = [record for record in others if record.is_finding and record.speaks_of_program]
+    late = _by_cause(sorted(findings, key=lambda record: not record.run))
     groups = [*of_seeds, *(group for group in late if group.signature not in known)]
     return with_entries(groups, _sightings([*seeds, *others], accepted=False))
 
@@ -80,8 +84,8 @@ def causes_in(seeds: Sequence[RunRecord], others: Sequence[RunRecord]) -> list[G
 def violations_of(records: Iterable[RunRecord]) -> list[dict[str, Any]]:
     """Return `harness.run_result.Summary.violations`."""
     found: dict[tuple[Cause, str, bool], dict[str, Any]] = {}
-    counted = (one for one in records if one.state != LATE and one.speaks_of_program)
-    for record in sorted(counted, key=lambda one: not one.run):
+    counted = (record for record in records if record.state != LATE and record.speaks_of_program)
+    for record in sorted(counted, key=lambda record: not record.run):
         for sign in record.signs:
             violation = {
                 "checker": sign.signature.checker,
@@ -99,25 +103,25 @@ def violations_of(records: Iterable[RunRecord]) -> list[dict[str, Any]]:
 
 def accepted_in(records: Sequence[RunRecord]) -> list[Group]:
     """Return the accepted causes of these runs, each with a run that was kept."""
-    records = [one for one in records if one.state != LATE]
+    records = [record for record in records if record.state != LATE]
     groups = merged(
-        group_of_one(cause, one.seed, one.run)
-        for one in sorted(records, key=lambda one: not one.run)
-        for cause in one.accepted_causes
+        group_of_one(cause, record.seed, record.run)
+        for record in sorted(records, key=lambda record: not record.run)
+        for cause in record.accepted_causes
     )
     return with_entries(groups, _sightings(records, accepted=True))
 
 
 def _sightings(records: Iterable[RunRecord], *, accepted: bool) -> list[Sighting]:
-    every = dict.fromkeys(one for record in records for one in record.sightings)
-    return [one for one in every if one.is_accepted == accepted]
+    every = dict.fromkeys(sighting for record in records for sighting in record.sightings)
+    return [sighting for sighting in every if sighting.is_accepted == accepted]
 
 
 def _by_cause(records: Iterable[RunRecord]) -> list[Group]:
     return merged(
-        group_of_one(cause, one.seed, one.run, valid=one.valid)
-        for one in records
-        for cause in one.causes
+        group_of_one(cause, record.seed, record.run, valid=record.valid)
+        for record in records
+        for cause in record.causes
     )
 
 
@@ -135,9 +139,18 @@ def _groups(records: Iterable[RunRecord]) -> list[RunGroup]:
         groups.setdefault(group_of(record), []).append(record)
     found = []
     for (why, *_), runs in groups.items():
-        one = next((record for record in runs if record.run), runs[0])
-        outcome, cause = outcome_of(one), next(iter(one.causes), None)
+        example = next((record for record in runs if record.run), runs[0])
+        outcome, cause = outcome_of(example), next(iter(example.causes), None)
         found.append(
-            RunGroup(str(why), outcome, one.cause, len(runs), one.seed, one.run, one.what, cause)
+            RunGroup(
+                str(why),
+                outcome,
+                example.cause,
+                len(runs),
+                example.seed,
+                example.run,
+                example.what,
+                cause,
+            )
         )
     return found

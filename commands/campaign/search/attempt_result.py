@@ -65,7 +65,7 @@ def _trial_words(results: RunResult) -> str:
     what = f"{results.workload} without faults"
     if results.valid is True:
         return what
-    what += "".join(f": {summary(one)}" for one in results.evidence[:1])
+    what += "".join(f": {summary(finding)}" for finding in results.evidence[:1])
     if is_excused(results):
         what += ". These workloads share keys or a table: one has read what only another wrote"
     return what

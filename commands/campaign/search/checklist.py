@@ -96,7 +96,7 @@ class Checklist:
         self._progress = deepcopy({**self._earlier})
         # An entry that was tried and has no age counts as tried in the last night.
         done = self._earlier.get(ENTRIES_DONE, ())
-        tried = [one for one in done if _state(one, self._earlier) == "tried"]
+        tried = [fault for fault in done if _state(fault, self._earlier) == "tried"]
         self.earlier_ages = dict.fromkeys(tried, 1) | self._progress.pop(AGES, {})
         self._turns: dict[int, _Turn] = {}
         """The seeds whose results do not count yet, by their number."""
@@ -117,7 +117,9 @@ class Checklist:
         if not self._take_results(self._numbers[: int(_KNOWN_SHARE * len(self._numbers))]):
             return None
         if not self._open():
-            awaited = [one for one, turn in self._turns.items() if not turn.is_repeat]
+            awaited = [
+                seed_number for seed_number, turn in self._turns.items() if not turn.is_repeat
+            ]
             if awaited and not self._is_repeatable:  # other kinds of run fill the time until then
                 return None if self._goes_first and len(awaited) >= self._cores else {}
             if not self._take_results(awaited):
@@ -128,7 +130,8 @@ class Checklist:
             return found
         costs = self._entries(self._progress)
         return _shuffled(
-            {one: costs[one] for one in costs if fault_of(one) is not FIRST_POWER_LOSS}, draw
+            {fault: costs[fault] for fault in costs if fault_of(fault) is not FIRST_POWER_LOSS},
+            draw,
         )
 
     def hurry(self) -> None:
@@ -146,7 +149,7 @@ class Checklist:
         self._next_number = number + step * (REPEATS_RARER if self.is_repeating else 1)
         tried = self._progress.get(MESSAGES_TRIED, {})
         whole = [] if self.is_repeating else filter(self._fills_a_seed, entries)
-        return {one: tuple(sorted(tried.get(one, ()))) for one in whole}
+        return {fault: tuple(sorted(tried.get(fault, ()))) for fault in whole}
 
     def reserve(self, number: int, entries: Sequence[str]) -> None:
         """Note that a seed has `entries` anyway. It takes no turn of the list."""
@@ -180,11 +183,11 @@ class Checklist:
 
     def _take_results(self, numbers: Iterable[int]) -> bool:
         """Let the results of these seeds count, and return whether they have all come."""
-        awaited = [one for one in numbers if one in self._turns and self._is_repeatable]
-        if any(self._turns[one].progress is None for one in awaited):
+        awaited = [earlier for earlier in numbers if earlier in self._turns and self._is_repeatable]
+        if any(self._turns[earlier].progress is None for earlier in awaited):
             return False
-        for one in awaited:
-            sum_facts(self._progress, self._turns.pop(one).progress or {})
+        for earlier in awaited:
+            sum_facts(self._progress, self._turns.pop(earlier).progress or {})
         return True
 
     def _entries(self, progress: Progress) -> Costs:
@@ -192,19 +195,22 @@ class Checklist:
 
     def _open(self) -> Costs:
         """Return the entries that wait for a seed, those first that were tried least lately."""
-        taken = {one for turn in self._turns.values() for one in turn.entries}
+        taken = {fault for turn in self._turns.values() for fault in turn.entries}
         tries, costs = Counter(self._progress.get(_TRIES, {})), self._entries(self._progress)
-        left = [one for one in costs if one not in taken and _may_come(one, self._progress)]
+        left = [fault for fault in costs if fault not in taken and _may_come(fault, self._progress)]
         if not left:  # what earlier nights have done comes before what this one has
             before = self._earlier.get(_TRIES, {})
-            old = [one for one in costs if one in self.earlier_ages and one not in taken]
-            left = [one for one in old if tries[one] == before.get(one, 0)]
+            old = [fault for fault in costs if fault in self.earlier_ages and fault not in taken]
+            left = [fault for fault in old if tries[fault] == before.get(fault, 0)]
         # Many entries are known only after a transfer, so its next try does not wait.
         left.sort(key=lambda entry: 0 if _is_transfer(entry) else tries[entry])
         left.sort(key=lambda entry: turn_by_age(entry, self.earlier_ages))
         # This entry begins its seed. If it fails for an accepted cause, no other gets its turn.
-        alone = {one for one in left if tries[one] and fault_of(one) is FIRST_POWER_LOSS}
-        return {one: inf if one in alone or self._fills_a_seed(one) else costs[one] for one in left}
+        alone = {fault for fault in left if tries[fault] and fault_of(fault) is FIRST_POWER_LOSS}
+        return {
+            fault: inf if fault in alone or self._fills_a_seed(fault) else costs[fault]
+            for fault in left
+        }
 
     def _fills_a_seed(self, entry: str) -> bool:
         is_begun = entry in self._progress.get(MESSAGES_TRIED, ())
@@ -231,8 +237,8 @@ class Checklist:
         """Return the entries that have taken effect in this search."""
         progress = self._all_progress()
         done = progress.get(ENTRIES_DONE, {})
-        new = [one for one in done if done[one] > _count(self._earlier, ENTRIES_DONE, one)]
-        return [one for one in new if _state(one, progress) == "tried"]
+        new = [fault for fault in done if done[fault] > _count(self._earlier, ENTRIES_DONE, fault)]
+        return [fault for fault in new if _state(fault, progress) == "tried"]
 
     def table(self) -> dict[str, dict[str, str]]:
         """Return how far each entry has come, see `Summary.everyday`."""
@@ -252,7 +258,9 @@ class Checklist:
         progress = self._all_progress()
         for entry in self.failed:
             progress.get(ENTRIES_DONE, {}).pop(entry, None)
-        return progress if any(_may_come(one, progress) for one in self._entries(progress)) else {}
+        return (
+            progress if any(_may_come(fault, progress) for fault in self._entries(progress)) else {}
+        )
 
 
 def _is_transfer(entry: str) -> bool:
@@ -294,5 +302,5 @@ def _shuffled(costs: Costs, draw: Stream) -> Costs:
         return target, fault_and_place(fault)[0]
 
     places = Counter(map(without_place, costs))
-    order = sorted(costs, key=lambda one: draw.fraction() * places[without_place(one)])
-    return {one: costs[one] for one in order}
+    order = sorted(costs, key=lambda fault: draw.fraction() * places[without_place(fault)])
+    return {fault: costs[fault] for fault in order}

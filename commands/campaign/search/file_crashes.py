@@ -120,20 +120,26 @@ class FileCrashes(Planner):
         if found.first and not found.first.goals:
             what = _first_findings(found.first)
             raise RunFailed(f"the system fails without crashes: {what}; see {found.first.run}")
-        crashes, operations = [one for one in found.records if one.goals], self._operations()
-        doubts = [one for one in crashes if one.run and one.outcome == "unknown"]
+        crashes, operations = (
+            [record for record in found.records if record.goals],
+            self._operations(),
+        )
+        doubts = [record for record in crashes if record.run and record.outcome == "unknown"]
         controls = [record for record in found.others if record.state == DISK_CONTROL]
         doubts += [control for control in controls if control.outcome == "unknown"]
-        errors = [one.what for one in found.others if one.outcome == "error"]
+        errors = [record.what for record in found.others if record.outcome == "error"]
         return OperationCrashes(
             valid=found.valid,
             operations={kind: operations[kind] for kind in KINDS},
             crashes=len(crashes),
-            struck=sum(bool(one.facts.get(_STRUCK)) for one in crashes),
+            struck=sum(bool(record.facts.get(_STRUCK)) for record in crashes),
             left_out=len(self._entries) - len(crashes),
             start_s=found.records[0].first_start_s,
-            findings=[self._finding(one) for one in crashes if one.is_failure],
-            unknown=[*errors, *(f"{_first_findings(one)}; see {one.run}" for one in doubts)],
+            findings=[self._finding(record) for record in crashes if record.is_failure],
+            unknown=[
+                *errors,
+                *(f"{_first_findings(record)}; see {record.run}" for record in doubts),
+            ],
             no_rename_in_s=0.0 if self._restart or operations["rename"] else round(self._watched_s),
             zeros=self.scenario.zeros,
         )
@@ -184,7 +190,11 @@ class FileCrashes(Planner):
 
     def _finding(self, failure: RunRecord) -> CrashFinding:
         history = open_run(Path(failure.run)).read_history().operations
-        struck = [one.value.get("struck", {}) for one in history if one.f == "disk-crash"]
+        struck = [
+            operation.value.get("struck", {})
+            for operation in history
+            if operation.f == "disk-crash"
+        ]
         path = "".join(at.partition(" of ")[2] for nodes in struck for at in nodes.values())
         crash = self._entries[failure.goals[0]].crash
         return CrashFinding(crash, path, _first_findings(failure), failure.run)
@@ -193,5 +203,5 @@ class FileCrashes(Planner):
 def _first_findings(record: RunRecord) -> str:
     """A failed rejoin names its crash, so it comes before the finding that has caused it."""
     evidence = open_run(Path(record.run)).read_results().evidence
-    rejoin = [one for one in evidence if one["checker"] == Rejoin.name]
-    return "; ".join(dict.fromkeys(one["what"] for one in [*rejoin[:1], *evidence[:1]]))
+    rejoin = [finding for finding in evidence if finding["checker"] == Rejoin.name]
+    return "; ".join(dict.fromkeys(finding["what"] for finding in [*rejoin[:1], *evidence[:1]]))

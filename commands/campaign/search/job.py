@@ -202,7 +202,7 @@ def _run_to_show(found: Search, runner: Runner) -> RunFolder:
             is_stored = example.run and RunFolder(Path(example.run)).results.exists()
             run = example.run if is_stored else runner.store_again(attempt)
     # A crash state whose worker has died has no run.
-    return open_run(Path(run or next(one.run for one in found.records if one.run)))
+    return open_run(Path(run or next(record.run for record in found.records if record.run)))
 
 
 def _summary(
@@ -269,7 +269,7 @@ def _with_passed_seeds(
     searching: Searching, scenario: Scenario, summary: Summary, found: Search, mode: SearchMode
 ) -> Summary:
     """Return the `summary` of an unknown search with what its valid seeds showed, if any."""
-    passed = [one for one in found.records if one.valid is True]
+    passed = [record for record in found.records if record.valid is True]
     facts = summed_facts(passed)
     seen = _went_through(searching, scenario, facts, found, mode)
     totals = Summary(valid=True, seeds=len(passed), facts=facts, accepted=summary.accepted)
@@ -307,7 +307,7 @@ def _went_through(
 
 
 def _passed_workloads(found: Search) -> set[str]:
-    return {name for one in found.passed for name in workloads_in(one)}
+    return {name for record in found.passed for name in workloads_in(record)}
 
 
 def _checkers(found: Search) -> dict[str, CheckerResult]:

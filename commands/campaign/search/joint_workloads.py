@@ -48,7 +48,9 @@ class WorkloadTurns:
         self.suspects: set[str] = set()
         """The workloads that were invalid in a trial. No search passes unless they pass alone."""
         is_known = is_known_program(system)  # its client keeps the workloads apart
-        self.untried = "" if is_known else next((one for one in workloads if "+" in one), "")
+        self.untried = (
+            "" if is_known else next((workload for workload in workloads if "+" in workload), "")
+        )
         """The joint run that needs a trial before any seed may have it."""
 
     def workload(self, number: int) -> str:
@@ -83,14 +85,22 @@ class WorkloadTurns:
 def is_excused(results: RunResult) -> bool:
     """Return whether shared data explains all that kept a trial from passing."""
     disturbed = {*results.facts.get(DISTURBED, ())}
-    failed = {name: one for name, one in results.checkers.items() if one.valid == results.valid}
+    failed = {
+        name: checker
+        for name, checker in results.checkers.items()
+        if checker.valid == results.valid
+    }
     named = _failed(failed)
     if results.valid is not False:
         # A client that fails on foreign data is counted for the whole run. A violation
         # without a workload, such as a panic, is never excused.
         named.discard("")
     # To read foreign values explains too many values, but not too few.
-    losing = {one.workload for one in _findings(failed) if {one.invariant, one.message} & _MISSING}
+    losing = {
+        finding.workload
+        for finding in _findings(failed)
+        if {finding.invariant, finding.message} & _MISSING
+    }
     read_by_others = {*results.facts.get(READ_BY_OTHERS, ())}
     return bool(disturbed) and named <= disturbed and losing <= read_by_others
 

@@ -80,12 +80,12 @@ class _Pending:
     @property
     def was_dismissed(self) -> bool:
         """Whether it is a crash state that was cut off because others were waiting too."""
-        is_cut_off = any(one.record.outcome == "cut off" for one in self.results)
+        is_cut_off = any(result.record.outcome == "cut off" for result in self.results)
         return self.standing == "must end" and is_cut_off
 
 
 def _waiting_among(tasks: Iterable[_Pending]) -> int:
-    return sum(one.standing == "waits" for one in tasks)
+    return sum(task.standing == "waits" for task in tasks)
 
 
 class SearchLoop:
@@ -149,7 +149,7 @@ class SearchLoop:
                 seed.results[-1] = seed.results[-1].with_record(waited_s=0.0)
         # Runs with a verdict come first: those that were cut off are compared with them.
         results = [result for seed in self._pending for result in seed.results]
-        for result in sorted(results, key=lambda one: one.record.outcome == "cut off"):
+        for result in sorted(results, key=lambda result: result.record.outcome == "cut off"):
             with self._noting_errors():
                 self._recorder.record(result, has_stopped=has_stopped)
         self._pending.clear()
@@ -191,7 +191,7 @@ class SearchLoop:
     def _timed_wait(self) -> list[CallEnd]:
         """Wait for calls to end, and charge those under way with their share of that time."""
         tasks = self._executor.running.values()
-        kinds = [one.attempt.kind for one in tasks if getattr(one, "standing", "") != "waits"]
+        kinds = [task.attempt.kind for task in tasks if getattr(task, "standing", "") != "waits"]
         ends = self._executor.wait()
         before_s, self._timed_s = self._timed_s, time.monotonic()
         self._planner.states.spend(self._timed_s - before_s, kinds)
@@ -229,13 +229,13 @@ class SearchLoop:
             self._start(self._pending[-1])
 
     def _set_waiting_states_aside(self) -> None:
-        running = [one for one in self._pending if one.started_s and not one.has_ended]
-        for one in running:
-            if (state := one.attempt.state) and one.standing == "works":
-                ran_s, waiting = time.time() - (one.started_s or 0.0), _waiting_among(running)
-                one.standing = self._waiting.standing(state, ran_s, waiting)
-                if one.standing == "must end":
-                    self._executor.cut_off(one)
+        running = [task for task in self._pending if task.started_s and not task.has_ended]
+        for task in running:
+            if (state := task.attempt.state) and task.standing == "works":
+                ran_s, waiting = time.time() - (task.started_s or 0.0), _waiting_among(running)
+                task.standing = self._waiting.standing(state, ran_s, waiting)
+                if task.standing == "must end":
+                    self._executor.cut_off(task)
         self._executor.waiting = _waiting_among(running)
 
     def _plan_next(self) -> bool:
@@ -280,7 +280,7 @@ class SearchLoop:
     def _next_to_record(self) -> _Pending | None:
         # Only in the end is it known what has become of the waits that others have sat out.
         ended = next(
-            (one for one in self._pending if one.has_ended and not one.was_dismissed), None
+            (task for task in self._pending if task.has_ended and not task.was_dismissed), None
         )
         if ended is None or ended is self._pending[0] or not self._is_simulated:
             return ended
@@ -326,20 +326,23 @@ class SearchLoop:
             result = result.with_record(waited_s=max(0.0, until_cut_s - self._waiting.slowest_s))
         record, scenario = result.record, seed.attempt.scenario
         seed.results = [
-            replace(one, record=after_second_try(one.record, record)) for one in seed.results
+            replace(result, record=after_second_try(result.record, record))
+            for result in seed.results
         ]
         seed.results.append(result)
         # One setup that times out is bad luck. If none has ever worked, it is the system's fault.
         may_work = bool(self._recorder.seeds) or not seed.attempt.is_second_try
         cannot_start = record.state == NOT_STARTED and not (record.may_start_later and may_work)
         is_lost = record.state == ERROR and not seed.attempt.state
-        is_finding = self._stop_at_first and any(one.record.is_failure for one in seed.results)
+        is_finding = self._stop_at_first and any(
+            result.record.is_failure for result in seed.results
+        )
         seed.is_last = cannot_start or is_lost or is_finding
         if cannot_start:
             self.not_started = self.not_started or record
-        for place, one in enumerate(seed.results):
-            if self._recorder.is_new_failure(one.record):
-                seed.results[place] = self._recorder.announce(one)
+        for place, received in enumerate(seed.results):
+            if self._recorder.is_new_failure(received.record):
+                seed.results[place] = self._recorder.announce(received)
                 self._unconfirmed.append(seed.results[place])
         is_usual = scenario.nemesis != [NO_NEMESIS] and not seed.attempt.is_recorded
         if not self._is_simulated and record.state == COUNTED and is_usual:
@@ -352,7 +355,7 @@ class SearchLoop:
         elif seed.attempt.is_recorded:
             self._planner.states.take_life(None if seed.is_last else life, result.took_s)
         elif seed.attempt.state:
-            self._planner.states.survey.learn(*(one.record for one in seed.results))
+            self._planner.states.survey.learn(*(result.record for result in seed.results))
 
     def _result_of_error(self, end: CallEnd) -> AttemptResult:
         attempt, error, note = end.task.attempt, end.error, end.note

@@ -150,8 +150,8 @@ def search(
     )
     with deferring_interrupts(), closing(executor):
         loop.run()
-        counted = [one for one in recorder.attempts if one.state in (COUNTED, CRASH_STATE)]
-        if loop.error and not any(one.is_finding for one in counted):
+        counted = [record for record in recorder.attempts if record.state in (COUNTED, CRASH_STATE)]
+        if loop.error and not any(record.is_finding for record in counted):
             for record in recorder.others:
                 runner.remove(record.run)  # no summary will name it
             raise loop.error

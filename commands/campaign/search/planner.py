@@ -160,7 +160,7 @@ class Planner:
         )
         self._listed: dict[int, Attempt] = {}
         """The seeds that took entries from the checklist, by their number."""
-        for record in sorted(earlier, key=lambda one: one.seed):
+        for record in sorted(earlier, key=lambda record: record.seed):
             self._recall_entries(record)
 
     def _life_plan(self) -> LifePlan | None:
@@ -321,14 +321,19 @@ class Planner:
             spent_s=states.spent_s,
             untested_workloads=self._untested_workloads(),
             kinds_of_fault=searching.kinds_of_fault(scenario, profiles=mode.profiles),
-            facts=searching.needed_facts(scenario, sum(one.state == COUNTED for one in attempts)),
+            facts=searching.needed_facts(
+                scenario, sum(attempt.state == COUNTED for attempt in attempts)
+            ),
             guarantees=searching.needed_guarantees(scenario) if mode.needs_all_guarantees else {},
             all_operations=EXACT not in scenario.options,
         )
 
     def for_next_night(self, attempts: Sequence[RunRecord]) -> Progress:
         """Return where the next search goes on after these attempts."""
-        goals, covered = self.states.goals, {name for one in attempts for name in one.covered}
+        goals, covered = (
+            self.states.goals,
+            {name for attempt in attempts for name in attempt.covered},
+        )
         tried = {*self.checklist.tried_now(), *(goal.name for goal in goals if goal.is_in(covered))}
         seen = {*self.checklist.wanted(), *self.states.survey.newest}
         ages = a_night_later(self.checklist.earlier_ages, tried, seen)

@@ -59,7 +59,9 @@ class Recorder:
         self.first_failure: AttemptResult | None = None
         """None also if an earlier process has found it."""
         self.valid_example: RunRecord | None = None
-        self.announced = {cause for one in earlier if one.is_failure for cause in one.causes}
+        self.announced = {
+            cause for record in earlier if record.is_failure for cause in record.causes
+        }
         self._announced_runs: set[str] = set()
         self._kept_causes: dict[tuple[Valid, bool], set[Cause]] = defaultdict(set)
         self._kept_guarantees: set[str] = set()

@@ -104,7 +104,7 @@ class StateTurns:
         turns = [] if self.survey.is_blocked else self._turns
         recordings = [Goal(_goal_of(turn), RECORDING, _LIFE_S) for turn in turns]
         costs = {goal.name: goal.cost_s for goal in self.survey.goals}
-        sums = [sum(costs.get(name, 0) for name in one) for one in self._crashes.values()]
+        sums = [sum(costs.get(name, 0) for name in crashes) for crashes in self._crashes.values()]
         each = max(sums, default=_CRASHES_OF_A_LIFE)
         unseen = [Goal(f"crashes of {name}", CRASH_STATE, each) for name in self._missing(turns)]
         return [*recordings, *self.survey.goals, *unseen]
@@ -120,7 +120,9 @@ class StateTurns:
             is_mostly_old = len(self._earlier.keys() & crashes) > _MOSTLY * len(crashes)
             return is_mostly_old or all(map(self.survey.was_tried, crashes))
 
-        begun = [_goal_of(turn) for turn, one in self._crashes.items() if not is_finished(one)]
+        begun = [
+            _goal_of(turn) for turn, crashes in self._crashes.items() if not is_finished(crashes)
+        ]
         return [*begun, *self._missing(self._turns)]
 
     def counts(self, attempts: Sequence[RunRecord]) -> StateCounts:
@@ -177,7 +179,7 @@ class StateTurns:
         unused = (turn for turn in chain(self._turns, count()) if turn not in self._used)
         self._used.append(turn := next(unused))
         scenario, goals = self._plan.scenario(turn, seed), (_goal_of(turn),)
-        faults = [one for one in scenario.faults if one.value[STAGE] not in self._left_out]
+        faults = [fault for fault in scenario.faults if fault.value[STAGE] not in self._left_out]
         return turn, Attempt(
             number, replace(scenario, faults=faults), is_recorded=True, goals=goals
         )

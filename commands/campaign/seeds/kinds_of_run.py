@@ -108,7 +108,7 @@ SHORT_LISTED_SEEDS: Final = 2
 """After so many seeds, the entries of an application get `LATER_ENTRIES_S` in any world. The first
 ones find most bugs, and a short run is quick to confirm; later ones save starts and endings.
 """
-LATER_ENTRIES_S: Final = next(one.real_time.seconds for one in KINDS if one.name == EVERYDAY)
+LATER_ENTRIES_S: Final = next(kind.real_time.seconds for kind in KINDS if kind.name == EVERYDAY)
 ALL_LEAD_EVERY: Final = 3
 """In one of so many seeds of `EPISODES`, each node leads before the closing crash."""
 

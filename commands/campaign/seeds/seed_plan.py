@@ -133,7 +133,11 @@ def plan_seed(given: Scenario, system: System, chosen: AbstractSet[str], place: 
     plan = given
     if draws_its_kind(given):
         if why_no_restore(given, system):  # the list may have one for the other workloads
-            due = {one: cost_s for one, cost_s in place.due.items() if fault_of(one) is not RESTORE}
+            due = {
+                fault: cost_s
+                for fault, cost_s in place.due.items()
+                if fault_of(fault) is not RESTORE
+            }
             place = place._replace(due=due)
         kind, turn = _kind_at(place, given, system, chosen)
         plan = _with_faults(given, system, place, kind, turn)
@@ -225,7 +229,9 @@ def drawn_together(draws: Mapping[str, Sequence[Any]], turn: int) -> dict[str, A
 
 
 def _sizes(scenario: Scenario) -> dict[str, kinds.Size]:
-    return {one.name: one.simulated if scenario.simulated else one.real_time for one in kinds.KINDS}
+    return {
+        kind.name: kind.simulated if scenario.simulated else kind.real_time for kind in kinds.KINDS
+    }
 
 
 def _is_single(scenario: Scenario, system: System) -> bool:
@@ -335,7 +341,7 @@ def _entries(due: Mapping[str, float], seconds: float) -> tuple[str, ...]:
             if fault_of(entry) is UPGRADE:
                 break
     first = (FIRST_POWER_LOSS, RESTORE)
-    return tuple(sorted(taken, key=lambda entry: [fault_of(entry) is not one for one in first]))
+    return tuple(sorted(taken, key=lambda entry: [fault_of(entry) is not fault for fault in first]))
 
 
 def _entry_seconds(plan: Scenario, system: System, place: Place) -> float:
@@ -401,7 +407,7 @@ def _with_pace(plan: Scenario, system: System, draw: Stream) -> Scenario:
     # A database comes to its rare places, such as a snapshot, only under the load of episodes.
     is_of_database = plan.kind == EVERYDAY and not (is_application(system) or _leaves_backlog(plan))
     name = EPISODES if is_of_database else plan.kind
-    kind = next(one for one in kinds.KINDS if one.name == name)
+    kind = next(kind for kind in kinds.KINDS if kind.name == name)
     load = (kind.simulated if is_light else kind.real_time).load
     drawn = replace(
         plan.drawn,

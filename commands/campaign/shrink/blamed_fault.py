@@ -42,10 +42,10 @@ def blamed_s(
         if wait.is_stuck and wait.power_lost_ns is not None:
             return wait.power_lost_ns / SECOND_NS
     struck = msgspec.convert(results.faults_struck or [], prepared(list[StruckFault]))
-    struck = [one for one in struck if one.at_ns < end_s * SECOND_NS]
-    losses = [one for one in struck if one.fault == "power" and found.get(UNSYNCED)]
-    times_ns = [one.at_ns for one in losses or struck]
-    since_ns = min((one.time_ns for one in named), default=math.inf)
+    struck = [fault for fault in struck if fault.at_ns < end_s * SECOND_NS]
+    losses = [fault for fault in struck if fault.fault == "power" and found.get(UNSYNCED)]
+    times_ns = [fault.at_ns for fault in losses or struck]
+    since_ns = min((operation.time_ns for operation in named), default=math.inf)
     likely_ns = [at_ns for at_ns in times_ns if at_ns >= since_ns] or times_ns[-1:]
     return likely_ns[0] / SECOND_NS if likely_ns else None
 
@@ -60,7 +60,7 @@ def with_blamed_fault(
         return
     at_s += _ROUNDING_S
     recorded = at_recorded_times(scenario.faults, history, math.inf)  # an episode may begin late
-    begun = [place for place, one in enumerate(recorded) if moment_s(one) <= at_s]
+    begun = [place for place, fault in enumerate(recorded) if moment_s(fault) <= at_s]
     if not begun:
         return
     fault = scenario.faults[max(begun, key=lambda place: (moment_s(recorded[place]), place))]
@@ -77,7 +77,7 @@ def _between_calms(fault: FaultEntry, history: Sequence[Operation], at_s: float)
 
     The calm after them goes too: the ending of the run waits for the same, without any load.
     """
-    events = [one for one in history if one.process == NEMESIS and one.f == EPISODE]
+    events = [event for event in history if event.process == NEMESIS and event.f == EPISODE]
     pairs = zip(events[::2], events[1::2], strict=False)
     ended = [end for begin, end in pairs if begin.time_ns <= at_s * SECOND_NS]
     if fault.f != EPISODE or not ended:

@@ -55,9 +55,11 @@ def clue_of(cause: Cause, results: RunResult, history: Sequence[Operation]) -> C
     clues = []
     for found in findings_of(cause, results):
         named = named_operations(found, history)
-        end_ns = max((one.ended.time_ns for one in named), default=found.get("time_ns") or 0)
+        end_ns = max(
+            (operation.ended.time_ns for operation in named), default=found.get("time_ns") or 0
+        )
         end_s = end_ns / SECOND_NS + _MARGIN_S if end_ns > 0 else math.inf
-        invoked = [one.invoked for one in named]
+        invoked = [operation.invoked for operation in named]
         fault_s = blamed_s(found, invoked, end_s, results)
         clues.append(Clue(invoked, end_s, found.get(WORKLOAD, ""), found.get("store", ""), fault_s))
     return min(clues, key=lambda clue: clue.end_s)
@@ -65,7 +67,9 @@ def clue_of(cause: Cause, results: RunResult, history: Sequence[Operation]) -> C
 
 def cut_scenario(scenario: Scenario, clue: Clue) -> Scenario:
     """Return `scenario` with only the workload of the finding, and nothing after it."""
-    cut = with_faults(scenario, [one for one in scenario.faults if moment_s(one) < clue.end_s])
+    cut = with_faults(
+        scenario, [fault for fault in scenario.faults if moment_s(fault) < clue.end_s]
+    )
     cut = replace(cut, time_limit_s=min(cut.time_limit_s, round(clue.end_s + TAIL_S, 3)))
     return with_workloads(cut, [clue.workload]) if clue.workload else cut
 
@@ -85,10 +89,10 @@ def guesses(schedule: RecordedSchedule, clue: Clue) -> Iterator[RecordedSchedule
     faults = tuple(fault for fault in schedule.faults if moment_s(fault) < clue.end_s)
     loads = loads_around(clue.named, steps)
     cut = [replace(schedule, steps=(*load, *last), faults=faults) for load in loads]
-    first_s = min((one.time_ns / SECOND_NS for one in clue.named), default=clue.end_s)
+    first_s = min((operation.time_ns / SECOND_NS for operation in clue.named), default=clue.end_s)
     start_s = max((at_s for at_s in map(moment_s, faults) if at_s <= first_s), default=first_s)
     if LEAD_S < start_s < clue.end_s and are_timed(faults):
-        yield from (from_time(one, start_s, LEAD_S) for one in cut)
+        yield from (from_time(shorter, start_s, LEAD_S) for shorter in cut)
     yield from cut
 
 
@@ -102,13 +106,21 @@ def guesses_of_system(
     listed = msgspec.convert(scenario.options.get(EXACT, steps), prepared(tuple[ExactStep, ...]))
     whole = RecordedSchedule(scenario=bare, steps=listed, faults=tuple(scenario.faults))
     if clue.workload and not clue.store:  # stores would get other threads
-        own = {one.process % threads for one in history if workload_of(one.f) == clue.workload}
+        own = {
+            operation.process % threads
+            for operation in history
+            if workload_of(operation.f) == clue.workload
+        }
         steps = load_of(part_of(history, clue.workload, places=False), threads)
-        steps = [replace(one, client=one.client - min(own)) for one in steps if one.client in own]
+        steps = [
+            replace(step, client=step.client - min(own)) for step in steps if step.client in own
+        ]
         bare = with_workloads(bare, [clue.workload])
     faults = at_recorded_times(scenario.faults, history, clue.end_s)
     for guess in guesses(RecordedSchedule(scenario=bare, steps=tuple(steps), faults=faults), clue):
-        if steps and any(one.time_ns > steps[-1].at_ns for one in clue.named):  # a final read
+        if steps and any(
+            operation.time_ns > steps[-1].at_ns for operation in clue.named
+        ):  # a final read
             yield from fewer_keys(guess)
         yield guess
     yield whole

@@ -47,7 +47,7 @@ def repeat_passes(
     """Apply `passes`, with so many `seeds` a candidate, until a whole round changes nothing."""
 
     def first(candidates: Iterable[RecordedSchedule]) -> RecordedSchedule | None:
-        return ask(variant for one in candidates for variant in with_seeds(one, seeds))
+        return ask(variant for candidate in candidates for variant in with_seeds(candidate, seeds))
 
     def leave_out(
         sweep: Sweep, whole: RecordedSchedule, ranges: list[slice]
@@ -55,7 +55,9 @@ def repeat_passes(
         candidates = [sweep.without(whole, gone) for gone in ranges]
         if (taken := first(candidates)) is None:
             return None
-        parts = [(one.steps, one.faults) for one in candidates]  # `taken` may have another seed
+        parts = [
+            (candidate.steps, candidate.faults) for candidate in candidates
+        ]  # `taken` may have another seed
         return ranges[parts.index((taken.steps, taken.faults))], taken
 
     while True:

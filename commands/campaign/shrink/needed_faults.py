@@ -37,15 +37,19 @@ def listed_faults(
     Shrinking cannot leave out random faults, or the restarts with which a run ends.
     """
     names = {fault.f for fault in scenario.faults}
-    times_ns = [one.time_ns for one in history if one.process == NEMESIS and one.f in names]
+    times_ns = [
+        operation.time_ns
+        for operation in history
+        if operation.process == NEMESIS and operation.f in names
+    ]
     if not times_ns:
         return []
     begins = [fault.begin for fault in paired_faults(trace)]
     counts = Counter(
-        _words(one)
-        for one in begins
+        _words(begin)
+        for begin in begins
         # An armed crash may strike after the fault that has armed it.
-        if one.at_ns <= times_ns[-1] or (isinstance(one, Stopped) and one.message)
+        if begin.at_ns <= times_ns[-1] or (isinstance(begin, Stopped) and begin.message)
     )
     return [words if count == 1 else f"{words} ({count} times)" for words, count in counts.items()]
 

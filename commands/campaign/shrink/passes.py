@@ -124,9 +124,9 @@ def fewer_nodes(
     options = {**scenario.options}
     spares = 0 if sizes else options.pop("spares", 0)
     whole = replace(scenario, nodes=scenario.nodes + spares, faults=[*schedule.faults])
-    for one in with_fewer_nodes(whole, [scenario.nodes] if spares else sizes or (1, 2, 3, 4)):
-        smaller = replace(scenario, nodes=one.nodes, options=options)
-        yield replace(schedule, scenario=smaller, faults=tuple(one.faults))
+    for reduced in with_fewer_nodes(whole, [scenario.nodes] if spares else sizes or (1, 2, 3, 4)):
+        smaller = replace(scenario, nodes=reduced.nodes, options=options)
+        yield replace(schedule, scenario=smaller, faults=tuple(reduced.faults))
 
 
 def fewer_clients(schedule: RecordedSchedule) -> Iterator[RecordedSchedule]:

@@ -49,7 +49,7 @@ def test_the_failure_is_gone(tmp_path):
         result = reprise.run(
             scenario=SCENARIO, {folder}seed=seed, must_reach=FAULTS, store=tmp_path
         )
-        findings = [f"{{one['checker']}}: {{one['what']}}" for one in result.findings]
+        findings = [f"{{found['checker']}}: {{found['what']}}" for found in result.findings]
         about = "\\n".join([*findings, f"seed {{seed}}{of}", f"run: {{result.folder}}"])
 
         assert FAILURE not in result.causes, about
@@ -77,7 +77,7 @@ def write_test(
     project = read_project(run.path)
     project = project and _from_its_repository(project)
     arguments = [] if project is None else [project.main, project.place]
-    given = ", ".join(repr(one) for one in arguments if one != ".")
+    given = ", ".join(repr(argument) for argument in arguments if argument != ".")
     seeds = seed_count(scenario, others)
     # A recording whose stage took no effect is unknown, and one that did is not enough.
     is_recorded = scenario.drawn.states is not None
@@ -109,7 +109,7 @@ def _from_its_repository(project: Project) -> Project:
     """
     root = Path(project.root)
     from_the_outside = reversed((root / project.main).parents)
-    top = next((one for one in from_the_outside if os.path.exists(one / ".git")), root)  # noqa: PTH110 - never raises
+    top = next((folder for folder in from_the_outside if os.path.exists(folder / ".git")), root)  # noqa: PTH110 - never raises
     if root.is_relative_to(top):
         return project
     return msgspec.structs.replace(

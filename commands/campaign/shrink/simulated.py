@@ -233,7 +233,7 @@ def _reduce(failure: Failure, starts: list[Scenario], candidates: _Candidates) -
 
 def _outline(guess: RecordedSchedule) -> str:
     """Return a guess without its times, which differ a little from run to run."""
-    return repr((len(guess.faults), [(one.client, one.f, one.value) for one in guess.steps]))
+    return repr((len(guess.faults), [(step.client, step.f, step.value) for step in guess.steps]))
 
 
 def _with_seeds(scenarios: list[Scenario]) -> Iterator[Scenario]:
@@ -248,5 +248,7 @@ def _scenario(candidate: Scenario | RecordedSchedule) -> Scenario:
 
 def _size(scenario: Scenario, results: RunResult, history: Iterable[Any]) -> tuple[int, int, int]:
     """Return the numbers of faults, operations and nodes."""
-    operations = sum(one.type == "invoke" and one.process != NEMESIS for one in history)
+    operations = sum(
+        operation.type == "invoke" and operation.process != NEMESIS for operation in history
+    )
     return fault_count(results), operations, scenario.nodes

@@ -42,7 +42,9 @@ def smaller_scenarios(scenario: Scenario) -> Iterator[Scenario]:
             yield with_faults(scenario, stages)
         return
     yield from with_fewer_workloads(scenario)
-    aimed = msgspec.structs.replace(scenario, faults=[_at_leader(one) for one in scenario.faults])
+    aimed = msgspec.structs.replace(
+        scenario, faults=[_at_leader(fault) for fault in scenario.faults]
+    )
     if aimed != scenario:
         yield from _halves(aimed)
         yield aimed
@@ -111,7 +113,7 @@ def _at_leader(fault: FaultEntry) -> FaultEntry:
 def _halves(scenario: Scenario) -> Iterator[Scenario]:
     """Keep one half of the faults, or one of three, and the load around it."""
     faults = scenario.faults
-    few = [[one] for one in faults] if len(faults) == 3 else islice(shorter_lists(faults), 2)
+    few = [[fault] for fault in faults] if len(faults) == 3 else islice(shorter_lists(faults), 2)
     return (trimmed(scenario, kept) for kept in few if kept)
 
 
@@ -137,7 +139,7 @@ def _squeezed(scenario: Scenario) -> Scenario:
     if len(scenario.faults) < 2 or not are_timed(scenario.faults):
         return scenario
     first_s, last_s = moment_s(scenario.faults[0]), moment_s(scenario.faults[-1])
-    moved = [_moved(one, first_s + (moment_s(one) - first_s) / 2) for one in scenario.faults]
+    moved = [_moved(fault, first_s + (moment_s(fault) - first_s) / 2) for fault in scenario.faults]
     limit_s = round(scenario.time_limit_s - (last_s - first_s) / 2, 3)
     return msgspec.structs.replace(scenario, faults=moved, time_limit_s=limit_s)
 

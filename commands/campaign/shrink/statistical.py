@@ -114,7 +114,7 @@ class _Shrinking:
     @property
     def tried(self) -> int:
         """How many runs have a verdict."""
-        return sum(one.runs for one in self._trials.tallies)
+        return sum(tally.runs for tally in self._trials.tallies)
 
     def run(self, budget_s: float, jobs: int) -> None:
         """Make runs, `jobs` at a time, until none is of use, time is up or the user interrupts."""
@@ -291,7 +291,7 @@ def _written(
 
 def _why_nothing(trials: Trials, shrinking: _Shrinking, run: RunFolder) -> str:
     """Return why there is nothing smaller than `run`, and what to do."""
-    failed = sum(one.failed for one in trials.tallies)
+    failed = sum(tally.failed for tally in trials.tallies)
     tried = (
         f"{failed} of {shrinking.tried} runs of smaller scenarios failed, "
         f"in {shrinking.used_s:.0f} s"

@@ -75,7 +75,7 @@ class Trials:
     ) -> None:
         self.tallies: list[Tally] = []
         self.original = self._tally(original)
-        self._guesses = [self._tally(one) for one in guesses if one != original]
+        self._guesses = [self._tally(guess) for guess in guesses if guess != original]
         self._taken: list[Tally] = []
         self._smaller: dict[Tally, list[Tally]] = {}
         self._more_s: dict[bool, list[float]] = {True: [], False: []}
@@ -88,7 +88,9 @@ class Trials:
     @property
     def smallest(self) -> Tally:
         """The smallest scenario that was taken and is not given up."""
-        return next((one for one in reversed(self._taken) if not one.is_refused), self.original)
+        return next(
+            (tally for tally in reversed(self._taken) if not tally.is_refused), self.original
+        )
 
     def undecided(self) -> list[Tally]:
         """Return the smaller versions of `smallest` that may yet be taken, the best first."""
@@ -96,15 +98,17 @@ class Trials:
             smaller = map(self._tally, smaller_scenarios(smallest.scenario))
             guesses = self._guesses if smallest is self.original else []
             self._smaller[smallest] = [*dict.fromkeys([*guesses, *smaller])]
-        return [one for one in self._smaller[smallest] if not (one.is_refused or one.was_taken)]
+        return [
+            tally for tally in self._smaller[smallest] if not (tally.is_refused or tally.was_taken)
+        ]
 
     def begin(self, left_s: float) -> Tally | None:
         """Return the scenario of which a run begins now; None if none is of use in `left_s`."""
         wanted = self._wanted(left_s)
-        tally = next((one for one in wanted if self._shortest_s(one) <= left_s), None)
+        tally = next((tally for tally in wanted if self._shortest_s(tally) <= left_s), None)
         if tally is not None:
             tally.running += 1
-            self._at_once = max(self._at_once, sum(one.running for one in self.tallies))
+            self._at_once = max(self._at_once, sum(tally.running for tally in self.tallies))
         return tally
 
     def end(self, tally: Tally, alike: bool | None, took_s: float = 0.0) -> None:  # noqa: FBT001 - an outcome
@@ -114,13 +118,15 @@ class Trials:
             tally.failed += alike
             tally.missed += not alike
             self._more_s[alike].append(max(0.0, took_s - tally.scenario.time_limit_s))
-        while taken := next((one for one in self.undecided() if one.is_reliable), None):
+        while taken := next((tally for tally in self.undecided() if tally.is_reliable), None):
             self._take(taken)
 
     def is_waiting(self) -> bool:
         """Return whether a run is under way whose outcome still matters."""
-        open_tallies = [one for one in (*self._taken, *self.undecided()) if not one.is_refused]
-        return any(one.running for one in (self.smallest, *open_tallies))
+        open_tallies = [
+            tally for tally in (*self._taken, *self.undecided()) if not tally.is_refused
+        ]
+        return any(tally.running for tally in (self.smallest, *open_tallies))
 
     def is_exhausted(self) -> bool:
         """Return whether every smaller scenario was tried and given up."""
@@ -131,10 +137,10 @@ class Trials:
         failed: the smallest that was taken, one that might have been, or one that was given up.
         """
         taken = self._taken[::-1]
-        undecided = sorted(self.undecided(), key=lambda one: one.missed - one.failed)
-        proved = [one for one in taken if is_proved(one.failed, one.runs)]
+        undecided = sorted(self.undecided(), key=lambda tally: tally.missed - tally.failed)
+        proved = [tally for tally in taken if is_proved(tally.failed, tally.runs)]
         ranked = [*proved, self.smallest, *undecided, *taken]
-        return next((one for one in ranked if one.failed and self._is_smaller(one)), None)
+        return next((tally for tally in ranked if tally.failed and self._is_smaller(tally)), None)
 
     def run_s(self, tally: Tally) -> float:
         """Return how long a run is expected to take. One that fails may wait much longer."""
@@ -143,7 +149,7 @@ class Trials:
 
     def needed_s(self) -> float:
         """Return a time that is enough to try what is `undecided`, and to prove a result."""
-        runs_s = [self.run_s(one) for one in self.undecided() or [self.smallest]]
+        runs_s = [self.run_s(tally) for tally in self.undecided() or [self.smallest]]
         return (sum(runs_s) + PROOF * max(runs_s)) / self._at_once + max(runs_s)
 
     def _wanted(self, left_s: float) -> Iterator[Tally]:
@@ -153,21 +159,23 @@ class Trials:
         smallest, undecided = self.smallest, self.undecided()
         if self._is_smaller(smallest):
             spare_s = left_s - self._proof_s(smallest)
-            yield from self._to_try([one for one in undecided if self._proof_s(one) <= spare_s])
+            yield from self._to_try(
+                [tally for tally in undecided if self._proof_s(tally) <= spare_s]
+            )
             if smallest.begun < PROOF:
                 yield smallest
         yield from self._to_try(undecided)
 
     def _to_try(self, candidates: Sequence[Tally]) -> Iterator[Tally]:
         """Yield those that lack a run. Most pass, so each gets only one until it has failed."""
-        for one in candidates:
-            if one.failed or one in self._guesses[:1]:
-                if one.begun < PROOF_MIN + one.missed:
-                    yield one
-                if one.running:  # once it is taken, runs of the others are of no use
+        for candidate in candidates:
+            if candidate.failed or candidate in self._guesses[:1]:
+                if candidate.begun < PROOF_MIN + candidate.missed:
+                    yield candidate
+                if candidate.running:  # once it is taken, runs of the others are of no use
                     return
-            elif not one.begun:
-                yield one
+            elif not candidate.begun:
+                yield candidate
 
     def _proof_s(self, tally: Tally) -> float:
         """Return how long the runs take that it lacks for the shortest proof."""
@@ -189,7 +197,7 @@ class Trials:
         self._taken.append(tally)
 
     def _tally(self, scenario: Scenario) -> Tally:
-        tally = next((one for one in self.tallies if one.scenario == scenario), None)
+        tally = next((tally for tally in self.tallies if tally.scenario == scenario), None)
         if tally is None:
             self.tallies.append(tally := Tally(scenario))
         return tally

@@ -82,9 +82,9 @@ class SystemSearching(Searching):
         never += left_out(scenario, system, facts, workloads, profiles=profiles)
         drawn = self.kinds_of_fault(scenario, profiles=profiles)
         has_episodes = draws_episodes(scenario, profiles=profiles)
-        soon = [one.words for one in never if one.comes_with_time(drawn, episodes=has_episodes)]
-        others = [one.words for one in never if one.words not in soon]
-        gaps = [one.words for one in never if not (one.is_listed and one.words in soon)]
+        soon = [gap.words for gap in never if gap.comes_with_time(drawn, episodes=has_episodes)]
+        others = [gap.words for gap in never if gap.words not in soon]
+        gaps = [gap.words for gap in never if not (gap.is_listed and gap.words in soon)]
         return {"happened": happened, "never": [*soon, *others], "never_yet": soon, "gaps": gaps}
 
     def system(self, scenario: Scenario) -> System:

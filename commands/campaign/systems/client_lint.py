@@ -325,13 +325,13 @@ class _Method:
             found = await self._lose(number, closes=True)
             if found is None:
                 break
-            confirms = bool(found.effects) and not any(one.effects for one in lost)
+            confirms = bool(found.effects) and not any(call.effects for call in lost)
             # A client need not wait for later replies, such as the one to a goodbye.
             lost.append(found if confirms else msgspec.structs.replace(found, asked_again=True))
             if confirms:
                 waited = await self._lose(number, closes=False)
                 lost += [waited] if waited else []
-        confirmed = sum(bool(one.effects) for one in lost)
+        confirmed = sum(bool(call.effects) for call in lost)
         if not confirmed:
             await self._require_effect()
         problem = problem_of(lost) or await self._problem_with_drawn_values()

@@ -48,7 +48,7 @@ class StackTaker:
         lines: list[SourceLine] = []
         try:
             lines = self._lines(call)
-            why = "" if any(one.number for one in lines) else why_no_lines(call.pid)
+            why = "" if any(line.number for line in lines) else why_no_lines(call.pid)
         except NoStack as reason:
             why = str(reason)
         except (OSError, ValueError, subprocess.SubprocessError) as error:
@@ -103,7 +103,7 @@ def native_stack(pid: int, native: NativeStack) -> list[SourceLine]:
         path = f"/proc/{pid}/root{file}"
         positions = [position for other, position in native if other == file]
         lines = lines_at(path, positions)
-        symbols = symbols_at(path, [one for one in positions if not lines.get(one)])
+        symbols = symbols_at(path, [position for position in positions if not lines.get(position)])
         lines |= {position: [SourceLine(file, 0, name)] for position, name in symbols.items()}
         found |= {(file, position): calls for position, calls in lines.items()}
     return [line for address in native for line in found.get(address, ())]

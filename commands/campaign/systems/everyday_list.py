@@ -29,7 +29,9 @@ def is_application(system: System) -> bool:
 def list_for(system: System, scopes: Iterable[Scope], settle_s: float, seen: Seen) -> list[Entry]:
     """Return the entries for the services with these `scopes`, in the order of a search."""
     targets = [_target(system, scope) for scope in scopes]
-    return cheapest_first([entry for one in targets for entry in entries_of(one, settle_s, seen)])
+    return cheapest_first(
+        [entry for target in targets for entry in entries_of(target, settle_s, seen)]
+    )
 
 
 def _target(system: System, scope: Scope) -> Target:

@@ -37,9 +37,9 @@ def gives_up(ending: Stopped, output: str, *, was_struck: bool) -> bool:
     if ending.exit_code in _TRAPS:
         return False
     uncaught = uncaught_in(output) if ending.exit_code else []
-    if signal and not any(one.may_abort for one in uncaught):
+    if signal and not any(exception.may_abort for exception in uncaught):
         return False
-    return all(is_about_outage(one.errors, of_child=was_struck) for one in uncaught)
+    return all(is_about_outage(exception.errors, of_child=was_struck) for exception in uncaught)
 
 
 def acceptance_of(run: ResolvedRun) -> Acceptance:

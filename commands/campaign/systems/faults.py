@@ -110,7 +110,7 @@ def _episodes_of_entries(run: ResolvedRun) -> Generatorish:
 
 def _closing(run: ResolvedRun, scope: Scope) -> Generatorish:
     """Return the episodes that end a run."""
-    upgrade = [one for one in [closing_upgrade(scope)] if one]
+    upgrade = [episode for episode in [closing_upgrade(scope)] if episode]
     if run.scenario.kind == EVERYDAY:  # the other services have entries for their crashes
         return [*upgrade, last_episode(scope)]
     crashes: Generatorish = last_episodes(run.system, scope)
@@ -123,7 +123,9 @@ def untrusted_nodes(run: ResolvedRun) -> frozenset[str]:
     """Return the nodes from which a fault of `run` is to take the files of their first start."""
     scenario = run.scenario
     entries = () if scenario.faults else scenario.drawn.entries
-    services = {target_and_fault(one)[0] for one in entries if fault_of(one) is FIRST_POWER_LOSS}
+    services = {
+        target_and_fault(entry)[0] for entry in entries if fault_of(entry) is FIRST_POWER_LOSS
+    }
     for fault in scenario.faults:
         if fault.f == EPISODE:
             services |= services_hit(fault.value, run.nodes)
@@ -145,7 +147,7 @@ def planned_entries(run: ResolvedRun) -> list[Entry]:
     for name in run.scenario.drawn.entries:
         target, fault = target_and_fault(name)
         place = fault_and_place(fault)[1]
-        possible = {one.name: one for one in everyday_list(run, {target: {str(place): 1}})}
+        possible = {fault.name: fault for fault in everyday_list(run, {target: {str(place): 1}})}
         # An entry that names only the service stands for each of its roles.
         in_roles = [entry_name(target_name(target, role), fault, None) for role in ROLES]
         names = [known for known in (name, *in_roles) if known in possible]

@@ -44,7 +44,9 @@ def known_methods(system: System) -> frozenset[str] | None:
         vars(base).keys() & {"__dir__", "__new__"} for base in made.__mro__[:-1]
     ):
         return None
-    asked = {name for variants in ON_SYSTEMS.values() for one in variants for name in one.methods}
+    asked = {
+        name for variants in ON_SYSTEMS.values() for variant in variants for name in variant.methods
+    }
     code = [kind.client, *(member for base in made.__mro__ for member in vars(base).values())]
     return None if _may_set(code, {*asked, *system.maintenance}) else methods_of(made)
 
@@ -85,8 +87,12 @@ def _class_made_by(function: Callable[..., Any]) -> type | None:
     if len(returned) != 1 or not isinstance(call := returned[0], ast.Call):
         return None
     first, *attributes = ast.unparse(call.func).split(".")
-    stored = [one.id for one in parts if isinstance(one, ast.Name) and type(one.ctx) is ast.Store]
-    imports: list[ast.stmt] = [one for one in parts if isinstance(one, ast.Import | ast.ImportFrom)]
+    stored = [
+        part.id for part in parts if isinstance(part, ast.Name) and type(part.ctx) is ast.Store
+    ]
+    imports: list[ast.stmt] = [
+        part for part in parts if isinstance(part, ast.Import | ast.ImportFrom)
+    ]
     names = dict(function.__globals__)
     try:
         exec(compile(ast.Module(imports, []), "<client>", "exec"), names)  # noqa: S102 - its own

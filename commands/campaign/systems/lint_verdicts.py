@@ -35,23 +35,23 @@ class MethodLint(msgspec.Struct, frozen=True):
 
 def problem_of(lost: Sequence[Lost]) -> str:
     """Return what is wrong with a client that ended so after lost replies, and what to do."""
-    if any(one.effects > 1 for one in lost):
+    if any(call.effects > 1 for call in lost):
         return "took effect twice: turn off the retries of the client library"
-    failed = [one for one in lost if one.outcome == "refused" and one.effects]
+    failed = [call for call in lost if call.outcome == "refused" and call.effects]
     if failed:
         advice = (
             "failed, but took effect: raise Fail only if the database refused the operation, "
             "not for a broken connection or a timeout"
         )
-        if all(one.asked_again for one in failed):
+        if all(call.asked_again for call in failed):
             advice += (
                 "; if it did refuse, the client may have sent the request twice: turn off the "
                 "retries of the client library"
             )
         return advice
-    if any(one.outcome == "ok" and not one.effects for one in lost):
+    if any(call.outcome == "ok" and not call.effects for call in lost):
         return "returned, but took no effect: return only when the database has confirmed it"
-    if any(one.outcome == "ok" and not one.asked_again for one in lost):
+    if any(call.outcome == "ok" and not call.asked_again for call in lost):
         return (
             "returned without an answer: let errors and timeouts out of the method, so that the "
             "outcome counts as unknown"

@@ -40,28 +40,32 @@ class NodeStacks:
 
 
 def _seen_node(view: NodeView, look: Look) -> SeenNode:
-    dead = {inode for inode, one in view.connections.items() if one.is_dead}
-    processes = [(one, [*waiting_threads(one.pid)]) for one in read_processes(view.pids)]
-    processes.sort(key=lambda pair: not any(one.sockets & dead for one in pair[1]))
+    dead = {inode for inode, connection in view.connections.items() if connection.is_dead}
+    processes = [
+        (process, [*waiting_threads(process.pid)]) for process in read_processes(view.pids)
+    ]
+    processes.sort(key=lambda pair: not any(thread.sockets & dead for thread in pair[1]))
     threads = []
     for place, (process, waiting) in enumerate(processes):
-        waiting.sort(key=lambda one: not one.sockets & dead)
+        waiting.sort(key=lambda thread: not thread.sockets & dead)
         stacks: dict[int, list[SourceLine]] = {}
         why = f"only {STACKS_MAX} processes of a node get one"
         if place < STACKS_MAX:
             stacks, why = _stacks(process.pid, waiting, view, look)
-        for one in waiting:
-            lines = stacks.get(one.tid, [])
-            awaited = sorted(one.sockets & view.connections.keys())
+        for waiter in waiting:
+            lines = stacks.get(waiter.tid, [])
+            awaited = sorted(waiter.sockets & view.connections.keys())
             thread = SeenThread(
                 awaited=tuple(view.connections[inode] for inode in awaited),
-                may_accept=not one.stack_pointer or bool(one.sockets & view.listeners),
+                may_accept=not waiter.stack_pointer or bool(waiter.sockets & view.listeners),
                 frames=frames_of(lines, process.pid, look.secrets),
                 why_missing="" if _has_lines(lines) else masked_text(why, look.secrets),
             )
             threads.append(thread)
     held = {inode for pid in view.pids for inode in sockets_of(pid)}
-    connections = tuple(one for inode, one in view.connections.items() if inode in held)
+    connections = tuple(
+        connection for inode, connection in view.connections.items() if inode in held
+    )
     return SeenNode(
         node=view.node, time_ns=look.time_ns, threads=tuple(threads), connections=connections
     )
@@ -83,7 +87,7 @@ def _stacks(
             return {}, f"{program} is not Python; a compiled program gets one in the world sim"
         if tools := missing_tools():
             return {}, f"install {tools}, and replay the run"
-        native = {one.tid: view.native.get(one.own_tid, ()) for one in waiting}
+        native = {thread.tid: view.native.get(thread.own_tid, ()) for thread in waiting}
         distinct = [*dict.fromkeys(native.values())][:STACKS_MAX]
         lines = {stack: native_stack(pid, stack) for stack in distinct}
         return {tid: lines.get(stack, []) for tid, stack in native.items()}, why_no_lines(pid)
@@ -100,7 +104,7 @@ def _of_python(
     for the first. Python knows the id of a thread only since 3.11, and not after every fork.
     """
     stacks = python_threads(pid, look.supervisor)
-    for one in sorted(waiting, key=lambda one: one.tid == pid):
-        near = [at for at in stacks if 0 < at - one.stack_pointer < _STACK_DEPTH]
-        if near or (one.tid == pid and stacks):
-            yield one.tid, stacks.pop(min(near) if near else [*stacks][-1])
+    for thread in sorted(waiting, key=lambda thread: thread.tid == pid):
+        near = [at for at in stacks if 0 < at - thread.stack_pointer < _STACK_DEPTH]
+        if near or (thread.tid == pid and stacks):
+            yield thread.tid, stacks.pop(min(near) if near else [*stacks][-1])

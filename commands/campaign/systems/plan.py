@@ -261,10 +261,10 @@ def _awaits_answers(run: ResolvedRun) -> bool:
 def _answer_watch(run: ResolvedRun, load: _Load) -> AnswerWatch | None:
     if not _awaits_answers(run):
         return None
-    actions = [one for promise in load.stated.values() for one in promise.actions.values()]
+    actions = [action for promise in load.stated.values() for action in promise.actions.values()]
     limit_ns = run.scenario.time_limit_s * SECOND_NS
     return AnswerWatch(
-        [one.name for one in actions if one.weight],
+        [action.name for action in actions if action.weight],
         has_known_kinds=load.promises.keys() <= {*JOINABLE, *load.stated},
         warm_up_ns=WARM_UP_NS,
         load_end_ns=inf if EPISODES in run.nemeses else limit_ns,
@@ -414,7 +414,7 @@ def _load_at(
         load = _joint_load(scenario, names, clients, make_load, nodes=len(nodes), burst=burst)
     else:
         load = make_load(scenario, clients)
-    is_compared = any(isinstance(one, NodeAgreement) for one in load.workload.checkers)
+    is_compared = any(isinstance(checker, NodeAgreement) for checker in load.workload.checkers)
     return msgspec.structs.replace(load, replicas=(clients.nodes,) if is_compared else ())
 
 

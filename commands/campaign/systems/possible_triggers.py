@@ -66,7 +66,7 @@ def _why_no_system(trigger: Trigger) -> str:
     if action in ("kill", "power"):
         advice = f'wait for event = "stopped" with cause = "{action}"'
     else:
-        advice = allowed_names(action, [shown_word(one, "event") for one in ACTIONS])
+        advice = allowed_names(action, [shown_word(known, "event") for known in ACTIONS])
     return f"action: no system has the event of a fault {action!r}; {advice}"
 
 

@@ -69,16 +69,16 @@ class PromiseLint:
         if failure := await self._failure(action):
             return MethodLint(action.name, 0, 0, "", failure)
         lost: list[Lost] = []
-        while len(lost) < REPLIES_MAX and (one := await self._lose(action, len(lost) + 1)):
-            lost.append(one)
+        while len(lost) < REPLIES_MAX and (lost_reply := await self._lose(action, len(lost) + 1)):
+            lost.append(lost_reply)
         # A client need not wait for later replies, such as the one to a goodbye.
-        awaited = [at for at, one in enumerate(lost) if one.outcome != "ok" or one.asked_again]
+        awaited = [at for at, call in enumerate(lost) if call.outcome != "ok" or call.asked_again]
         last = awaited[-1] if awaited else 0
         waited = await self._lose(action, last + 1, closes=False)
         judged = [*lost[last : last + 1], *([waited] if waited else [])]
         problem = problem_of(judged)
         losses = len(lost) + bool(waited)
-        if not problem and any(one.outcome == "ok" for one in judged):
+        if not problem and any(call.outcome == "ok" for call in judged):
             return MethodLint(action.name, losses, 0, "", _SENT_AGAIN)
         return MethodLint(action.name, losses, len(judged), problem)
 

@@ -45,14 +45,18 @@ def written_down(
     scenario = msgspec.structs.replace(scenario, options={**scenario.options, **options})
     if scenario.faults:
         return scenario
-    leaders = [one for one in trace if isinstance(one, RoleChanged) and one.role == "leader"]
+    leaders = [
+        event for event in trace if isinstance(event, RoleChanged) and event.role == "leader"
+    ]
     faults = [
         _fault(scenario, history, position, leaders)
         for position in nemesis_invocations(history[: healing_position(history)])
         if history[position].f != AWAIT_SERVICE
     ]
     if scenario.drawn.entries:  # its limit was generous, and would pass for the time of a run
-        last_s = max((one.when.time_s for one in faults if isinstance(one.when, At)), default=0)
+        last_s = max(
+            (fault.when.time_s for fault in faults if isinstance(fault.when, At)), default=0
+        )
         scenario = msgspec.structs.replace(scenario, time_limit_s=float(int(last_s) + 1))
     return msgspec.structs.replace(scenario, nemesis=[] if faults else [NO_NEMESIS], faults=faults)
 
@@ -68,14 +72,14 @@ def _fault(
             "which cannot be repeated exactly; "
             f"run the scenario again: {CALLED} run --scenario"
         )
-    completed = next((one for one in history[position + 1 :] if one.process == NEMESIS), None)
+    completed = next((later for later in history[position + 1 :] if later.process == NEMESIS), None)
     value = dict(invoked.value or {})
     targets: list[str] = []
     _, with_targets = ARGUMENTS[invoked.f]
     if "target" in value and with_targets is not None:
         target, order = value.pop("target"), value.pop("order")
         service = service_of(order[0])
-        is_told = any(service_of(one.node) == service for one in leaders)
+        is_told = any(service_of(leader.node) == service for leader in leaders)
         role = target in _ROLES and len(order) > 1 and is_told
         word = target if service == OWN else f"{service}:{target}"
         targets = [word] if role else _list(completed, "nodes") or order[:1]
@@ -93,7 +97,7 @@ def _fault(
 def _first_led(completed: Operation | None, leaders: Sequence[RoleChanged]) -> bool:
     """Return whether the first node of a partition happened to be the leader."""
     order = _list(completed, "order")
-    led = [one.node for one in leaders if completed and one.at_ns <= completed.time_ns]
+    led = [leader.node for leader in leaders if completed and leader.at_ns <= completed.time_ns]
     led = [node for node in led if node in order]
     return bool(led) and order[:1] == led[-1:]
 

@@ -44,8 +44,8 @@ def limits_of(system: System, asked: Collection[str], state: Mapping[str, Any]) 
     groups = {*map(service_of, reached)}
     others = [
         node
-        for node, one in containers.items()
-        if not one.is_job and service_of(node) not in groups
+        for node, container in containers.items()
+        if not container.is_job and service_of(node) not in groups
     ]
     if others and reached and all("protocol" in containers[node].settings for node in reached):
         yield (
@@ -58,14 +58,16 @@ def how_to_separate(system: System, results: RunResult, history: Sequence[Operat
     """Return the line that makes two stores of one, if its services differ without any fault."""
     containers, stores = containers_of(system), stores_of(system)
     faults_ns = (
-        one.time_ns for one in history if one.process == NEMESIS and one.f != AWAIT_SERVICE
+        operation.time_ns
+        for operation in history
+        if operation.process == NEMESIS and operation.f != AWAIT_SERVICE
     )
     calm_ns = min(faults_ns, default=inf) if fault_count(results) else inf
     for name, checker in results.checkers.items():
         if checker.valid is not False or stored_traits(name, checker).promise != "data":
             continue
         for found in map(Finding.of, checker.evidence):
-            ends_ns = (one.ended.time_ns for one in named_operations(found, history))
+            ends_ns = (operation.ended.time_ns for operation in named_operations(found, history))
             nodes = stores.get(found.store) or next(iter(stores.values()), ())
             services = [*dict.fromkeys(containers[node].service for node in nodes)]
             if len(services) > 1 and max(ends_ns, default=found.time_ns or inf) <= calm_ns:

@@ -101,7 +101,7 @@ def left_out(
     if profiles and _draws_messages(scenario) and not is_blind:
         counts["a crash at a message"] = ("kill", episodes.get("crashes at messages"))
     idle = kinds_without_effect(facts)  # `went_through` lists these
-    counts = {what: one for what, one in counts.items() if one[0] not in idle}
+    counts = {what: count for what, count in counts.items() if count[0] not in idle}
     soon, never = [], []
     is_yaml = is_only_yaml(type(system))
     if missed := [what for what, (name, count) in counts.items() if name in drawn and not count]:
@@ -149,7 +149,11 @@ def _left_out_of_a_database(
     if reason := why_no_restore(scenario, system):
         never.append("no backup was restored" + ("" if is_yaml else f": {reason}"))
     not_run = [name for name in ON_SYSTEMS if name not in workloads]
-    if not_run and is_yaml and not any("client" in one.settings for one in containers.values()):
+    if (
+        not_run
+        and is_yaml
+        and not any("client" in container.settings for container in containers.values())
+    ):
         never.append(f"workloads not run: {', '.join(not_run)}")
     elif not_run:
         needs = ", ".join(f"{name} ({', '.join(_fewest_methods(name))})" for name in not_run)
@@ -193,7 +197,7 @@ def went_through(
     did. Only a database is expected to have snapshots, maintenance and a leader.
     """
     episodes = facts.get("episodes", {})
-    succeeded = sum(one.get("ok", 0) for one in facts.get("operations", {}).values())
+    succeeded = sum(outcomes.get("ok", 0) for outcomes in facts.get("operations", {}).values())
     no_step = "no node crashed at a chosen write, sync, rename or log line"
     no_file = (
         "no file was made, renamed or deleted under load: "

@@ -34,7 +34,7 @@ class Accepted:
 
     def lacks_places(self, causes: Sequence[CrashCause]) -> bool:
         """Return whether an entry accepts the error of one of `causes` from any function."""
-        return any(one.rough.words in self._content.entries for one in causes if one.rough)
+        return any(cause.rough.words in self._content.entries for cause in causes if cause.rough)
 
     def mark(self, causes: Sequence[CrashCause], *, complete: bool) -> list[str]:
         """Mark the `causes` that are accepted, and return the entries that none of them has.
@@ -46,7 +46,9 @@ class Accepted:
             for entry in self._content.entries
         }
         for cause in causes:
-            cause.accepted = self._renewed or any(cause.entry in one for one in covered.values())
+            cause.accepted = self._renewed or any(
+                cause.entry in lines for lines in covered.values()
+            )
         if not self._renewed:
             return [entry for entry, found in covered.items() if complete and not found]
         lines, written = [], {*covered}
@@ -57,7 +59,7 @@ class Accepted:
             else:  # a rough entry passes its place and its comment on
                 comment = "".join(line.partition("#")[1:])
                 lines += [
-                    f"{one}  {comment}".strip() for one in sorted({*covered[entry]} - written)
+                    f"{line}  {comment}".strip() for line in sorted({*covered[entry]} - written)
                 ]
                 written.update(covered[entry])
         self._content.write(lines + sorted({cause.entry for cause in causes} - written))
@@ -67,7 +69,9 @@ class Accepted:
 def complete_entries(causes: Sequence[CrashCause]) -> None:
     """Give each entry its message, and a number if another reads the same."""
     precise = _numbering((cause.entry, cause.lines, cause.message) for cause in causes)
-    rough = _numbering((*one, "") for cause in causes for one in cause.rough_entries.items())
+    rough = _numbering(
+        (*rough_entry, "") for cause in causes for rough_entry in cause.rough_entries.items()
+    )
     placeless = _numbering((cause.entry, cause.lines, cause.rough_message) for cause in causes)
     for cause in causes:
         error, place = _writable(cause.signature.message), _writable(cause.signature.place)
@@ -85,7 +89,7 @@ def complete_entries(causes: Sequence[CrashCause]) -> None:
 def one_for_each_entry(causes: Sequence[CrashCause]) -> list[CrashCause]:
     """Merge a cause that was met before the first output into the same one after it."""
     merged: dict[Cause, CrashCause] = {}
-    for cause in sorted(causes, key=lambda one: one.before_first_output):
+    for cause in sorted(causes, key=lambda cause: cause.before_first_output):
         if (kept := merged.setdefault(cause.signature, cause)) is not cause:
             kept.failures += cause.failures
             kept.rough_entries |= cause.rough_entries
@@ -112,8 +116,8 @@ def _numbering(
 def _covers(entry: str, cause: CrashCause) -> bool:
     kind, _, crash = entry.partition(": ")
     rough = crash if kind in KINDS_OF_A_CRASH else entry
-    with_message = [one.words for one in (cause.signature, cause.rough) if one]
-    return any(reads_as(entry, one) for one in with_message) or rough in cause.rough_entries
+    with_message = [signature.words for signature in (cause.signature, cause.rough) if signature]
+    return any(reads_as(entry, text) for text in with_message) or rough in cause.rough_entries
 
 
 def _line_numbers(lines: Sequence[str]) -> tuple[int, ...]:

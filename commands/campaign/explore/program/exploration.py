@@ -219,7 +219,9 @@ class Explorer:
         """If the first run's states are slow to try, put a few second runs in between."""
         if self._checked.try_all(self._basic_states(disk), self._for_a_share(_BEFORE_SECOND_RUNS)):
             return
-        torn = in_turns(torn_writes(disk), lambda one: self._stories.rough_kind_of(one[1].lost[0]))
+        torn = in_turns(
+            torn_writes(disk), lambda write: self._stories.rough_kind_of(write[1].lost[0])
+        )
         self._checked.try_all(torn[:_EARLY_SECOND_RUNS], self._go_on)
         self._name_causes()
         images = self._images_to_run_again()[:_EARLY_SECOND_RUNS]
@@ -238,7 +240,7 @@ class Explorer:
         short = {fault.number: fault for fault in recording.short_writes}
         usual, other = [], []
         for number, index in in_turns(
-            enumerate(recording.may_fail, 1), lambda one: self._stories.rough_kind_of(one[1])
+            enumerate(recording.may_fail, 1), lambda call: self._stories.rough_kind_of(call[1])
         ):
             is_sync = recording.operations[index].kind in SYNCS
             usual.append(Fault(number, errno.EIO if is_sync else errno.ENOSPC))
@@ -307,13 +309,13 @@ class Explorer:
                 yield waiting.popleft()
 
         while waiting and go_on():
-            results = self.workers.each(method, tasks(), lambda one: (one, [*self._known], end_s))
+            results = self.workers.each(method, tasks(), lambda task: (task, [*self._known], end_s))
             for task, trial in results:
                 if self.workers.jobs > 1 and self._has_news(trial):
                     suspects[task] = trial
                 else:
                     yield task, trial
-            for task in sorted(suspects, key=lambda one: order[one]):
+            for task in sorted(suspects, key=lambda task: order[task]):
                 if self._has_news(trial := suspects.pop(task)) and not self._is_confirmed(trial):
                     trial = self.workers.ask(method, task, [*self._known], end_s + _LATE_S)
                     if not self._has_news(trial) and trial.complete:
@@ -335,8 +337,8 @@ class Explorer:
 
     def _has_news(self, trial: Trial) -> bool:
         return bool(trial.problem) or any(
-            one not in self._known and trial.aliases.get(one) not in self._known
-            for one in trial.causes
+            reduced not in self._known and trial.aliases.get(reduced) not in self._known
+            for reduced in trial.causes
         )
 
     def _name_causes(self) -> None:
@@ -348,25 +350,25 @@ class Explorer:
         if not self._result.interrupted:
             end_s = max(end_s, self._began_s + self._request.budget_s * _FOR_TRYING)
         found = find_causes(self._checked, self._stories.kind_of, lambda: time.monotonic() < end_s)
-        causes = [self._stories.cause(one) for one in found]
+        causes = [self._stories.cause(reduced) for reduced in found]
         by_message = {cause.message: signature for signature, cause in self._known.items()}
         # The same operations may have source lines in one place, and none in another.
-        aliases = [(one.message, *(line.operation for line in one.story)) for one in causes]
+        aliases = [(cause.message, *(line.operation for line in cause.story)) for cause in causes]
         confirms = self.workers.jobs > 1 and not self._result.interrupted
-        for at, one in enumerate(found):
-            if not one.minimal:  # it is likely to lose what a known cause does
-                one.signature = by_message.get(one.symptom.message, one.signature)
-            if one.signature not in self._known:
-                if confirms and not self.workers.ask(Trials.check, one.state):
+        for at, reduced in enumerate(found):
+            if not reduced.minimal:  # it is likely to lose what a known cause does
+                reduced.signature = by_message.get(reduced.symptom.message, reduced.signature)
+            if reduced.signature not in self._known:
+                if confirms and not self.workers.ask(Trials.check, reduced.state):
                     raise _Disturbed
-                causes[at] = self.workers.ask(Trials.keep, one.state, causes[at])
-        if self._request.accepted and any(one.guessed for one in found):
+                causes[at] = self.workers.ask(Trials.keep, reduced.state, causes[at])
+        if self._request.accepted and any(reduced.guessed for reduced in found):
             self._result.unknown.append(f"the cause of some failures is not known; {_LONGER}")
         self._checked.failures.clear()
-        for one, cause, alias in zip(found, causes, aliases, strict=True):
+        for reduced, cause, alias in zip(found, causes, aliases, strict=True):
             other = self._known.get(alias)
             has_other_lines = other is not None and other.lines and cause.lines
-            self._add(cause, one.signature, one.signature if has_other_lines else alias)
+            self._add(cause, reduced.signature, reduced.signature if has_other_lines else alias)
 
     def _add(self, cause: CrashCause, signature: Hashable, alias: Hashable) -> None:
         known = self._known.get(signature) or self._known.get(alias) or cause
@@ -376,8 +378,8 @@ class Explorer:
         else:
             known.failures += cause.failures
             known.before_first_output &= cause.before_first_output
-        for one in (signature, alias):
-            self._known.setdefault(one, known)
+        for key in (signature, alias):
+            self._known.setdefault(key, known)
 
     @property
     def _states(self) -> int:
@@ -385,7 +387,7 @@ class Explorer:
 
     @property
     def _failures(self) -> int:
-        return len(self._checked.failures) + sum(one.failures for one in self._causes)
+        return len(self._checked.failures) + sum(cause.failures for cause in self._causes)
 
     def _go_on(self) -> bool:
         failures = self._failures
@@ -421,7 +423,7 @@ class Explorer:
         if first.unrecorded:
             files = ", ".join(map(legible, first.unrecorded[:3]))
             result.unknown.append(f"{files} changed in a way that cannot be recorded")
-        if refused := [one for one in recording.refused if one != COPY_ACROSS]:
+        if refused := [call for call in recording.refused if call != COPY_ACROSS]:
             result.left_out.append(f"Reprise refused {', '.join(refused)}")
         if recording.writes_back:
             result.remarks.append("sync_file_range makes nothing durable, as its manual page warns")
@@ -475,7 +477,7 @@ class Explorer:
                     "function; add --accept-all once to make them precise"
                 )
         result.causes = sorted(
-            self._causes, key=lambda one: (one.accepted, one.before_first_output)
+            self._causes, key=lambda cause: (cause.accepted, cause.before_first_output)
         )
         for number, cause in enumerate(result.causes, 1):
             cause.image = str(Path(cause.image).rename(self._folder / f"cause-{number}"))

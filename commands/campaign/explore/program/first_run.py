@@ -105,7 +105,7 @@ def first_run(workplace: Workplace, steps: Steps, scratch: Path, budget_s: float
     began_s = time.monotonic()
     recording = _recorded(workplace, steps, scratch, budget_s)
     run_s = time.monotonic() - began_s
-    outside = [one for one in recording.outside if not _is_exempt(one, steps, workplace.place)]
+    outside = [path for path in recording.outside if not _is_exempt(path, steps, workplace.place)]
     if not outside:
         _require_substance(recording)
     workplace.save_beside(scratch / LOADED)
@@ -147,7 +147,7 @@ def first_run(workplace: Workplace, steps: Steps, scratch: Path, budget_s: float
         first.unwatched = lasting
     else:
         first.watches = recording.needs_disk or bool(lasting)
-    if claimed := {one for one in seen.claimed if not _is_exempt(one, steps, workplace.place)}:
+    if claimed := {path for path in seen.claimed if not _is_exempt(path, steps, workplace.place)}:
         first.claimed = sorted(claimed & watched()[1].claimed)  # random names do not collide
     return first
 
@@ -172,7 +172,7 @@ def _recorded(workplace: Workplace, steps: Steps, scratch: Path, budget_s: float
         workplace.lay_out(image_of(disk, CrashState(recording.start)), scratch / PREPARED)
     if workplace.carry_out(steps.run, budget_s).symptom:
         # The folder is a file system of its own, also without the recorder.
-        cures = _cures([one for one in recording.refused if one in (MOVE_ACROSS, COPY_ACROSS)])
+        cures = _cures([call for call in recording.refused if call in (MOVE_ACROSS, COPY_ACROSS)])
         raise UserMistake(
             "; ".join([f"--run fails without any crash: {ending.symptom.words}", *cures])
         )
@@ -185,11 +185,13 @@ def _cures(refused: list[str]) -> list[str]:
 
 
 def _is_exempt(file: str, steps: Steps, place: str) -> bool:
-    given = [filled(one, place) for one in steps.exempt]
-    patterns = [one if one.startswith("*") else os.path.realpath(one) for one in given]
+    given = [filled(pattern, place) for pattern in steps.exempt]
+    patterns = [
+        pattern if pattern.startswith("*") else os.path.realpath(pattern) for pattern in given
+    ]
     return any(
-        file == one or fnmatch(file, one) or fnmatch(file, f"{one.rstrip('/')}/*")
-        for one in (*patterns, *_CACHES, *_OF_TOOLS)
+        file == pattern or fnmatch(file, pattern) or fnmatch(file, f"{pattern.rstrip('/')}/*")
+        for pattern in (*patterns, *_CACHES, *_OF_TOOLS)
     )
 
 

@@ -55,7 +55,7 @@ def _is_installed(file: str) -> bool:
 @cache
 def _target_folders(path: tuple[str, ...]) -> tuple[str, ...]:
     """Return the folders of `path` that ``pip install --target`` has filled."""
-    return tuple(f"{one}/" for one in path if any(Path(one).glob("*.dist-info")))
+    return tuple(f"{folder}/" for folder in path if any(Path(folder).glob("*.dist-info")))
 
 
 def _in_own_import(frame: FrameType | None) -> bool:

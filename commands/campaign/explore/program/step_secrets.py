@@ -20,7 +20,7 @@ _REFERENCE = re.compile(r"\{variable:([^{}]+)\}")
 
 def secrets_of_steps(steps: Steps) -> Secrets:
     """Return the secrets that the steps inherit, and the passwords in their commands."""
-    commands = [one for one in (steps.prepare, steps.run, steps.check) if isinstance(one, str)]
+    commands = [step for step in (steps.prepare, steps.run, steps.check) if isinstance(step, str)]
     return secrets_around().joined(Secrets(tuple(passwords_of({}, commands))))
 
 

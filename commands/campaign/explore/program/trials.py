@@ -200,29 +200,35 @@ class Trials:
         with self._opened(recording) as recorded:
             disk = recorded if state.lost else after_kill(self._disk, state.point, recorded)
             trial, reduced = self._try(disk, second_states(disk), end_s)
-            for one in reduced:
-                cause = Stories(disk, self._callers).second_crash(one, stories.crash(state))
+            for failure in reduced:
+                cause = Stories(disk, self._callers).second_crash(failure, stories.crash(state))
                 # What the first crash has left behind fails many second crashes in the same way.
-                alias = trial.aliases[one.signature] = (first_kind, cause.message)
-                self._add(trial, disk, one, cause, [one.signature] if alias in known else known)
+                alias = trial.aliases[failure.signature] = (first_kind, cause.message)
+                self._add(
+                    trial, disk, failure, cause, [failure.signature] if alias in known else known
+                )
         return trial
 
     def error_run(self, fault: Fault, known: list[Hashable], end_s: float) -> Trial:
         """Run from the start, let a write or sync fail, and cut the power."""
         recording, ending = self._record(CrashState(self._disk.recording.start), fault)
-        faulty = (at for at, one in enumerate(recording.operations) if one.error or one.short)
+        faulty = (
+            at
+            for at, operation in enumerate(recording.operations)
+            if operation.error or operation.short
+        )
         if (failed := next(faulty, None)) is None:
             return Trial(missed=True, problem=ending.symptom.words if ending.symptom else "")
         with self._opened(recording) as disk:
             stories = Stories(disk, self._callers)
             trial, reduced = self._try(disk, states_after_error(disk, failed), end_s)
             trial.hung_at = recording.operations[failed].words if ending.code is None else ""
-            for one in reduced:
-                if one.signature not in known:  # else it needs no error
+            for cause in reduced:
+                if cause.signature not in known:  # else it needs no error
                     how = "short" if fault.only else "error"
                     error = (how, stories.kind_of(failed))
-                    one.signature = (error, one.before_first_output, one.symptom.message)
-                self._add(trial, disk, one, stories.after_error(one, failed), known)
+                    cause.signature = (error, cause.before_first_output, cause.symptom.message)
+                self._add(trial, disk, cause, stories.after_error(cause, failed), known)
         return trial
 
     def _record(self, state: CrashState, fault: Fault = NO_FAULT) -> tuple[Recording, Ending]:
@@ -248,22 +254,24 @@ class Trials:
         checked = CheckedStates(disk, check, only_kills=self._only_kills)
         complete = checked.try_all(candidates, go_on)
         reduced = find_causes(checked, Stories(disk, self._callers).kind_of, go_on)
-        complete &= not any(one.guessed for one in reduced)
+        complete &= not any(cause.guessed for cause in reduced)
         return Trial(checked.tried.total(), complete=complete), reduced
 
     def _add(
         self,
         trial: Trial,
         disk: ReplayedDisk,
-        one: Reduced,
+        reduced: Reduced,
         cause: CrashCause,
         known: list[Hashable],
     ) -> None:
-        if one.signature in trial.causes:
-            trial.causes[one.signature].failures += cause.failures
+        if reduced.signature in trial.causes:
+            trial.causes[reduced.signature].failures += cause.failures
         else:
-            is_new = one.signature not in known
-            trial.causes[one.signature] = self._keep(disk, one.state, cause) if is_new else cause
+            is_new = reduced.signature not in known
+            trial.causes[reduced.signature] = (
+                self._keep(disk, reduced.state, cause) if is_new else cause
+            )
 
     def _check(self, disk: ReplayedDisk, state: CrashState) -> Ending:
         ending, outside = self._check_image(image_of(disk, state), disk.output)

@@ -83,7 +83,7 @@ class Workers:
             self._collect(connection)
         for task in tasks:
             done = [self._collect(self._ready())] if len(self._busy) == self.jobs else []
-            free = next(one for one in self._workers if one not in self._busy)
+            free = next(worker for worker in self._workers if worker not in self._busy)
             self._busy[free] = task
             free.send((method.__name__, arguments(task)))
             yield from done

@@ -311,7 +311,7 @@ class Workplace:
         self._starter = None
 
     def _beside(self) -> list[str]:
-        return [one.path for one in os.scandir(self.place) if one.name not in _OUR_NAMES]
+        return [entry.path for entry in os.scandir(self.place) if entry.name not in _OUR_NAMES]
 
     def _trim_log(self) -> None:
         if (dropped := os.fstat(self._log).st_size - _LOG_BYTES) > 0:

@@ -93,8 +93,8 @@ def stated_usage(scenario: Scenario, system: System | None) -> Usage:
                         [*command_of(service, node), *service.environment(node).values()]
                     )
     if scenario.world == "docker":
-        commands += [[one.dockerfile] for one in image_sources(scenario, system).values()]
-    return Usage(frozenset(tuple(map(str, one)) for one in commands if one))
+        commands += [[source.dockerfile] for source in image_sources(scenario, system).values()]
+    return Usage(frozenset(tuple(map(str, command)) for command in commands if command))
 
 
 def take_inventory(scenario: Scenario, system: System | None, usage: Usage) -> Inventory:
@@ -107,7 +107,8 @@ def take_inventory(scenario: Scenario, system: System | None, usage: Usage) -> I
     project = project_of(scenario, used, Path(os.devnull))
     own = [Path(project.root, name) for name in project.files] if project else []
     hashes = {
-        (EXECUTABLE if os.access(one, os.X_OK) else FILE) + str(one): hash_of(one) for one in own
+        (EXECUTABLE if os.access(file, os.X_OK) else FILE) + str(file): hash_of(file)
+        for file in own
     }
     if project and project.deployment:
         # Images that are built get other ids on each machine; their files are compared.
@@ -118,7 +119,8 @@ def take_inventory(scenario: Scenario, system: System | None, usage: Usage) -> I
             if not name.startswith(BUILT)
         }
         hashes |= {
-            f"value of {one.label}": one.value or "empty" for one in project.deployment.taken
+            f"value of {variable.label}": variable.value or "empty"
+            for variable in project.deployment.taken
         }
     elif system and scenario.world == "docker":
         for source in image_sources(scenario, system).values():
@@ -126,11 +128,14 @@ def take_inventory(scenario: Scenario, system: System | None, usage: Usage) -> I
                 if source.image and (found := inspected(source.image)):
                     hashes[f"image {source.image}"] = content_hash(found)
     runs_here = scenario.world in ("local", "sim") and not deployment
-    sources = [one for one in own if one.suffix == ".py"]
+    sources = [file for file in own if file.suffix == ".py"]
     if runs_here:
         hashes |= _installed(commands, own)
-        sources += [one for one in _named_files(commands, own) if _is_python(one)]
-    texts = [*map(_text, sources), *(word for one in commands for word in (*one, " ".join(one)))]
+        sources += [file for file in _named_files(commands, own) if _is_python(file)]
+    texts = [
+        *map(_text, sources),
+        *(word for command in commands for word in (*command, " ".join(command))),
+    ]
     packages = {name for text in texts for name in _IMPORT.findall(text)}
     packages.add(type(system).__module__.partition(".")[0])
     hashes |= {f"package {name}": _package_hash(name) for name in sorted(packages)}

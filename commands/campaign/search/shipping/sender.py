@@ -100,7 +100,7 @@ class Sender:
                 name: str(file.parent.resolve() / file.name)
                 for name, file in extension_files(scenario).items()
             },
-            python_path=[str(Path(project.root, one)) for one in project.python_path]
+            python_path=[str(Path(project.root, folder)) for folder in project.python_path]
             if project
             else [],
             variables={name: value for name, value in variables.items() if value is not None},
@@ -125,5 +125,5 @@ def _usage_of_a_start(scenario: Scenario) -> Usage:
     with suppress(HarnessError):  # the first seed reports it, with its logs
         run = resolve(replace(scenario, nemesis=[], faults=[]))
         ending = run_simulator(run, load=False, cut_s=time.time() + _START_S)
-        return Usage(frozenset((one,) for one in ending.executed), frozenset(ending.opened))
+        return Usage(frozenset((program,) for program in ending.executed), frozenset(ending.opened))
     return Usage()

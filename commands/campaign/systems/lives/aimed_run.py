@@ -71,7 +71,7 @@ def execute_scenario(
     try:
         kept = _try_states(survey, aim, attempts, folder.path / _KEPT)
         verdict = judge(_goals_of(aim, survey, recorded.life.stages), attempts)
-        shown = next((one for one in attempts if _shows(one, aim)), verdict.first)
+        shown = next((attempt for attempt in attempts if _shows(attempt, aim)), verdict.first)
         if shown and shown.run and shown.outcome != "cut off" and shown.kind != CONTROL:
             _replace_files(folder.path, Path(shown.run))
             return kept[shown.run]
@@ -80,8 +80,8 @@ def execute_scenario(
     checker: Checker = StagePassed(aim.stage, verdict, survey.counts(attempts))
     # A state that was still under way may have been waiting for a node with the bug.
     results = recorded.judged_with(Unfinished("the time was up") if is_cut() else checker)
-    seen = [*results.sightings, *(one for state in attempts for one in state.sightings)]
-    if accepted := [one for one in dict.fromkeys(seen) if one.is_accepted]:
+    seen = [*results.sightings, *(sighting for state in attempts for sighting in state.sightings)]
+    if accepted := [sighting for sighting in dict.fromkeys(seen) if sighting.is_accepted]:
         results = results.replace(sightings=accepted)
         results = results.replace(accepted=groups_of_run(results, accepted=True))
     return replace(finished, results=results.replace(environment=finished.results.environment))
@@ -93,10 +93,12 @@ def _goals_of(aim: StateAim, survey: Survey, stages: Sequence[Stage]) -> Goals:
     aimed = {goal_of(aim.kind, way.name) for way in WAYS if is_aimed_at(way, aim)}
     needed = aimed.intersection(survey.newest) or survey.newest
     words = f"not each kind of crash in the stage {aim.stage!r} has passed"
-    wanted = [replace(one, if_missing=words) if one.name in needed else one for one in survey.goals]
+    wanted = [
+        replace(goal, if_missing=words) if goal.name in needed else goal for goal in survey.goals
+    ]
     if effects is None:
         words = f"the stage {aim.stage!r} was not recorded to its end"
-    elif missing := [one for one in aim.effects if one not in effects]:
+    elif missing := [effect for effect in aim.effects if effect not in effects]:
         words = f"the stage {aim.stage!r} took no effect: it had no {missing[0]}"
     elif wanted and not survey.is_blocked:
         return Goals(wanted=wanted)
@@ -135,7 +137,7 @@ def _shows(state: RunRecord, aim: StateAim) -> bool:
     """Return whether it has a cause that is aimed at, accepted or not; without such, any."""
     if not aim.causes:
         return state.is_failure
-    seen = {one.signature.words for one in state.sightings}
+    seen = {sighting.signature.words for sighting in state.sightings}
     return state.speaks_of_program and not seen.isdisjoint(aim.causes)
 
 
@@ -155,7 +157,7 @@ def _try_states(
 
     with closing(executor), ExitStack() as cleanup:
         cleanup.callback(executor.stop, STOP_S)
-        while not (is_cut() or any(_shows(one, aim) for one in attempts)):
+        while not (is_cut() or any(_shows(attempt, aim) for attempt in attempts)):
             while executor.has_room_for_short_call() and (order := survey.next_order()):
                 start(order)
             if not executor.running:

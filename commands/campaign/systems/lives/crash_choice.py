@@ -20,7 +20,7 @@ class CrashChoice:
         self._draw = Random(life.scenario.seed)  # noqa: S311 - it must repeat
         self.kinds = {str(kind): own for kind, own in moments_by_kind(life, only_stage).items()}
         self._kills = {
-            kind: [one for one in own if life.kill_time(one.node, one.last) is not None]
+            kind: [moment for moment in own if life.kill_time(moment.node, moment.last) is not None]
             for kind, own in self.kinds.items()
         }
         self._stages_of_old_versions = {
@@ -67,7 +67,9 @@ class CrashChoice:
     def _before_an_upgrade(self, kind: str) -> list[Moment]:
         """Return the moments of stages that have begun and ended with one older version."""
         stages = self._stages_of_old_versions
-        return [one for one in self._kills[kind] or self.kinds[kind] if one.stage in stages]
+        return [
+            moment for moment in self._kills[kind] or self.kinds[kind] if moment.stage in stages
+        ]
 
     def _in_stage(self, moments: Sequence[Moment], place: int) -> Moment:
         """Draw a moment of the stage that has this `place` among theirs."""

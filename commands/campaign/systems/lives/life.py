@@ -96,7 +96,9 @@ class Life(msgspec.Struct, frozen=True, kw_only=True, dict=True):
 
     def stage_at(self, time_ns: int) -> Stage | None:
         """Return the stage that is under way."""
-        return next((one for one in self.stages if one.begin_ns <= time_ns < one.end_ns), None)
+        return next(
+            (stage for stage in self.stages if stage.begin_ns <= time_ns < stage.end_ns), None
+        )
 
     def replayed_disks(self) -> dict[str, ReplayedDisk]:
         """Return the disks at their beginning."""
@@ -135,9 +137,11 @@ class Life(msgspec.Struct, frozen=True, kw_only=True, dict=True):
             return wanted_ns
 
         def time_of_next_change(indexes: range, limit_ns: int) -> int:
-            for one in (operations[index] for index in indexes):
-                if one.kind not in (*SYNCS, *UNSEEN) and not (one.mapped and one.kind == "write"):
-                    return one.at_ns
+            for operation in (operations[index] for index in indexes):
+                if operation.kind not in (*SYNCS, *UNSEEN) and not (
+                    operation.mapped and operation.kind == "write"
+                ):
+                    return operation.at_ns
             return limit_ns
 
         stage = self.stage_at(wanted_ns)
@@ -154,13 +158,17 @@ class Life(msgspec.Struct, frozen=True, kw_only=True, dict=True):
         """Return a file beside its disk that a node syncs while it only serves its clients."""
         load = next((stage for stage in self.stages if stage.name == UNDER_LOAD), None)
         for folder in self.folders.values() if load else ():
-            for one in folder.recording.operations:
-                if one.kind == "fsync" and one.path and self.stage_at(one.at_ns) is load:
-                    return IN_FOLDER + kind_of_path(legible(one.path))
+            for operation in folder.recording.operations:
+                if (
+                    operation.kind == "fsync"
+                    and operation.path
+                    and self.stage_at(operation.at_ns) is load
+                ):
+                    return IN_FOLDER + kind_of_path(legible(operation.path))
         return ""
 
     def _recordings(self) -> list[Recording]:
-        return [one.recording for one in (*self.disks.values(), *self.folders.values())]
+        return [disk.recording for disk in (*self.disks.values(), *self.folders.values())]
 
     @cached_property
     def _complete_times(self) -> list[Span]:
@@ -169,8 +177,10 @@ class Life(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     @cached_property
     def _mapped_files(self) -> list[str]:
         """Return their kinds, the busiest first."""
-        changes = (one for recording in self._recordings() for one in mapped_changes(recording))
-        kinds = Counter(kind_of_path(legible(one.path)) for one in changes if one.path)
+        changes = (
+            change for recording in self._recordings() for change in mapped_changes(recording)
+        )
+        kinds = Counter(kind_of_path(legible(change.path)) for change in changes if change.path)
         return [kind for kind, _ in kinds.most_common()] or ["a removed file"]
 
     def last_event(self, node: str, time_ns: int) -> Started | Stopped | None:
@@ -190,8 +200,12 @@ class Life(msgspec.Struct, frozen=True, kw_only=True, dict=True):
 
     def version(self, node: str, time_ns: int) -> str:
         """Return the one that `node` has started last; ``""`` if the system has only one."""
-        starts = (one for one in self.trace if isinstance(one, VersionStarted) and one.node == node)
-        return ["", *(one.version for one in starts if one.at_ns <= time_ns)][-1]
+        starts = (
+            event
+            for event in self.trace
+            if isinstance(event, VersionStarted) and event.node == node
+        )
+        return ["", *(start.version for start in starts if start.at_ns <= time_ns)][-1]
 
     def version_after_crash(self, time_ns: int) -> str:
         """Return the next version, if it must start on a crash at this time; else ``""``."""
@@ -201,8 +215,12 @@ class Life(msgspec.Struct, frozen=True, kw_only=True, dict=True):
 
     def has_rejoined(self, node: str, time_ns: int) -> bool:
         """See `Node.rejoined`."""
-        faults = (one for one in self.trace if isinstance(one, Fault) and one.at_ns <= time_ns)
-        return any(one.node == node and one.action in ("add-learner", "add") for one in faults)
+        faults = (
+            event for event in self.trace if isinstance(event, Fault) and event.at_ns <= time_ns
+        )
+        return any(
+            fault.node == node and fault.action in ("add-learner", "add") for fault in faults
+        )
 
 
 def stages_in(history: Sequence[Operation], trace: Sequence[Event], cut_ns: int) -> list[Stage]:

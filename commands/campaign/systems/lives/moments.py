@@ -102,12 +102,19 @@ def _changes(life: Life) -> dict[str, list[_Change]]:
         for node, disk in life.disks.items()
     }
     operations = [operation for own in changing.values() for _, operation in own]
-    kinds = {path: kind_of_path(legible(path)) for path in {one.path for one in operations}}
-    created = Counter(kinds[one.path] for one in operations if one.kind in ("create", "mkdir"))
+    kinds = {
+        path: kind_of_path(legible(path)) for path in {operation.path for operation in operations}
+    }
+    created = Counter(
+        kinds[operation.path] for operation in operations if operation.kind in ("create", "mkdir")
+    )
     joined = kinds_of_random_names(created, _RANDOM_NAMES_MIN)
     files = {path: joined.get(kind, kind) for path, kind in kinds.items()}
     return {
-        node: [_Change(index, one, f"{one.kind} {files[one.path]}") for index, one in own]
+        node: [
+            _Change(index, operation, f"{operation.kind} {files[operation.path]}")
+            for index, operation in own
+        ]
         for node, own in changing.items()
     }
 

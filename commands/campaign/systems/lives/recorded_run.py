@@ -80,7 +80,9 @@ def _life_of(scenario: Scenario, world: RecordedWorld, observed: Observed, nodes
     history, began_ns = observed.journal.operations, observed.began_ns
     for disk in (*world.disks.values(), *world.folders.values()):
         operations = disk.recording.operations
-        operations[:] = [replace(one, at_ns=one.at_ns - began_ns) for one in operations]
+        operations[:] = [
+            replace(operation, at_ns=operation.at_ns - began_ns) for operation in operations
+        ]
     cut_ns = min(disk.cut.at_ns for disk in world.disks.values()) - began_ns
     refused = world.node_disks.differences
     return Life(

@@ -109,7 +109,7 @@ def _own_part(record: RunRecord, of_recording: AbstractSet[Seen]) -> RunRecord:
     inherited = {cause for cause, _ in record.seen} - new
     if not inherited:
         return record
-    own = tuple(one for one in record.sightings if one.signature in new)
+    own = tuple(sighting for sighting in record.sightings if sighting.signature in new)
     causes = tuple(cause for cause in record.causes if cause not in inherited)
     signs = tuple(sign for sign in record.signs if sign.signature not in inherited)
     record = replace(record, sightings=own, signs=signs, causes=causes, cause="", further_causes=())

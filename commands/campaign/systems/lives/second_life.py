@@ -47,13 +47,17 @@ def second_life(
 
 def _is_well(history: Sequence[Operation]) -> bool:
     """Return whether all members have served since their last start, and hold the same."""
-    start = max(at for at, one in enumerate(history) if one.f == CATCH_UP)
+    start = max(at for at, operation in enumerate(history) if operation.f == CATCH_UP)
     since = history[start:]
-    compared = [one for one in since if one.f == COMPARE and one.type != "invoke"]
+    compared = [
+        operation for operation in since if operation.f == COMPARE and operation.type != "invoke"
+    ]
     return (
         not since[0].value["behind"]
         and any(map(is_acknowledged_write, since))
-        and all(one.type == "ok" and not one.value["differing"] for one in compared)
+        and all(
+            comparison.type == "ok" and not comparison.value["differing"] for comparison in compared
+        )
     )
 
 
@@ -88,7 +92,11 @@ class Maintained:
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`."""
-        done = [one.value for one in run.history if (one.process, one.f) == (NEMESIS, MAINTAIN)]
+        done = [
+            operation.value
+            for operation in run.history
+            if (operation.process, operation.f) == (NEMESIS, MAINTAIN)
+        ]
         for value in done:
             if value.get("errors") and not value["nodes"]:
                 node, error = next(iter(value["errors"].items()))

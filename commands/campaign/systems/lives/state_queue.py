@@ -38,7 +38,7 @@ class StateQueue:
 
     def __init__(self, life: Life, planned: Iterable[Planned]) -> None:
         self.life = life
-        self.planned = deque(sorted(planned, key=lambda one: one.turn))
+        self.planned = deque(sorted(planned, key=lambda crash: crash.turn))
         self.digests: set[str] = set()
         """Those of the states that were handed out."""
         self._built: deque[ClusterState] = deque()
@@ -48,6 +48,6 @@ class StateQueue:
         if not self._built:
             size = sum(len(disk.data) for disk in self.life.disks.values())
             count = min(_BUILT_MAX, _BUILT_BYTES // (size + 1) + 1)
-            crashes = [one.crash for one in [*self.planned][:count]]
+            crashes = [planned.crash for planned in [*self.planned][:count]]
             self._built += build_states(self.life, crashes)
         return self.planned.popleft(), self._built.popleft()

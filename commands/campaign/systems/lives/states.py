@@ -106,8 +106,10 @@ def crash_at(life: Life, moment: Moment, kind: str, way: Way, draw: int = 0) -> 
     """
     stage = next(stage for stage in life.stages if stage.name == moment.stage)
     operations = life.disks[moment.node].recording.operations
-    syncs = [one for one in operations[moment.first : moment.last] if one.kind in SYNCS]
-    times_ns = [one.at_ns - 1 for one in syncs if one.at_ns > stage.begin_ns]
+    syncs = [
+        operation for operation in operations[moment.first : moment.last] if operation.kind in SYNCS
+    ]
+    times_ns = [sync.at_ns - 1 for sync in syncs if sync.at_ns > stage.begin_ns]
     times_ns = times_ns or [operations[moment.last].at_ns - 1]
     at_ns: int | None = times_ns[draw % len(times_ns)]
     if way.loss == "kill":
@@ -149,7 +151,7 @@ def _state(
     for node, disk in disks.items():
         if last := life.last_event(node, at_ns):
             trace += _events(last, told, disk, images[node], losses[node])
-    setup = next(one for one in reversed(life.setups) if one.at_ns <= at_ns)
+    setup = next(setup for setup in reversed(life.setups) if setup.at_ns <= at_ns)
     nodes = {
         node: CrashedNode(
             disk=image,
@@ -183,7 +185,7 @@ def _state(
 def _losses(disks: Mapping[str, ReplayedDisk], crash: Crash) -> dict[str, CrashState]:
     """A partial loss that its node cannot have is a whole one, which has the same digest."""
     for disk in disks.values():
-        disk.seek(bisect_right(disk.operations, crash.at_ns, key=lambda one: one.at_ns))
+        disk.seek(bisect_right(disk.operations, crash.at_ns, key=lambda operation: operation.at_ns))
     nothing_lost = {node: CrashState(disk.point) for node, disk in disks.items()}
     if crash.loss == "kill":
         return nothing_lost
@@ -197,9 +199,13 @@ def _partial_losses(disk: ReplayedDisk, crash: Crash) -> list[CrashState]:
     points, unsynced = [disk.point], {*disk.unsynced()}
     states = [state for _, state in (*partial_losses(disk, points), *further_states(disk, points))]
     if crash.zeros:
-        return sorted((one for one in states if one.zeroed), key=lambda one: -len(one.zeroed))
+        return sorted(
+            (state for state in states if state.zeroed), key=lambda state: -len(state.zeroed)
+        )
     states = [state for state in states if state.lost and not state.zeroed]
-    return [one for one in states if one.part] or [one for one in states if {*one.lost} < unsynced]
+    return [state for state in states if state.part] or [
+        state for state in states if {*state.lost} < unsynced
+    ]
 
 
 def _folder_at(folder: ReplayedDisk, at_ns: int) -> Image:
@@ -215,7 +221,12 @@ def _folder_at(folder: ReplayedDisk, at_ns: int) -> Image:
 def _around(disk: ReplayedDisk, image: Image) -> AroundCrash:
     def words(indexes: Iterable[int]) -> list[str]:
         operations = (disk.operations[index] for index in indexes)
-        return [*islice((one.words for one in operations if one.kind not in UNSEEN), _SHOWN)]
+        return [
+            *islice(
+                (operation.words for operation in operations if operation.kind not in UNSEEN),
+                _SHOWN,
+            )
+        ]
 
     return AroundCrash(
         before=words(reversed(range(disk.recording.start, disk.point)))[::-1],

@@ -129,7 +129,9 @@ class Survey:
     def next_order(self) -> StateOrder | None:
         """Return the next state; None if there is none for now."""
         self._queues = [queue for queue in self._queues if queue.planned]
-        while left := [one for one in self._queues if one.planned and one is not self._unproven]:
+        while left := [
+            queue for queue in self._queues if queue.planned and queue is not self._unproven
+        ]:
             if order := self._order_from(min(left, key=lambda queue: queue.planned[0].turn)):
                 self._under_way.update(order.goals)
                 return order
@@ -137,13 +139,17 @@ class Survey:
 
     def recall(self, attempts: Sequence[RunRecord]) -> None:
         """Take what an interrupted search has tried."""
-        self.covered.update(name for one in attempts for name in one.covered)
-        self.recordings += sum(one.kind == RECORDING and bool(one.covered) for one in attempts)
+        self.covered.update(name for attempt in attempts for name in attempt.covered)
+        self.recordings += sum(
+            attempt.kind == RECORDING and bool(attempt.covered) for attempt in attempts
+        )
         self._goals |= {name: self._goal(name) for name in self._of_crashes(self.covered)}
 
     def learn(self, *tries: RunRecord) -> None:
         """Take the records of all tries of a state."""
-        failed = [one for one in tries if one.kind == CONTROL and one.outcome == "failed"]
+        failed = [
+            attempt for attempt in tries if attempt.kind == CONTROL and attempt.outcome == "failed"
+        ]
         record = [*tries, *failed][-1]
         self._under_way.subtract(record.goals)
         self.covered.update(record.covered)
@@ -157,9 +163,13 @@ class Survey:
 
     def counts(self, attempts: Sequence[RunRecord]) -> StateCounts:
         """Return how far these attempts have come."""
-        states = [one for one in attempts if one.kind == CRASH_STATE and one.state != REPLACED]
-        ended = [one for one in states if one.outcome != "cut off"]
-        covered = {name for one in attempts for name in one.covered}
+        states = [
+            attempt
+            for attempt in attempts
+            if attempt.kind == CRASH_STATE and attempt.state != REPLACED
+        ]
+        ended = [state for state in states if state.outcome != "cut off"]
+        covered = {name for attempt in attempts for name in attempt.covered}
         goals = [(*way_and_kind(goal.name), goal) for goal in self.goals]
         kinds = {kind for _, kind, _ in goals}
         missing = [(way, kind, goal) for way, kind, goal in goals if not goal.is_in(covered)]
@@ -175,9 +185,9 @@ class Survey:
 
         cheap = (KILL, POWER_LOSS)
         has_upgrades = any(way == NEXT_VERSION.name for way, _, _ in goals)
-        losses = Counter(way_and_kind(goal)[0] for one in ended for goal in one.goals[:1])
-        outcomes = Counter(one.outcome for one in ended)
-        accepted = sum(bool(one.accepted_causes) and one.outcome != "failed" for one in ended)
+        losses = Counter(way_and_kind(goal)[0] for state in ended for goal in state.goals[:1])
+        outcomes = Counter(state.outcome for state in ended)
+        accepted = sum(bool(state.accepted_causes) and state.outcome != "failed" for state in ended)
         return StateCounts(
             recordings=self.recordings,
             kinds=len(kinds),
@@ -191,11 +201,13 @@ class Survey:
             losses=dict(losses),
             failed=outcomes["failed"],
             accepted=accepted,
-            inherited=sum(one.outcome == "masked" and not one.accepted_causes for one in ended),
+            inherited=sum(
+                state.outcome == "masked" and not state.accepted_causes for state in ended
+            ),
             unknown=outcomes["unknown"] + outcomes["error"],
             cut_off=len(states) - len(ended),
             gaps=self.gaps,
-            waited_out=dict(Counter(words for one in states for words in one.waited_out)),
+            waited_out=dict(Counter(words for state in states for words in state.waited_out)),
         )
 
     def _of_crashes(self, goals: Iterable[str]) -> list[str]:
@@ -232,7 +244,7 @@ class Survey:
             some = "some kinds of crash state have no kill"
             lack = "the crash states have no kills" if life.mapped_file() else some
             self._gaps[f"{lack}: {life.why_no_kill()}"] = None
-        queued = {one.goal for queue in self._queues for one in queue.planned}
+        queued = {planned.goal for queue in self._queues for planned in queue.planned}
         self.newest, further = [], []
         for rank, kind in enumerate(choice.kinds, 1):
             for way in choice.ways(kind):
