@@ -22,10 +22,10 @@ def state_phrase(crash: ClusterCrash) -> str:
     """Return how and when all nodes were crashed."""
     how = "a kill" if crash.loss == "kill" else "a power loss"
     when = _STAGES.get(crash.stage, f"during the {crash.stage}")
-    words = f"{how} of all nodes at {crash.at_ns / 1e9:.3f} s, {when}"
-    words += f"; then version {crash.upgrade} starts" if crash.upgrade else ""
+    phrase = f"{how} of all nodes at {crash.at_ns / 1e9:.3f} s, {when}"
+    phrase += f"; then version {crash.upgrade} starts" if crash.upgrade else ""
     later = "; then further restarts, writes and maintenance"
-    return words + later if crash.second_life else words
+    return phrase + later if crash.second_life else phrase
 
 
 def state_lines(results: RunResult) -> list[str]:

@@ -14,18 +14,18 @@ CALLS_SHOWN: Final = 2
 
 
 def frames_of_events(
-    places: CodePlaces, trace: Sequence[Event], wanted: Collection[int]
+    locations: CodePlaces, trace: Sequence[Event], wanted: Collection[int]
 ) -> dict[int, Sequence[Frame]]:
     """Return the stacks of the events with the `wanted` ids; none for places of another trace."""
-    if len(places.of_events) != len(trace):
+    if len(locations.of_events) != len(trace):
         return {}
     return {
         id(event): [
-            replace(frame, excerpt=places.excerpts.get(frame.words))
-            for frame in places.stacks[number]
+            replace(frame, excerpt=locations.excerpts.get(frame.words))
+            for frame in locations.stacks[number]
         ]
-        for event, number in zip(trace, places.of_events, strict=True)
-        if id(event) in wanted and 0 <= number < len(places.stacks)
+        for event, number in zip(trace, locations.of_events, strict=True)
+        if id(event) in wanted and 0 <= number < len(locations.stacks)
     }
 
 

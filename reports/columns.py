@@ -101,7 +101,7 @@ def columns(all_rows: Sequence[Row], around_us: int = 0) -> dict[str, Any]:
         [node_number[row.node] for row in shown],
     ]
     large = len(shown) > JSON_ROWS_MAX
-    texts = [(place, row.text) for place, row in enumerate(shown) if not large or row.type != "ok"]
+    texts = [(index, row.text) for index, row in enumerate(shown) if not large or row.type != "ok"]
     data: dict[str, Any] = {
         "count": len(shown),
         "total": len(all_rows),
@@ -180,8 +180,8 @@ def _thinned(all_rows: Sequence[Row]) -> Sequence[Row]:
     step = -(-len(all_rows) // ROWS_MAX)
     return [
         row
-        for place, row in enumerate(all_rows)
-        if place % step == 0 or row.type != "ok" or row.process == NEMESIS
+        for index, row in enumerate(all_rows)
+        if index % step == 0 or row.type != "ok" or row.process == NEMESIS
     ]
 
 

@@ -97,11 +97,13 @@ def matrix(cells: Sequence[tuple[Cell, int]], columns: Sequence[Column]) -> list
     for cell, runs in cells:
         if cell[0] == CRASH:
             _, point, action, role, phase, opcode = cell
-            place = (str(point), Column(str(role).removeprefix("pre_"), str(phase)))
+            cell_key = (str(point), Column(str(role).removeprefix("pre_"), str(phase)))
             entry = f"entry with opcode {opcode}" if int(opcode) >= 0 else "no entry"
-            found.setdefault(place, []).append((f"{action}, {entry}: {counted(runs, 'run')}", runs))
+            found.setdefault(cell_key, []).append(
+                (f"{action}, {entry}: {counted(runs, 'run')}", runs)
+            )
     rows = []
-    for point, words in CATALOGUE.items():
+    for point, description in CATALOGUE.items():
         cells_of_point = [found.get((point, column), []) for column in columns]
         marks = [
             Mark(
@@ -110,7 +112,7 @@ def matrix(cells: Sequence[tuple[Cell, int]], columns: Sequence[Column]) -> list
             )
             for reached in cells_of_point
         ]
-        rows.append(Row(point, words, marks))
+        rows.append(Row(point, description, marks))
     return rows
 
 

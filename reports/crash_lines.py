@@ -74,9 +74,9 @@ def _places(run: RunFolder, only_at_us: Collection[int] | None) -> tuple[list[st
     stacks = sorted(read_explanation(run.path).stacks, key=_is_in_own_code)
     if only_at_us is not None:
         stacks = [stack for stack in stacks if stack.time_ns // 1000 in only_at_us]
-    places = [*dict.fromkeys(map(_place, reversed(stacks)))]
-    lines = [f"  crashed:   {place}" for place in reversed(places[:PLACES_MAX])]
-    if more := len(places[PLACES_MAX:]):
+    sites = [*dict.fromkeys(map(_place, reversed(stacks)))]
+    lines = [f"  crashed:   {site}" for site in reversed(sites[:PLACES_MAX])]
+    if more := len(sites[PLACES_MAX:]):
         lines.append(f"             and {counted(more, 'more place')} in {EXPLANATION_FILE}")
     if not (stacks and stacks[-1].frames):
         return lines, ""

@@ -57,9 +57,9 @@ def tried_phrase(found: Exploration) -> str:
     """Return the number of states of each kind, and the rule of the disk."""
     runs = {"second": found.second_runs, "error": found.error_runs}
     parts = [
-        f"{found.tried[kind]:,} {words}"
+        f"{found.tried[kind]:,} {label}"
         + (f" in {counted(runs[kind], 'run')}" if kind in runs else "")
-        for kind, words in STATE_KINDS.items()
+        for kind, label in STATE_KINDS.items()
         if found.tried.get(kind)
     ]
     rule = found.disk_rule if found.zeros else f"{found.disk_rule} without zeros"

@@ -56,8 +56,8 @@ OF_PROMISES: Final = {
 """The rule and the failure for a checker that has no tick, by its kind of promise."""
 
 
-def failure_of(words: str, checker: str) -> str:
-    """Return what has gone wrong if a finding of `checker` breaks the tick with these `words`."""
-    if words.startswith(_OF_ISOLATION):
-        return f"{_OF_ISOLATION}not {words.removeprefix(_OF_ISOLATION)}"
-    return _OF_TICKS.get(words, f"a rule of “{checker}” was broken")
+def failure_of(guarantee: str, checker: str) -> str:
+    """Return what has gone wrong if a finding of `checker` breaks the tick with these `guarantee`."""
+    if guarantee.startswith(_OF_ISOLATION):
+        return f"{_OF_ISOLATION}not {guarantee.removeprefix(_OF_ISOLATION)}"
+    return _OF_TICKS.get(guarantee, f"a rule of “{checker}” was broken")

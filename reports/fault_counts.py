@@ -59,25 +59,23 @@ FAULT_NAMES: Final = {fault: noun for fault, (noun, _) in _NOUNS.items()}
 def faults_phrase(results: Iterable[RunResult]) -> str:
     """Return the faults of runs or searches: ``3 kills (1 at a crash point), 1 pause``."""
     facts = [run.facts for run in results]
-    struck, at_points = _summed(map(struck_counts, facts)), _table(facts, AT_POINTS)
+    fired, at_points = _summed(map(struck_counts, facts)), _table(facts, AT_POINTS)
     phrases = []
-    for fault in filter(struck.get, _NOUNS):
+    for fault in filter(fired.get, _NOUNS):
         where = "a crash point" if at_points[fault] == 1 else "crash points"
         part = f" ({at_points[fault]:,} at {where})" if at_points[fault] else ""
-        phrases.append(counted(struck[fault], *_NOUNS[fault]) + part)
-    others = {fault: count for fault, count in struck.items() if fault not in _NOUNS}
+        phrases.append(counted(fired[fault], *_NOUNS[fault]) + part)
+    others = {fault: count for fault, count in fired.items() if fault not in _NOUNS}
     # What a named nemesis did is among the others, unless it left no event.
-    others = others if struck else _table(facts, "named_faults")
+    others = others if fired else _table(facts, "named_faults")
     phrases += [f"{count:,} × {fault_name(fault)}" for fault, count in sorted(others.items())]
     return ", ".join(phrases) or "no faults"
 
 
 def crashes_phrase(runs: Iterable[RunResult]) -> str:
     """Return ``3 kills and 1 power loss``; ``""`` if the `runs` had neither."""
-    struck = _summed(struck_counts(run.facts) for run in runs)
-    return " and ".join(
-        counted(struck[fault], *_NOUNS[fault]) for fault in CRASHES if struck[fault]
-    )
+    fired = _summed(struck_counts(run.facts) for run in runs)
+    return " and ".join(counted(fired[fault], *_NOUNS[fault]) for fault in CRASHES if fired[fault])
 
 
 def fault_count(results: RunResult) -> int:

@@ -66,7 +66,7 @@ def collect_fault_spans(
     With the run's `record` of the faults that took effect, the others are left out.
     """
     spans = _OpenSpans()
-    struck = {(fault["fault"], fault["at_ns"], fault.get("target")) for fault in record or ()}
+    fired = {(fault["fault"], fault["at_ns"], fault.get("target")) for fault in record or ()}
     if not trace:
         for operation in history:
             if operation.process == NEMESIS and operation.type != "invoke":
@@ -74,7 +74,7 @@ def collect_fault_spans(
     for event in trace:
         if type(event) is Fault:
             is_known_idle = (
-                record is not None and (event.action, event.at_ns, event.target) not in struck
+                record is not None and (event.action, event.at_ns, event.target) not in fired
             )
             if not (is_known_idle and is_fault(event.action)):
                 spans.act(effective_ns(event), event.action, event.target)
@@ -116,8 +116,8 @@ class _OpenSpans:
             return
         kind = kind_of(name)
         if is_lasting(name):
-            words = links_phrase(target) if kind == "network" else target
-            self.open(at_ns, kind, name.removeprefix("start-"), words)
+            description = links_phrase(target) if kind == "network" else target
+            self.open(at_ns, kind, name.removeprefix("start-"), description)
         else:
             self.moment(at_ns, kind, name, target)
 

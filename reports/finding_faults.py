@@ -103,30 +103,30 @@ def with_both_ends(events: Sequence[Event], trace: Sequence[Event]) -> dict[int,
     the id of their events.
     """
     present = {id(event) for event in events}
-    words: dict[int, str] = {}
+    phrases: dict[int, str] = {}
     for fault in _faults(trace):
         begin, end = fault.begin, fault.end
         # One heal ends many faults, also those that have nothing to do with the finding.
         if id(begin) not in present and (id(end) not in present or isinstance(end, Fault)):
             continue
-        words[id(begin)] = _beginning(fault, words.get(id(begin), ""), trace)
+        phrases[id(begin)] = _beginning(fault, phrases.get(id(begin), ""), trace)
         if end is not None:
-            words[id(end)] = _ending(fault, end, words.get(id(end), ""))
-    return words
+            phrases[id(end)] = _ending(fault, end, phrases.get(id(end), ""))
+    return phrases
 
 
 def _beginning(fault: PairedFault, earlier: str, trace: Sequence[Event]) -> str:
     """Return the words for a beginning, which has `earlier` ones if it ends another fault."""
     if not isinstance(fault.begin, Fault):
-        words = earlier or event_phrase(fault.begin)
+        phrase = earlier or event_phrase(fault.begin)
         if fault.end:
-            return words
+            return phrase
         has_tried = _has_later_exit(fault.begin, trace)
-        return f"{words}; {'no later start succeeds' if has_tried else 'it is not started again'}"
-    words = f"{earlier}{'; ' if earlier else ''}{fault_phrase(fault.begin)}"
+        return f"{phrase}; {'no later start succeeds' if has_tried else 'it is not started again'}"
+    phrase = f"{earlier}{'; ' if earlier else ''}{fault_phrase(fault.begin)}"
     if not fault.lasts:
-        return words
-    return f"{words} begins" + ("" if fault.end else ", and lasts to the end")
+        return phrase
+    return f"{phrase} begins" + ("" if fault.end else ", and lasts to the end")
 
 
 def _has_later_exit(crash: Event, trace: Sequence[Event]) -> bool:

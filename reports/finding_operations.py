@@ -33,12 +33,12 @@ class Source(Named):
     __slots__ = ()
 
 
-def completion_of(place: int, history: Sequence[Operation]) -> Operation:
-    """Return the completion of the invocation at `place`, or that itself if it has none."""
-    later = (history[at] for at in range(place + 1, len(history)))
+def completion_of(position: int, history: Sequence[Operation]) -> Operation:
+    """Return the completion of the invocation at `position`, or that itself if it has none."""
+    later = (history[at] for at in range(position + 1, len(history)))
     return next(
-        (operation for operation in later if operation.process == history[place].process),
-        history[place],
+        (operation for operation in later if operation.process == history[position].process),
+        history[position],
     )
 
 
@@ -54,7 +54,7 @@ def named_operations(found: Mapping[str, Any], history: Sequence[Operation]) -> 
 def compared_operations(found: Mapping[str, Any], named: Sequence[Named]) -> list[Named]:
     """Return the two operations that the headline names; none if the finding has none."""
     spans_ns = [(operation.invoked.time_ns, operation.ended.time_ns) for operation in named]
-    return [named[place] for place in compared(found, spans_ns)] if named else []
+    return [named[position] for position in compared(found, spans_ns)] if named else []
 
 
 def shown_operations(found: Mapping[str, Any], named: Sequence[Named]) -> list[Named]:
@@ -68,16 +68,16 @@ def _named(name: Any, history: Sequence[Operation]) -> Named | None:
         return Named(name, name)
     if isinstance(name, Mapping) and "f" in name:
         return _described(name, history)
-    places = (
+    positions = (
         (name.get("completed_index"), name.get("invoked_index"))
         if isinstance(name, Mapping)
         else (name,)
     )
-    place = next((index for index in places if isinstance(index, int) and index >= 0), -1)
-    if not 0 <= place < len(history):
+    position = next((index for index in positions if isinstance(index, int) and index >= 0), -1)
+    if not 0 <= position < len(history):
         return None
-    ended = history[place]
-    earlier = (history[at] for at in range(place, -1, -1))
+    ended = history[position]
+    earlier = (history[at] for at in range(position, -1, -1))
     invocations = (
         operation
         for operation in earlier
@@ -90,12 +90,16 @@ def _described(name: Mapping[str, Any], history: Sequence[Operation]) -> Named:
     times = (name.get("completed_ns"), name.get("time_ns"), name.get("invoked_ns"), 0)
     time_ns = next(time for time in times if time is not None and time >= 0)
     ended = msgspec.convert({**name, "time_ns": time_ns}, prepared(Operation))
-    place = name.get("invoked_index")
-    if isinstance(place, int) and 0 <= place < len(history) and history[place].type == "invoke":
+    position = name.get("invoked_index")
+    if (
+        isinstance(position, int)
+        and 0 <= position < len(history)
+        and history[position].type == "invoke"
+    ):
         if ended.type == "info":  # a finding has only the invocation, without node and error
-            last = completion_of(place, history)
+            last = completion_of(position, history)
             ended = replace(ended, time_ns=last.time_ns, node=last.node, error=last.error)
-        return Named(history[place], ended)
+        return Named(history[position], ended)
     invoked_ns = int(name.get("invoked_ns") or time_ns)
     if invoked_ns == time_ns:
         return Named(ended, ended)

@@ -387,10 +387,10 @@ def _answered(
     found: Mapping[str, Any], named: Sequence[Named], trace: Sequence[Event]
 ) -> list[tuple[str, str]]:
     """Return how the node stood when it answered the read that contradicts the other operations."""
-    place = found.get("contradicts", len(named) - 1)
-    if not 0 <= place < len(named):
+    index = found.get("contradicts", len(named) - 1)
+    if not 0 <= index < len(named):
         return []
-    answer = answer_to(named[place].ended, named[place].invoked.time_ns, trace)
+    answer = answer_to(named[index].ended, named[index].invoked.time_ns, trace)
     if answer is None:
         return []
     role = ROLES.get(answer.role, answer.role)
@@ -502,13 +502,15 @@ def _story(
         events += leaders_between(since_ns, at_ns, trace)
         events += last_restore(node, at_ns, trace)
         events += [] if found.get("is_stuck") else lost_work(events, known_ns, trace)
-    words = with_both_ends([*events, *crashes], trace)
+    phrases = with_both_ends([*events, *crashes], trace)
     shown = {id(event) for event in (*events, *crashes)}
     stacks = crash_stacks(context.stacks, trace)
-    code = frames_of_events(context.places, trace, shown | words.keys())
+    code = frames_of_events(context.places, trace, shown | phrases.keys())
     lines: list[Line] = []
-    for event in (event for event in trace if id(event) in shown or id(event) in words):
-        line = _event_line(event, words.get(id(event)) or event_phrase(event), found, at_ns, trace)
+    for event in (event for event in trace if id(event) in shown or id(event) in phrases):
+        line = _event_line(
+            event, phrases.get(id(event)) or event_phrase(event), found, at_ns, trace
+        )
         is_nearest = any(event is fault.begin for fault in element.faults[:1])
         frames = code.get(id(event), ())
         stack = shown_stack(frames) if line.here and frames else stacks.get(id(event))
@@ -519,7 +521,7 @@ def _story(
             line = replace(line, sign="planned", text=f"{line.text} (as planned)")
         lines.append(replace(line, stack=stack, is_nearest_fault=is_nearest))
     return lines, len(
-        {id(fault.begin) for fault in (*faults, *element.other_faults)} - words.keys()
+        {id(fault.begin) for fault in (*faults, *element.other_faults)} - phrases.keys()
     )
 
 

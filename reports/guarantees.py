@@ -113,17 +113,17 @@ def _line(tick: Tick, totals: Counter[str], facts: Mapping[str, Any], crashes: s
     def has_happened(text: str) -> bool:
         return all(totals[fact] > 0 for fact, _ in _FACT.findall(text)[:1])
 
-    words = _filled(tick.words, totals, facts)
+    statement = _filled(tick.words, totals, facts)
     if doubts := [_filled(doubt, totals, facts) for doubt in tick.doubts if has_happened(doubt)]:
-        return UndecidedGuarantee(words, "; ".join(doubts))
+        return UndecidedGuarantee(statement, "; ".join(doubts))
     if not has_happened(tick.evidence):
         needs = ", and ".join(what for fact, what in tick.needs if totals[fact])
-        return Guarantee(f"{words} (needs {needs})" if needs else words, "")
+        return Guarantee(f"{statement} (needs {needs})" if needs else statement, "")
     evidence = _filled(tick.evidence, totals, facts)
     evidence += f", through {crashes}" if crashes else ""
     if any(totals[fact] for fact, _ in _FACT.findall(tick.caveat)):
         evidence += f"; {_filled(tick.caveat, totals, facts)}"
-    return Guarantee(words, evidence)
+    return Guarantee(statement, evidence)
 
 
 def _violated(run: RunResult) -> Iterator[Cause]:
@@ -138,8 +138,8 @@ def _violated(run: RunResult) -> Iterator[Cause]:
 def _filled(text: str, totals: Counter[str], facts: Mapping[str, Any]) -> str:
     """Return the text of a tick with its numbers, and with the names in a fact that is a list."""
 
-    def value(place: re.Match[str]) -> str:
-        fact, noun = place.groups()
+    def value(placeholder: re.Match[str]) -> str:
+        fact, noun = placeholder.groups()
         if noun == "*":
             return str(next(iter(facts.get(fact, ())), ""))
         if isinstance(facts.get(fact), list | tuple):
@@ -159,7 +159,7 @@ def of_all_seeds(results: RunResult) -> RunResult:
 
 def guarantee_table(found: Sequence[Guarantee]) -> list[str]:
     """Return guarantees as lines of text, with their evidence in a column."""
-    width = max((len(words.partition(" (needs ")[0]) for words, _ in found), default=0)
+    width = max((len(statement.partition(" (needs ")[0]) for statement, _ in found), default=0)
     return [
         f"{line.mark} {line.words:<{width}}   {line.evidence or 'not exercised'}" for line in found
     ]

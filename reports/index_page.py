@@ -233,10 +233,10 @@ def _about(results: RunResult) -> str:
     if results.search and results.search.seed_count > 1:
         return f"search of {counted(results.search.seed_count, 'seed')}"
     faults = Counter(fault_name(fault["fault"]) for fault in results.faults_struck or ())
-    words = [counted(len(results.nodes), "node")] if results.nodes else []
-    words += [name for name, _ in faults.most_common(_FAULTS_MAX)]
+    phrases = [counted(len(results.nodes), "node")] if results.nodes else []
+    phrases += [name for name, _ in faults.most_common(_FAULTS_MAX)]
     more = len(faults) - _FAULTS_MAX
-    return ", ".join(words) + (f" and {more} more" if more > 0 else "")
+    return ", ".join(phrases) + (f" and {more} more" if more > 0 else "")
 
 
 class _CheckResults(msgspec.Struct):

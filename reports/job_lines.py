@@ -13,22 +13,22 @@ from reprise.reports.standing import Breach, Standing, standing_of, violations_i
 from reprise.reports.wording import counted
 
 
-def job_guarantees(summaries: Sequence[Summary], places: Sequence[str]) -> list[Guarantee]:
-    """Return the lines of a job. `places` say what ran in each part."""
+def job_guarantees(summaries: Sequence[Summary], world_labels: Sequence[str]) -> list[Guarantee]:
+    """Return the lines of a job. `world_labels` say what ran in each part."""
     if all(summary.valid is not False for summary in summaries):
         return guarantees(summaries)
-    return [*job_standing(summaries, places, str).lines]
+    return [*job_standing(summaries, world_labels, str).lines]
 
 
 def job_standing(
-    summaries: Sequence[Summary], places: Sequence[str], link: Callable[[str], str]
+    summaries: Sequence[Summary], world_labels: Sequence[str], link: Callable[[str], str]
 ) -> Standing:
     """Return those of a job that has not passed. `link` gets the folder of a run."""
     breaches = []
-    for summary, place in zip(summaries, places, strict=False):
+    for summary, world_label in zip(summaries, world_labels, strict=False):
         found = [*violations_in(summary), *map(Finding.of, summary.violations)]
         breaches += [
-            Breach(finding, link(finding.get("run") or summary.run), f"with {place}")
+            Breach(finding, link(finding.get("run") or summary.run), f"with {world_label}")
             for finding in found
         ]
     return standing_of(summaries, breaches)

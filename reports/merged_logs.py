@@ -50,7 +50,7 @@ def logged_lines(
     evidence: Sequence[Mapping[str, Any]], logs: Sequence[NodeLog]
 ) -> dict[str, Logged]:
     """Return the places of the lines that findings quote, by the words of these findings."""
-    places: dict[str, Logged] = {}
+    positions: dict[str, Logged] = {}
     for log in logs:
         prefix = f"{log.node} logged: "
         whats = {
@@ -60,39 +60,45 @@ def logged_lines(
         }
         if log.times is not None:
             found = log.find([*whats]).items()
-            places |= {named_finding(whats[line]): Logged(log, at) for line, at in found}
-    return places
+            positions |= {named_finding(whats[line]): Logged(log, at) for line, at in found}
+    return positions
 
 
-def with_time_of_line(found: Mapping[str, Any], places: Mapping[str, Logged]) -> Mapping[str, Any]:
+def with_time_of_line(
+    found: Mapping[str, Any], positions: Mapping[str, Logged]
+) -> Mapping[str, Any]:
     """Give a finding about a line the time of that line: its checker knows only when the process
     has ended.
     """
-    place = places.get(named_finding(str(found.get("what")))) if places else None
-    return {**found, "time_ns": max(0, place.log.time_of(place.offset))} if place else found
+    position = positions.get(named_finding(str(found.get("what")))) if positions else None
+    return (
+        {**found, "time_ns": max(0, position.log.time_of(position.offset))} if position else found
+    )
 
 
 def merged_logs(
     logs: Sequence[NodeLog],
     cards: Sequence[Card],
     trace: Sequence[Event],
-    places: Mapping[str, Logged],
+    positions: Mapping[str, Logged],
 ) -> Logs:
-    """Return the rows of `logs`; `places` are those of `logged_lines`."""
+    """Return the rows of `logs`; `positions` are those of `logged_lines`."""
     room = ROOM.part(max(1, len(logs)) * (1 if cards else 4))
     timed = [log for log in logs if log.times is not None]
     rows: list[LogRow] = []
     for log in timed:
         # One write may hold many lines, so a time does not tell the place of a quoted one.
         quoted = {
-            places[card.what].offset: card
+            positions[card.what].offset: card
             for card in cards
-            if card.what in places and places[card.what].log is log
+            if card.what in positions and positions[card.what].log is log
         }
         offsets = [log.offset_at(at_us * 1000 + 999) for at_us in _moments_us(cards)]
         rows += _rows(log, _pieces(log, [*quoted, *offsets], room), quoted)
     findings = [
-        _finding(card, card.at_us) for card in cards if card.at_us >= 0 and card.what not in places
+        _finding(card, card.at_us)
+        for card in cards
+        if card.at_us >= 0 and card.what not in positions
     ]
     others = [*_events(cards, trace), *findings] if rows else []
     return Logs(
@@ -145,15 +151,15 @@ def _finding(card: Card, at_us: int) -> LogRow:
 def _events(cards: Sequence[Card], trace: Sequence[Event]) -> list[LogRow]:
     """Return the rows of faults and starts, and of what led to the first finding."""
     lines = [line for card in cards[:1] for line in card.lines if line.sign != LOG]
-    told = {(line.at_us, line.who) for line in lines}
-    words = with_both_ends(trace, trace)
+    on_cards = {(line.at_us, line.who) for line in lines}
+    phrases = with_both_ends(trace, trace)
     events = [
         event
         for event in trace
-        if id(event) in words
+        if id(event) in phrases
         or isinstance(event, HitPoint | Stopped)
         or (isinstance(event, Started) and event.incarnation > 1)
-        if (effective_ns(event) // 1000, event.node) not in told
+        if (effective_ns(event) // 1000, event.node) not in on_cards
     ]
     at_us = cards[0].at_us if cards else 0
     events.sort(key=lambda event: abs(event.at_ns // 1000 - at_us))
@@ -165,7 +171,7 @@ def _events(cards: Sequence[Card], trace: Sequence[Event]) -> list[LogRow]:
                 effective_ns(event) // 1000,
                 event.node,
                 "event",
-                words.get(id(event)) or event_phrase(event),
+                phrases.get(id(event)) or event_phrase(event),
             )
             for event in nearest
         ),

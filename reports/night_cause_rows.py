@@ -152,13 +152,13 @@ class CauseRow(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def since(self) -> str:
         """When it came or went, in a few words."""
-        words, moment = "first seen", self.first_seen
+        label, moment = "first seen", self.first_seen
         if self.fixed and self.state in ("fixed", "back"):
-            words = "fixed" if self.state == "fixed" else "had been fixed"
+            label = "fixed" if self.state == "fixed" else "had been fixed"
             moment = self.fixed
         commit = f" at {moment.commit.words}" if moment.commit.id else ""
         missed = "" if self.seen_tonight or self.state == "fixed" else "; not seen tonight"
-        return f"{words} {self.day(moment.night)}{commit}{missed}"
+        return f"{label} {self.day(moment.night)}{commit}{missed}"
 
     @property
     def rates(self) -> list[str]:
@@ -426,7 +426,7 @@ def _commands(
         commands["bisect"] = ["bisect", *which, "--good", good, "--bad", bad]
         if project and (build or project.executable):  # scripts alone need no build
             commands["bisect"] += ["--build", build or "COMMAND"]
-    return {name: shlex.join([REPRISE, *words]) for name, words in commands.items()}
+    return {name: shlex.join([REPRISE, *arguments]) for name, arguments in commands.items()}
 
 
 @lru_cache(maxsize=1024)  # the pages are written again after every entry
@@ -447,8 +447,8 @@ def _faults(run: RunFolder) -> list[str]:
     for fault in tomllib.loads(run.read_scenario()).get("faults", ()):
         value = fault.get("value", {})
         point = f"at {point_phrase(value['point'])}" if "point" in value else ""
-        words = [fault_name(fault["f"]), *fault.get("targets", ()), point]
-        faults += [*map(shown_step, value.get("steps", ()))] or [" ".join(words).strip()]
+        parts = [fault_name(fault["f"]), *fault.get("targets", ()), point]
+        faults += [*map(shown_step, value.get("steps", ()))] or [" ".join(parts).strip()]
     if more := len(faults[FAULTS_SHOWN:]):
         return [*faults[:FAULTS_SHOWN], f"and {more} more"]
     return faults

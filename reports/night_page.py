@@ -186,14 +186,14 @@ def entry_lines(view: NightView, row: NightRow, *, is_portable: bool) -> list[st
     width = max(len(" ".join(row.name.splitlines())) for row in view.rows)
     first, *others = row.words.splitlines()
     logs = [line for line in others[-1:] if line.startswith("  logs of all nodes: ")]
-    words = "".join([first.removesuffix(" Its log ends:"), *logs])
+    message = "".join([first.removesuffix(" Its log ends:"), *logs])
     for run in _unexpected(row):
-        words = words.replace(f"; {run.words}", "", 1) if run.words else words
+        message = message.replace(f"; {run.words}", "", 1) if run.words else message
     marks = "  [new]" if row.new else ""
     marks += f"  [{badge_of(row.planted)}]" if row.planted else ""
     line = (
         f"  {row.grade.upper() if row.grade != 'passed' else 'passed':<10}  "
-        f"{' '.join(row.name.splitlines()):<{width}}  {_time(row.wall_s):>8}  {words}{marks}"
+        f"{' '.join(row.name.splitlines()):<{width}}  {_time(row.wall_s):>8}  {message}{marks}"
     )
     below = guarantee_table(_proved(view, row)) if row.grade == "passed" else []
     for run in _unexplained(view, row):

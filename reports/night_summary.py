@@ -149,10 +149,10 @@ def _row(
 ) -> NightRow:
     failing = [cause for cause in causes if cause.entry == step.name and cause.fails_night]
     now = "unfinished" if outcome is None else grade(step, outcome)
-    words = _words(step, outcome)
+    message = _words(step, outcome)
     if failing and now in ("passed", "unknown", "skipped"):
         own = "it was skipped" if now == "skipped" else "its own runs"
-        now, words = "failed", f"{counted(len(failing), 'cause')} still open; {own}: {words}"
+        now, message = "failed", f"{counted(len(failing), 'cause')} still open; {own}: {message}"
     before = past[0].grades.get(step.name) if past else now
     is_new = now not in {"passed", "unfinished", "skipped", before}
     if failing and now == "failed":
@@ -172,7 +172,7 @@ def _row(
         new=is_new,
         flaky=_flaky([now, *grades]),
         expect=step.expect,
-        words=words,
+        words=message,
         wall_s=0.0 if outcome is None else outcome.wall_s,
         budget_s=step.budget_s,
         runs=runs,

@@ -50,16 +50,16 @@ def past_of(found: Finding, at_ns: int, context: Context) -> NodePast:
     done = _last_done(found.node, at_ns, context.trace)
     if found.event or not context.system:  # it quotes the node's last words itself
         return NodePast(done, advice=advice)
-    said, is_slow = "", False
+    last_message, is_slow = "", False
     for log in logs:
         since_ns, until_ns = _life_ns(log.node, at_ns, context)
         until_ns = until_ns if is_about_recovery(found) else at_ns
         lines = [*_lines(log, since_ns, until_ns)]
         is_slow |= _gets_on(lines, (since_ns + until_ns) // 2)
-        said = _last_said(log.node, lines, until_ns) if found.node else ""
+        last_message = _last_said(log.node, lines, until_ns) if found.node else ""
     if is_slow and found.advice and is_about_recovery(found):
         advice = f"the log still showed progress; {found.advice}"
-    return NodePast(done, said, advice)
+    return NodePast(done, last_message, advice)
 
 
 def _last_done(node: str, at_ns: int, trace: Sequence[Event]) -> str:
@@ -153,10 +153,10 @@ def _last_said(node: str, lines: Sequence[_Said], until_ns: int) -> str:
     if not lines:
         return f"{node} has logged nothing since its start"
     at_ns, line = lines[-1]
-    said = f'{node} at {_seconds(max(at_ns, 0))}: "{gist(line)}"'
+    last_message = f'{node} at {_seconds(max(at_ns, 0))}: "{gist(line)}"'
     if until_ns - at_ns < _SILENT_NS:
-        return said
-    return f"{said}, and then nothing for {duration_phrase(until_ns - at_ns)}"
+        return last_message
+    return f"{last_message}, and then nothing for {duration_phrase(until_ns - at_ns)}"
 
 
 def _seconds(time_ns: int) -> str:

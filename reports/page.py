@@ -136,9 +136,9 @@ def render(data: ReportData) -> str:
     every = incidents(shown_kinds(results))
     shown = [incident for incident in every if not incident.is_accepted]
     evidence = [found for incident in shown for found in findings_of(incident.cause)]
-    places = logged_lines(evidence, data.logs)
+    log_positions = logged_lines(evidence, data.logs)
     context = data.context
-    found = cards([with_time_of_line(finding, places) for finding in evidence], context)
+    found = cards([with_time_of_line(finding, log_positions) for finding in evidence], context)
     planned = context.planned
     needed = stimuli(results)
     idle = idle_facts_of_raft(results.facts) if results.system else []
@@ -177,7 +177,7 @@ def render(data: ReportData) -> str:
             kind for incident in every if incident.is_accepted for kind in incident.kinds
         ],
         stories=stories,
-        logs=merged_logs(data.logs, found, data.trace, places),
+        logs=merged_logs(data.logs, found, data.trace, log_positions),
         diagrams=_diagrams(found, data.activity, nodes),
         clients_may_move=bool(results.system) and len(first_service(nodes)) > 1,
         cards_total=len(evidence),
@@ -273,8 +273,16 @@ def environment() -> Environment:
         keep_trailing_newline=True,
     )
     phrases = (accepted_phrase, options_phrase, time_phrase, version_phrase, cure_sentence)
-    for words in (after_meaning, badge_of, counted, signature_of, summary, verdict_word, *phrases):
-        templates.filters[words.__name__] = words
+    for function in (
+        after_meaning,
+        badge_of,
+        counted,
+        signature_of,
+        summary,
+        verdict_word,
+        *phrases,
+    ):
+        templates.filters[function.__name__] = function
     templates.globals["release"] = release_words()
     return templates
 

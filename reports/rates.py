@@ -41,11 +41,11 @@ def rate_series(rows: Iterable[Row], end_us: int) -> dict[str, Any]:
     by_f: dict[str, _Windows] = {}
     by_type: dict[str, _Windows] = {}
     for row in completed:
-        place, latency = min(row.end_us // width_us, windows - 1), row.end_us - row.start_us
+        window, latency = min(row.end_us // width_us, windows - 1), row.end_us - row.start_us
         for groups, name in ((by_f, row.f), (by_type, row.type)):
             if name not in groups:
                 groups[name] = [[] for _ in range(windows)]
-            groups[name][place].append(latency)
+            groups[name][window].append(latency)
     frequent = sorted(by_f, key=lambda f: (-sum(map(len, by_f[f])), f))[:SERIES_MAX]
     return {
         "width_us": width_us,

@@ -84,20 +84,20 @@ def diagram(card: Card, activity: Activity, nodes: Sequence[str]) -> Diagram:
         for at_us, number, record in shown
     }
     since_us = moments_us(card)[0]
-    for place, line in enumerate(card.lines):
+    for index, line in enumerate(card.lines):
         if since_us <= line.at_us <= card.at_us and line.sign not in (LOG, MESSAGE, WRITE):
             who = CLIENTS if line.who.startswith("client ") else line.who
             text = f"{line.who}: {line.text}" if line.who else line.text
-            rows[line.at_us, _LAST + place] = Row(
+            rows[line.at_us, _LAST + index] = Row(
                 at_us=line.at_us, kind=line.sign, who=who, text=text, of_card=True
             )
     rows[card.at_us, 2 * _LAST] = Row(at_us=card.at_us, kind="finding", text=card.what)
     keys = sorted(rows)
     gaps = _gaps(keys, records_of(card, activity))
     ordered = []
-    for place, key in enumerate(keys):
-        if place in gaps:
-            ordered.append(Row(at_us=key[0], kind="gap", text=gaps[place]))
+    for index, key in enumerate(keys):
+        if index in gaps:
+            ordered.append(Row(at_us=key[0], kind="gap", text=gaps[index]))
         ordered.append(rows[key])
         ordered[-2:] = _joined(ordered[-2:])
     dropped_ns = activity.dropped_ns - activity.began_ns if activity.dropped_ns else -1
@@ -145,8 +145,8 @@ def _disk_call(call: DiskCall, lost_us: int | None) -> Row:
         kind, text = "write", f"writes {counted(call.size, 'byte')} to {path} at {call.offset:,}"
     else:
         kind = "sync" if "sync" in call.operation or call.operation == "settled" else "name"
-        words = _CALLS.get(call.operation, call.operation.replace("_", " ") + " of {path}")
-        text = words.format(path=path, source=source)
+        template = _CALLS.get(call.operation, call.operation.replace("_", " ") + " of {path}")
+        text = template.format(path=path, source=source)
     warning = f"not synced before the power loss at {time_phrase((lost_us or 0) * 1000)}"
     return Row(
         at_us=call.at_ns // 1000,
@@ -191,10 +191,10 @@ class _Gap:
             )
             files = [*self._files[node]]
             names = ", ".join(files[:_FILES_MAX]) + (" and more" if files[_FILES_MAX:] else "")
-            words = [f"{counted(writes, 'write')} to {names}"] if writes else []
-            words += [counted(syncs, "sync") if syncs else "no sync"]
-            words += [counted(others, "other call")] if others else []
-            parts.append(f"{node}: {', '.join(words)}")
+            phrases = [f"{counted(writes, 'write')} to {names}"] if writes else []
+            phrases += [counted(syncs, "sync") if syncs else "no sync"]
+            phrases += [counted(others, "other call")] if others else []
+            parts.append(f"{node}: {', '.join(phrases)}")
         return "left out: " + "; ".join(parts)
 
 
@@ -204,7 +204,7 @@ def _gaps(keys: Sequence[tuple[int, int]], records: Iterable[Numbered]) -> dict[
     for at_us, number, record in records:
         if sort_of(record) in ("", "client") or getattr(record, "operation", "") == "sync_begins":
             continue
-        place = bisect_left(keys, (at_us, number))
-        if place and keys[place] != (at_us, number):
-            gaps[place].add(record)
-    return {place: str(gap) for place, gap in gaps.items()}
+        index = bisect_left(keys, (at_us, number))
+        if index and keys[index] != (at_us, number):
+            gaps[index].add(record)
+    return {index: str(gap) for index, gap in gaps.items()}

@@ -82,7 +82,7 @@ def chosen_records(card: Card, records: Iterable[Numbered]) -> list[Numbered]:
         weight = 1 if in_operation[stretch] else 3
         for records_of_end in (kept.first if stretch else [], kept.last[::-1]):
             ranked += [
-                (weight * (place + 1), mention) for place, mention in enumerate(records_of_end)
+                (weight * (index + 1), mention) for index, mention in enumerate(records_of_end)
             ]
     best = {mention.number: mention for _, mention in sorted(ranked)}
     return sorted([*best.values()][:RECORDS_MAX])

@@ -43,16 +43,16 @@ def cluster_phrase(runs: Sequence[RunResult]) -> str:
     """Return what the main job and other runs of its workload have tested; ``""`` for others."""
     if any(run.system or run.workload != "registry" or not run.world for run in runs):
         return ""
-    places = ", then ".join(_NODES_IN[run.world] for run in runs)
+    worlds = ", then ".join(_NODES_IN[run.world] for run in runs)
     hint = "" if any(run.world == "docker" for run in runs) else "; for containers: --world docker"
-    return f"our Raft store, {places}{hint}"
+    return f"our Raft store, {worlds}{hint}"
 
 
 def slowdown_phrase(results: RunResult) -> str:
     """Return by how much a run was slowed down; ``""`` if it was not."""
     factor = results.slowdown
-    words = f"this machine is slow or busy, so each second of the run took {factor} real seconds"
-    return words if factor > 1 else ""
+    phrase = f"this machine is slow or busy, so each second of the run took {factor} real seconds"
+    return phrase if factor > 1 else ""
 
 
 def limit_phrases(results: RunResult) -> list[str]:

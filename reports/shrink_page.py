@@ -88,22 +88,22 @@ def render_shrink_page(data: ReportData, shrunk: Shrunk) -> str:
 def run_events(history: Sequence[Operation], trace: Sequence[Event]) -> list[RunEvent]:
     """Return all operations, faults and events of nodes as sentences, in order of time."""
     lines = [
-        (operation.time_ns, place, _operation(operation))
-        for place, operation in enumerate(history)
+        (operation.time_ns, index, _operation(operation))
+        for index, operation in enumerate(history)
         if operation.process != NEMESIS
     ]
     faults = [
-        (place, operation)
-        for place, operation in enumerate(history)
+        (index, operation)
+        for index, operation in enumerate(history)
         if operation.process == NEMESIS
     ]
     # The nemesis acts one fault at a time: every second operation is the completion of the one
     # before.
-    for (place, invoked), end in zip_longest(faults[::2], faults[1::2]):
-        lines.append((invoked.time_ns, place, _fault(invoked, end[1] if end else None)))
+    for (index, invoked), end in zip_longest(faults[::2], faults[1::2]):
+        lines.append((invoked.time_ns, index, _fault(invoked, end[1] if end else None)))
     lines += [
-        (event.at_ns, len(history) + place, _event(event))
-        for place, event in enumerate(trace)
+        (event.at_ns, len(history) + index, _event(event))
+        for index, event in enumerate(trace)
         if isinstance(event, _LISTED) or (type(event) is RoleChanged and event.role == "leader")
     ]
     return [line for _, _, line in sorted(lines, key=lambda entry: entry[:2])]

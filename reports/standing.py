@@ -118,16 +118,16 @@ def standing_of(runs: Sequence[RunResult], breaches: Sequence[Breach]) -> Standi
         only_counts = traits[name].promise == "none" and not traits[name].rests_on_data
         is_open = line.evidence and name in doubted and not (only_counts and judged)
         lines[line.words] = UndecidedGuarantee(line.words, "not decided") if is_open else line
-    for (words, failure), found_in in broken.items():
+    for (statement, failure), found_in in broken.items():
         # A write that was really lost shows more than the rule which would have kept it.
         best = next(
-            (breach for breach in found_in if breach.found.checker == owners.get(words)),
+            (breach for breach in found_in if breach.found.checker == owners.get(statement)),
             found_in[0],
         )
         where = f" ({best.where})" if best.where else ""
-        lines[words] = BrokenGuarantee(words, f"broken: {failure}" if failure else "broken")
-        links[words] = best.link
-        failures[words] = (failure or f"broken rule: {words}") + where
+        lines[statement] = BrokenGuarantee(statement, f"broken: {failure}" if failure else "broken")
+        links[statement] = best.link
+        failures[statement] = (failure or f"broken rule: {statement}") + where
     return Standing([*lines.values()], links, failures)
 
 

@@ -84,11 +84,11 @@ def story(found: Mapping[str, Any], at_ns: int, trace: Sequence[Event]) -> list[
         for event in before
         if isinstance(event, Fault) and leader and at_ns - event.at_ns < _SOON_NS
     ]
-    places = {node, leader}
+    involved = {node, leader}
     chosen += [
         event
         for event in (*faults_in_force(before), *recent)
-        if not node or places & {*event.target.replace(">", " ").split()}
+        if not node or involved & {*event.target.replace(">", " ").split()}
     ]
     upgrades = [event for event in before if type(event) is VersionStarted and event.at_ns > 0]
     chosen += [event for event in upgrades if node in ("", event.node)][-_NEARBY:]
@@ -116,9 +116,9 @@ def _decisive(trace: Sequence[Event]) -> list[Event]:
 
 def _wrote_the_state(found: Mapping[str, Any], at_ns: int, trace: Sequence[Event]) -> list[Event]:
     """Return where the finding's node last applied the entries that wrote the rows in question."""
-    place = (found.get("node"), found.get("group") or 0)
+    replica = (found.get("node"), found.get("group") or 0)
     own = [
-        event for event in trace if type(event) is Applied and (event.node, event.group) == place
+        event for event in trace if type(event) is Applied and (event.node, event.group) == replica
     ]
     own = [event for event in own if event.at_ns <= at_ns]
     rows = {
@@ -228,8 +228,8 @@ def _election(before: Sequence[Event], term: int) -> Iterator[Event]:
         elif isinstance(event, RoleChanged) and event.term == term and event.role in _ELECTED:
             yield event
             votes.setdefault(event.node, []).append(at)
-    for node, places in votes.items():
-        for event in before[places[0] : places[-1]]:
+    for node, indexes in votes.items():
+        for event in before[indexes[0] : indexes[-1]]:
             if event.node == node and isinstance(event, (Started, Stopped, HitPoint)):
                 yield event
 

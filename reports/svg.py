@@ -49,7 +49,7 @@ def timeline(bars: Sequence[Bar]) -> str:
     if not shown:
         return ""
     events = sorted({bar.begin for bar in shown} | {bar.end for bar in shown if bar.end >= 0})
-    rank = {event: place for place, event in enumerate(events)}
+    rank = {event: index for index, event in enumerate(events)}
     lanes = {process: lane for lane, process in enumerate(sorted({bar.process for bar in shown}))}
     unit = (_WIDTH - _LEFT - 20) / max(len(events), 1)
     height = len(lanes) * _LANE + 30
@@ -92,7 +92,7 @@ def cycle(steps: Sequence[Mapping[str, Any]], operations: Sequence[Mapping[str, 
     radius = max(110.0, len(names) * width / math.pi / 1.6)
     centre_x, centre_y = radius * 1.15 + width / 2 + 12, radius + height / 2 + 22
     turn = 2 * math.pi / len(names)
-    places = {
+    centers = {
         name: (
             centre_x + radius * 1.15 * math.sin(turn * number),
             centre_y - radius * math.cos(turn * number),
@@ -106,8 +106,8 @@ def cycle(steps: Sequence[Mapping[str, Any]], operations: Sequence[Mapping[str, 
         ),
         f"<title>A cycle of {len(names)} transactions</title>",
     ]
-    parts += [_arrow(step, places) for step in steps]
-    for name, (x, y) in places.items():
+    parts += [_arrow(step, centers) for step in steps]
+    for name, (x, y) in centers.items():
         text = texts.get(name, "")
         parts.append(
             f'<g class="told"><title>{escape(f"{name}: {text}")}</title>'
@@ -121,11 +121,11 @@ def cycle(steps: Sequence[Mapping[str, Any]], operations: Sequence[Mapping[str, 
     return "".join([*parts, "</svg>"])
 
 
-def _arrow(step: Mapping[str, Any], places: Mapping[str, tuple[float, float]]) -> str:
+def _arrow(step: Mapping[str, Any], centers: Mapping[str, tuple[float, float]]) -> str:
     """Draw an arrow between two boxes with the kind of the dependency, curved so that opposite
     arrows differ.
     """
-    (x1, y1), (x2, y2) = places[step["from"]], places[step["to"]]
+    (x1, y1), (x2, y2) = centers[step["from"]], centers[step["to"]]
     bend_x, bend_y = (x1 + x2) / 2 + (y1 - y2) * 0.2, (y1 + y2) / 2 + (x2 - x1) * 0.2
     x1, y1 = _border(x1, y1, bend_x, bend_y)
     x2, y2 = _border(x2, y2, bend_x, bend_y)
@@ -143,16 +143,16 @@ def _arrow(step: Mapping[str, Any], places: Mapping[str, tuple[float, float]]) -
         f'<path d="M{x1:.1f} {y1:.1f}Q{bend_x:.1f} {bend_y:.1f} {x2:.1f} {y2:.1f}" fill="none" '
         f'stroke="currentColor" stroke-width="1.6"/><polygon points="{x2:.1f},{y2:.1f} {head}" '
         'fill="currentColor"/>'
-        f"{_label((x1 + 2 * bend_x + x2) / 4, (y1 + 2 * bend_y + y2) / 4, places, label)}</g>"
+        f"{_label((x1 + 2 * bend_x + x2) / 4, (y1 + 2 * bend_y + y2) / 4, centers, label)}</g>"
     )
 
 
-def _label(x: float, y: float, places: Mapping[str, tuple[float, float]], text: str) -> str:
+def _label(x: float, y: float, centers: Mapping[str, tuple[float, float]], text: str) -> str:
     """Place a label at a point of an arrow, on the outer side of the circle, so that labels do not
     overlap.
     """
-    out_x = x - sum(place for place, _ in places.values()) / len(places)
-    out_y = y - sum(place for _, place in places.values()) / len(places)
+    out_x = x - sum(center_x for center_x, _ in centers.values()) / len(centers)
+    out_y = y - sum(center_x for _, center_x in centers.values()) / len(centers)
     if abs(out_x) > abs(out_y):
         x, y = x + math.copysign(6, out_x), y + 4
         anchor = "start" if out_x > 0 else "end"

@@ -45,14 +45,14 @@ def table_of(search: Summary, results: RunResult) -> Table:
     """Return the table of a `search`. The `results` of any of its runs name the system."""
     rows: list[Row] = []
     for target, states in search.everyday.items():
-        places: dict[str, defaultdict[str, list[str]]] = {}
-        for words, state in sorted(states.items(), key=lambda pair: _by_place(pair[0])):
-            fault, place = fault_and_place(words)
-            where = str(place).partition(" ")[2] if place else ""
-            places.setdefault(where, defaultdict(list))[_HEADINGS[state]].append(fault)
+        sites: dict[str, defaultdict[str, list[str]]] = {}
+        for fault_name, state in sorted(states.items(), key=lambda pair: _by_place(pair[0])):
+            fault, site = fault_and_place(fault_name)
+            where = str(site).partition(" ")[2] if site else ""
+            sites.setdefault(where, defaultdict(list))[_HEADINGS[state]].append(fault)
         service, space, role = target.partition(" ")
         name = service_name(results, service) + space + role
-        rows += [Row(name, where, faults) for where, faults in places.items()]
+        rows += [Row(name, where, faults) for where, faults in sites.items()]
     headings = [
         heading for heading in _HEADINGS.values() if any(heading in row.faults for row in rows)
     ]
@@ -66,18 +66,18 @@ def _first_gaps(search: Summary) -> list[str]:
     counts = counts_of(search)
     waits = {"run": search.facts.get(WAITED_OUT, {}), "crash state": counts.waited_out}
     return counts.gaps + [
-        f"{counted(times, f'passing {attempt}')} waited out {words}"
+        f"{counted(times, f'passing {attempt}')} waited out {fault_name}"
         for attempt, own in waits.items()
-        for words, times in own.items()
+        for fault_name, times in own.items()
     ]
 
 
-def _by_place(words: str) -> list[str]:
+def _by_place(fault_name: str) -> list[str]:
     """Sort faults without a place first, then those at children, then by phase and file."""
-    place = fault_and_place(words)[1]
-    if isinstance(place, FilePlace):
-        return [place.phase, place.files, place.operation]
-    return ["", str(place)] if place else []
+    site = fault_and_place(fault_name)[1]
+    if isinstance(site, FilePlace):
+        return [site.phase, site.files, site.operation]
+    return ["", str(site)] if site else []
 
 
 def progress_phrase(search: Summary) -> str:
@@ -86,11 +86,11 @@ def progress_phrase(search: Summary) -> str:
     total, earlier = states.total() - states["nothing to strike"], states["tried earlier"]
     if not total:
         return lack_phrase(search.thin)
-    words = f"{states['tried'] + earlier:,} of {counted(total, 'fault')} on the list"
-    words += f", {earlier:,} of them on earlier nights" if earlier else ""
+    phrase = f"{states['tried'] + earlier:,} of {counted(total, 'fault')} on the list"
+    phrase += f", {earlier:,} of them on earlier nights" if earlier else ""
     if search.thin.get("untried"):
-        return f"{words}, which is thin (--budget {search.thin['budget']} should do)"
-    return "; ".join(filter(None, [words, lack_phrase(search.thin)]))
+        return f"{phrase}, which is thin (--budget {search.thin['budget']} should do)"
+    return "; ".join(filter(None, [phrase, lack_phrase(search.thin)]))
 
 
 def states_phrase(search: Summary) -> str:
@@ -100,7 +100,7 @@ def states_phrase(search: Summary) -> str:
         return ""
     if not counts.recordings:
         return "no crash state was tried, since no recorded run has ended"
-    words = (
+    phrase = (
         f"crashes at {counts.kinds_tried:,} of {counted(counts.kinds, 'kind')} of file operation, "
         f"in {counted(counts.states, 'state')} of {counted(counts.recordings, 'recorded run')}"
     )
@@ -110,7 +110,7 @@ def states_phrase(search: Summary) -> str:
         "an upgrade": counts.kinds_with_upgrade,
     }
     had = [f"{what} at {kinds:,}" for what, kinds in further.items() if kinds]
-    words += f"; {' and '.join(had)} of the kinds" if had else ""
+    phrase += f"; {' and '.join(had)} of the kinds" if had else ""
     others = {
         "kinds on earlier nights": counts.kinds_tried_earlier,
         "failed": counts.failed,
@@ -120,7 +120,7 @@ def states_phrase(search: Summary) -> str:
         "cut off": counts.cut_off,
         "more to record": counts.recordings_missing,
     }
-    return "; ".join([words, *(f"{count:,} {what}" for what, count in others.items() if count)])
+    return "; ".join([phrase, *(f"{count:,} {what}" for what, count in others.items() if count)])
 
 
 def gap_phrases(search: Summary) -> list[str]:
@@ -143,8 +143,8 @@ def _phrase_of(table: Table, *headings: str) -> str:
             at_places[row.target] += [f"{fault}: {row.place}"] if row.place else []
     parts = []
     for target, faults in plain.items():
-        places = at_places[target]
-        if len(places) > 1:
-            places = [f"{len(places):,} at files or children"]
-        parts.append(f"{target} ({', '.join([*faults, *places])})")
+        sites = at_places[target]
+        if len(sites) > 1:
+            sites = [f"{len(sites):,} at files or children"]
+        parts.append(f"{target} ({', '.join([*faults, *sites])})")
     return f"{headings[0]}: {', '.join(parts)}" if parts else ""

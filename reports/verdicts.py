@@ -103,15 +103,15 @@ def portable_command(command: str) -> str:
     Runs are named relative to the store, so that it also works beside a copy of the store.
     """
     try:
-        words = shlex.split(command)
+        arguments = shlex.split(command)
     except ValueError:
         return command
-    runs = [_STORED_RUN.fullmatch(word) for word in words]
-    words = [run[2] if run else word for word, run in zip(words, runs, strict=True)]
+    runs = [_STORED_RUN.fullmatch(word) for word in arguments]
+    arguments = [run[2] if run else word for word, run in zip(arguments, runs, strict=True)]
     if store := next((Path(run[1]) for run in runs if run), None):
         store = store.relative_to(Path.cwd()) if store.is_relative_to(Path.cwd()) else store
-        words += [] if store == Path("store") else ["--store", str(store)]
-    return as_called(shlex.join(words))
+        arguments += [] if store == Path("store") else ["--store", str(store)]
+    return as_called(shlex.join(arguments))
 
 
 def reproduce_command(results: RunResult) -> str:
@@ -123,7 +123,7 @@ def reproduce_command(results: RunResult) -> str:
         return portable_command(str(results.command))
     if not results.workload:
         return ""
-    words = [REPRISE, "run", str(results.workload)]
+    arguments = [REPRISE, "run", str(results.workload)]
     options = {
         "--world": results.world,
         "--nodes": len(first_service(results.nodes)) if results.nodes else None,
@@ -133,8 +133,8 @@ def reproduce_command(results: RunResult) -> str:
     }
     for option, value in options.items():
         if value not in (None, ""):
-            words += (option, str(value))
-    return as_called(shlex.join(words))
+            arguments += (option, str(value))
+    return as_called(shlex.join(arguments))
 
 
 def shrink_command(results: RunResult) -> str:

@@ -262,11 +262,11 @@ def versions_phrase(versions: Mapping[str, Sequence[Sequence[Any]]]) -> str:
     """Return which node ran which version: ``n1, n2: 1.0, from 2.31 s on 1.1; n3: 1.0``."""
     nodes: dict[str, list[str]] = {}
     for node, started in versions.items():
-        words = [
+        phrases = [
             f"from {at_s:.1f} s on {version}" if at_s else version for version, at_s in started
         ]
-        nodes.setdefault(", ".join(words), []).append(node)
-    return "; ".join(f"{', '.join(names)}: {words}" for words, names in nodes.items())
+        nodes.setdefault(", ".join(phrases), []).append(node)
+    return "; ".join(f"{', '.join(names)}: {phrases}" for phrases, names in nodes.items())
 
 
 def event_phrase(event: Event) -> str:
@@ -275,28 +275,28 @@ def event_phrase(event: Event) -> str:
 
 
 def _started(event: Started) -> str:
-    words = f"started (start {event.incarnation})"
+    phrase = f"started (start {event.incarnation})"
     if event.have or event.last_index:
-        words += f": applied index on disk {event.have:,}, log ends at {event.last_index:,}"
+        phrase += f": applied index on disk {event.have:,}, log ends at {event.last_index:,}"
     if event.restored:
-        words += f", store rebuilt from the snapshot at {event.snapshot_index:,}"
+        phrase += f", store rebuilt from the snapshot at {event.snapshot_index:,}"
     if event.torn_bytes:
-        words += f", {event.torn_bytes:,} bytes of a torn log tail truncated"
-    return words
+        phrase += f", {event.torn_bytes:,} bytes of a torn log tail truncated"
+    return phrase
 
 
 def _applied(event: Applied) -> str:
-    words = "replayed" if event.replay else "applied"
-    words += f" entry {event.index:,}: {_DECISIONS.get(event.decision, event.decision)}"
+    phrase = "replayed" if event.replay else "applied"
+    phrase += f" entry {event.index:,}: {_DECISIONS.get(event.decision, event.decision)}"
     if event.epoch_entry >= 0:
         row = "no row" if event.epoch_row < 0 else f"a row at epoch {event.epoch_row}"
-        words += (
+        phrase += (
             f" ({writer_name(event.full_node_id)}, key {event.dek_id}: "
             f"epoch {event.epoch_entry} over {row})"
         )
         if event.row_writes and event.decision not in ("insert", "advance"):
-            words += f", but {counted(event.row_writes, 'write')} to the row"
-    return words + (f", {event.error_class}" if event.error_class else "")
+            phrase += f", but {counted(event.row_writes, 'write')} to the row"
+    return phrase + (f", {event.error_class}" if event.error_class else "")
 
 
 def _halted(event: Halted) -> str:
@@ -311,41 +311,41 @@ def _appended(event: Appended) -> str:
 
 
 def _committed(event: Committed) -> str:
-    words = f"commit index {event.index:,}"
+    phrase = f"commit index {event.index:,}"
     if event.acknowledged:
-        words += f", acknowledged by {', '.join(event.acknowledged)}"
+        phrase += f", acknowledged by {', '.join(event.acknowledged)}"
     if event.configuration:
-        words += f", counted by the configuration of entry {event.configuration:,}"
-    return words
+        phrase += f", counted by the configuration of entry {event.configuration:,}"
+    return phrase
 
 
 def _keys_stored(event: KeysStored) -> str:
-    words = f"stored the data keys up to entry {event.index:,}"
+    phrase = f"stored the data keys up to entry {event.index:,}"
     active = [
         f"{purpose} key {dek_id}"
         for purpose, dek_id in (("storage", event.storage), ("raft", event.raft))
         if dek_id
     ]
-    return words + (f": {', '.join(active)}" if active else "")
+    return phrase + (f": {', '.join(active)}" if active else "")
 
 
 _ENDS: Final = {"kill": "process killed", "power": "power lost", "stop": "process stopped"}
 
 
 def _stopped(event: Stopped) -> str:
-    words = _ENDS.get(event.cause, f"process exited: {event.cause} (exit code {event.exit_code})")
+    phrase = _ENDS.get(event.cause, f"process exited: {event.cause} (exit code {event.exit_code})")
     # A halt has an event of its own with a readable message.
-    return words + (f": {gist(event.message)}" if event.message and event.cause != "halt" else "")
+    return phrase + (f": {gist(event.message)}" if event.message and event.cause != "halt" else "")
 
 
 def _reconfigured(event: Reconfigured) -> str:
-    words = f"voters {', '.join(event.voters) or 'unknown'}"
+    phrase = f"voters {', '.join(event.voters) or 'unknown'}"
     if event.outgoing:
-        words += f", together with {', '.join(event.outgoing)}"
+        phrase += f", together with {', '.join(event.outgoing)}"
     if event.learners:
-        words += f"; learners {', '.join(event.learners)}"
+        phrase += f"; learners {', '.join(event.learners)}"
     action = "applied" if event.applied else "uses"
-    return f"{action} the configuration of entry {event.index:,}: {words}"
+    return f"{action} the configuration of entry {event.index:,}: {phrase}"
 
 
 def _vote(event: VoteDecided) -> str:

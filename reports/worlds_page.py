@@ -41,19 +41,19 @@ class Part(NamedTuple):
     """A browser does not know that ``STORE/latest`` leads one folder deeper."""
 
 
-def write_worlds_page(summaries: Sequence[Summary], places: Sequence[str]) -> str:
+def write_worlds_page(summaries: Sequence[Summary], world_labels: Sequence[str]) -> str:
     """Write the page into the folder of each run; return that of the main run, or ``""``.
 
-    `places` say what was to run in each world. After an interrupt there are fewer `summaries`.
+    `world_labels` say what was to run in each world. After an interrupt there are fewer `summaries`.
     """
     for folder in [Path(run) for summary in summaries for run in summary.kept_runs]:
-        write_atomically(folder / JOB_PAGE, _render(summaries, places, folder).encode())
+        write_atomically(folder / JOB_PAGE, _render(summaries, world_labels, folder).encode())
     main = main_part(summaries)
     return str(Path(main.run, JOB_PAGE)) if main.run else ""
 
 
-def _render(summaries: Sequence[Summary], places: Sequence[str], folder: Path) -> str:
-    job, main = job_of(summaries, places), main_part(summaries)
+def _render(summaries: Sequence[Summary], world_labels: Sequence[str], folder: Path) -> str:
+    job, main = job_of(summaries, world_labels), main_part(summaries)
     parts = [
         _part(summary or Summary(), part, folder)
         for summary, part in zip_longest(summaries, job.parts)
@@ -61,8 +61,8 @@ def _render(summaries: Sequence[Summary], places: Sequence[str], folder: Path) -
     verdict = verdict_word(job.valid)
     worst = next(part for part in parts if part.verdict == verdict)
     accepted = [group for summary in summaries for group in summary.accepted]
-    passed = f"No {'new ' if accepted else ''}violation with {', then '.join(places)}."
-    all_parts = [*summaries, *(Summary(valid=UNKNOWN) for _ in places[len(summaries) :])]
+    passed = f"No {'new ' if accepted else ''}violation with {', then '.join(world_labels)}."
+    all_parts = [*summaries, *(Summary(valid=UNKNOWN) for _ in world_labels[len(summaries) :])]
     keys, gaps = keys_and_gaps(summaries)
     return render_template(
         "worlds.html",
@@ -70,14 +70,16 @@ def _render(summaries: Sequence[Summary], places: Sequence[str], folder: Path) -
         subject=main.workload,
         headline=passed if job.valid is True else f"With {worst.place}: {worst.reason}.",
         proved=guarantees(summaries) if job.valid is True else [],
-        standing=Standing() if job.valid is True else job_standing(all_parts, places, link_to_run),
+        standing=Standing()
+        if job.valid is True
+        else job_standing(all_parts, world_labels, link_to_run),
         faults=faults_phrase(summaries),
         rollbacks=rollbacks_phrase(summaries),
         explained=explained(main.workload, main.system),
         keys=keys,
         gaps=gaps,
         window=window_of(summaries),
-        window_scope=" and ".join(places) if job.valid is True else "all runs of this job",
+        window_scope=" and ".join(world_labels) if job.valid is True else "all runs of this job",
         slowed=[*filter(None, map(slowdown_phrase, summaries))],
         planted=planted_bug(main.bug, main.compat),
         commit=Commit.of(main.commit),

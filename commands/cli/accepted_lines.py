@@ -71,8 +71,8 @@ def allowed_lines(summary: Summary) -> list[str]:
             when += ", or after the kill of one process"
         lines.append(f"  allowed:   {counted(exits, 'exit')} {when}")
     for message, count in sorted(summary.facts.get(EXCUSED_MESSAGES, {}).items()):
-        service, colon, words = message.partition(": ")
-        lines += wrapped(f"    {count:,} of ", f"{service_label(summary, service)}{colon}{words}")
+        service, colon, text = message.partition(": ")
+        lines += wrapped(f"    {count:,} of ", f"{service_label(summary, service)}{colon}{text}")
     return lines
 
 
@@ -80,7 +80,7 @@ def how_to_accept(summary: Summary) -> list[str]:
     """Return the entries for the causes of a failure. None is wrapped, so that it can be copied."""
     groups = summary.causes or groups_of_run(summary, accepted=False)
     known = dict.fromkeys(group["known"] for group in groups)
-    lines = [line for words in known for line in wrapped("  known:     ", words)]
+    lines = [line for text in known for line in wrapped("  known:     ", text)]
     entries = [entry for group in groups for entry in group["entries"]]
     if entries:
         lines.append(

@@ -118,9 +118,9 @@ def checked_scenario(
 def _check_types(**given: object) -> None:
     """Raise UserMistake for an argument of `run` that is used before the scenario is checked."""
     for name, value in given.items():
-        kind, words = (Mapping, "a dict") if name == "options" else (str, "text")
+        kind, type_name = (Mapping, "a dict") if name == "options" else (str, "text")
         if not isinstance(value, kind):
-            raise UserMistake(f"{name}: give {words}, not {type(value).__name__}")
+            raise UserMistake(f"{name}: give {type_name}, not {type(value).__name__}")
 
 
 def _scenario_keys(

@@ -304,12 +304,12 @@ def _write_report(
         is_new = values["out"] is None
         return write_check_report(checked, folder, called, source=source, is_new=is_new)
     except UserMistake as mistake:
-        place, reason = folder, str(mistake)
+        location, reason = folder, str(mistake)
     except OSError as error:
-        place, reason = folder or values["store"], error.strerror or str(error)
+        location, reason = folder or values["store"], error.strerror or str(error)
     except MemoryError:
-        place, reason = folder, "not enough memory"
-    click.echo(f"reprise: warning: no report was written to {place}: {reason}", err=True)
+        location, reason = folder, "not enough memory"
+    click.echo(f"reprise: warning: no report was written to {location}: {reason}", err=True)
     return None
 
 

@@ -67,9 +67,17 @@ def _fork(system: str) -> str:
         stream.flush()
     before = signal.pthread_sigmask(signal.SIG_BLOCK, {*_PASSED_ON, signal.SIGCHLD})
     if child := os.fork():
-        words = [sys.executable, "-P", __file__, str(child), str(note), system, str(IMPORT_FOLDER)]
+        arguments = [
+            sys.executable,
+            "-P",
+            __file__,
+            str(child),
+            str(note),
+            system,
+            str(IMPORT_FOLDER),
+        ]
         with hidden_python_path():
-            os.execv(sys.executable, words)  # noqa: S606 - this file
+            os.execv(sys.executable, arguments)  # noqa: S606 - this file
     os.close(note)
     ctypes.CDLL(None).prctl(_SET_DEATH_SIGNAL, signal.SIGKILL, 0, 0, 0)
     if os.getppid() != parent:

@@ -99,7 +99,7 @@ class _Commands(Group):
 
     def format_epilog(self, ctx: click.Context, formatter: click.HelpFormatter) -> None:
         with formatter.section("Exit codes"):
-            formatter.write_dl([(str(code.value), words) for code, words in MEANINGS.items()])
+            formatter.write_dl([(str(code.value), meaning) for code, meaning in MEANINGS.items()])
         formatter.write("\nFor the manual, see docs/README.md\n")
 
 

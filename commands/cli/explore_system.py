@@ -290,21 +290,22 @@ def _describe(
 
 def _finding_blocks(found: OperationCrashes) -> list[Block]:
     """Return the first causes, or the first findings of a phase that names no causes."""
-    told = [
+    descriptions = [
         [*cause_lines(cause, ""), Verbatim(f"    image:     {cause.image}")]
         for cause in found.causes
     ] or [
         [
-            f"  ! before {finding.crash.operation} {finding.crash.number} ({finding.path}): {finding.what}"
+            f"  ! before {finding.crash.operation} {finding.crash.number} "
+            f"({finding.path}): {finding.what}"
         ]
         for finding in found.findings
     ]
     most = _CAUSES_SHOWN if found.causes else _SHOWN
     blocks = [
         Block(Need.EVIDENCE if number else Need.ALWAYS, lines)
-        for number, lines in enumerate(told[:most])
+        for number, lines in enumerate(descriptions[:most])
     ]
-    if more := len(told[most:]):
+    if more := len(descriptions[most:]):
         where = " in the report" if found.causes else ""
         blocks.append(Block(Need.ALWAYS, [f"  ! and {more} more{where}"]))
     return blocks

@@ -25,8 +25,8 @@ def find_run_path(path: Path, store: Path = Path("store")) -> Path:
     nightly run, and in the usual store, to which a run of another one may have been copied; else
     `path`.
     """
-    places = (path, store / path, store / "runs" / path, "store" / path)
-    return next(filter(os.path.exists, places), path)
+    candidates = (path, store / path, store / "runs" / path, "store" / path)
+    return next(filter(os.path.exists, candidates), path)
 
 
 class StoredPath(click.Path):

@@ -52,11 +52,11 @@ def fitted(blocks: Iterable[Block], most: int = FAILURE_LINES, more: str = "") -
     if total <= most:
         return [line for block in narrow for line in block.lines]
     free, kept = most - 1, set()
-    for place, block in sorted(enumerate(narrow), key=lambda pair: -pair[1].need):
+    for index, block in sorted(enumerate(narrow), key=lambda pair: -pair[1].need):
         if block.need == Need.ALWAYS or len(block.lines) <= free:
             free -= len(block.lines)
-            kept.add(place)
-    lines = [line for place in sorted(kept) for line in narrow[place].lines]
+            kept.add(index)
+    lines = [line for index in sorted(kept) for line in narrow[index].lines]
     if len(lines) < total:
         note = f"  left out:  {total - len(lines)} of {total} lines; see the report{more}"
         lines.insert(len(lines) - lines[-1].startswith(_REPORT), note)

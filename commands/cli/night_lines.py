@@ -46,24 +46,22 @@ def _of_entry(view: NightView, row: NightRow) -> list[Block]:
 
 def _of_card(cause: CauseRow, others: list[CauseRow], *, is_first: bool) -> list[Block]:
     signatures = [
-        Verbatim(
-            f"  {member.state.upper() if member.fails_night else member.state:<10}  {member.signature}"
-        )
-        for member in (cause, *others)
+        Verbatim(f"  {row.state.upper() if row.fails_night else row.state:<10}  {row.signature}")
+        for row in (cause, *others)
     ]
-    told = wrapped(_INDENT, " ".join(cause.what.split()), _LINES_OF_FINDING)
+    finding_lines = wrapped(_INDENT, " ".join(cause.what.split()), _LINES_OF_FINDING)
     if cause.state != "fixed":
-        told += wrapped(_INDENT, _last_fault(cause), 2)
+        finding_lines += wrapped(_INDENT, _last_fault(cause), 2)
         if cause.good_commit:
-            told.append(f"{_INDENT}last good commit: {cause.good_commit[:7]}")
-        told += [_INDENT + line.strip() for line in commit_lines(cause)]
+            finding_lines.append(f"{_INDENT}last good commit: {cause.good_commit[:7]}")
+        finding_lines += [_INDENT + line.strip() for line in commit_lines(cause)]
     if cause.fails_night and (command := cause.commands.get("reproduce")):
-        told.append(Verbatim(f"{_INDENT}reproduce: {command}"))
+        finding_lines.append(Verbatim(f"{_INDENT}reproduce: {command}"))
     remarks = wrapped(_INDENT, f"in {cause.entry}: {cause.status or cause.since}")
     need = Need.ALWAYS if is_first else Need.DETAIL if cause.fails_night else Need.CONTEXT
     return [
         Block(max(need, Need.EVIDENCE), signatures[:1]),
-        Block(need, told),
+        Block(need, finding_lines),
         Block(Need.DETAIL, [f"{_INDENT}on the same card:", *signatures[1:]] if others else []),
         Block(Need.CONTEXT, remarks),
     ]

@@ -146,7 +146,7 @@ def _blocks(summary: Summary, *, verbose: bool = False, all_runs: bool = False) 
     card = _first_card(summary)
     is_failure = summary.valid is False
     has_causes = len(summary.causes) > is_failure
-    words = explained(card.what, summary.system) if card else ""
+    explanation = explained(card.what, summary.system) if card else ""
     accepted = accepted_lines(summary) if verbose else accepted_in_short([summary])
     has_account = not is_failure or verbose or all_runs
     return [
@@ -154,7 +154,7 @@ def _blocks(summary: Summary, *, verbose: bool = False, all_runs: bool = False) 
         Block(Need.CONTEXT, [] if is_failure else _tested(summary)),
         *finding_blocks(summary, card),
         Block(Need.ALWAYS, guarantee_lines([summary])),
-        Block(Need.DETAIL, wrapped("  words:     ", words)),
+        Block(Need.DETAIL, wrapped("  words:     ", explanation)),
         Block(Need.EVIDENCE, state_lines(summary)),
         Block(Need.EVIDENCE, _story_lines(card) if card else []),
         Block(Need.EVIDENCE, _loss_lines(summary, card)),
@@ -313,17 +313,17 @@ def _tested(summary: Summary) -> list[str]:
     ]
 
 
-def print_worlds(summaries: Sequence[Summary], places: Sequence[str], page: str = "") -> None:
+def print_worlds(summaries: Sequence[Summary], world_labels: Sequence[str], page: str = "") -> None:
     """Print a job: first the parts that did not pass, and then the verdict of all together. Of
     several failures only the first is told in full, so that it fits.
 
-    `places` say what ran in each part, and `page` shows them all.
+    `world_labels` say what ran in each part, and `page` shows them all.
     """
     parts = [summary for summary in summaries if summary.valid is not True and not summary.failed]
     if failed := [part for part in parts if part.valid is False]:
-        verdict = narrowed(_job_lines(summaries, places, page, with_reason=False))
+        verdict = narrowed(_job_lines(summaries, world_labels, page, with_reason=False))
         blocks = _blocks(failed[0])[: -1 if page else None]  # the page links its report
-        for summary, part in zip(summaries, job_of(summaries, places).parts, strict=False):
+        for summary, part in zip(summaries, job_of(summaries, world_labels).parts, strict=False):
             if part.valid is not True and summary is not failed[0]:
                 blocks.append(Block(Need.ALWAYS, _part_in_short(part, len(summary.evidence))))
         most = FAILURE_LINES - len(verdict) - 1
@@ -332,7 +332,7 @@ def print_worlds(summaries: Sequence[Summary], places: Sequence[str], page: str 
     for summary in parts:
         print_summary(summary)
         click.echo()
-    print_job_verdict(summaries, places, page)
+    print_job_verdict(summaries, world_labels, page)
 
 
 def _part_in_short(part: JobPart, findings: int) -> list[str]:
@@ -340,29 +340,33 @@ def _part_in_short(part: JobPart, findings: int) -> list[str]:
     return wrapped("  also:      ", f"{part.place}{count}: {part.reason}", 2)
 
 
-def print_job_verdict(summaries: Sequence[Summary], places: Sequence[str], page: str) -> None:
+def print_job_verdict(summaries: Sequence[Summary], world_labels: Sequence[str], page: str) -> None:
     """Print the last lines of a job, unless no part has come to a verdict."""
-    _print_lines(_job_lines(summaries, places, page))
+    _print_lines(_job_lines(summaries, world_labels, page))
 
 
 def _job_lines(
-    summaries: Sequence[Summary], places: Sequence[str], page: str, *, with_reason: bool = True
+    summaries: Sequence[Summary],
+    world_labels: Sequence[str],
+    page: str,
+    *,
+    with_reason: bool = True,
 ) -> list[str]:
     runs = [summary for summary in summaries if not summary.failed]
     if not runs:
         return []
-    job = job_of(summaries, places)
-    where = ", then ".join(places)
+    job = job_of(summaries, world_labels)
+    where = ", then ".join(world_labels)
     if (
         job.valid == UNKNOWN
-        and len(summaries) < len(places)
+        and len(summaries) < len(world_labels)
         and all(run.valid is True for run in summaries)
     ):
-        where = f"stopped early; passed only with {', then '.join(places[: len(summaries)])}"
+        where = f"stopped early; passed only with {', then '.join(world_labels[: len(summaries)])}"
     elif job.valid is not True:
         where = ", then ".join(f"{part.place} {_PART_ENDS[part.valid]}" for part in job.parts)
     lines = [headline(job.valid, runs[0].workload, where + _accepted_phrase(runs))]
-    lines += [f"  {line}" for line in guarantee_table(job_guarantees(summaries, places))]
+    lines += [f"  {line}" for line in guarantee_table(job_guarantees(summaries, world_labels))]
     lines += wrapped("  rollback:  ", rollbacks_phrase(runs))
     if job.valid is not True:
         lines += wrapped("  why:       ", job.reason.partition("\n")[0] if with_reason else "")
@@ -418,7 +422,7 @@ def _story_lines(card: Card) -> list[str]:
     from reprise.reports.element.short_form import short_story
 
     lines = short_story(card)
-    return [("  " if place else "  story:     ") + line for place, line in enumerate(lines)]
+    return [("  " if index else "  story:     ") + line for index, line in enumerate(lines)]
 
 
 def _unsynced_files(summary: Summary, card: Card | None, field: str = UNSYNCED) -> list[str]:

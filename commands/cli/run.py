@@ -189,12 +189,12 @@ def _in_each_world(scenarios: list[Scenario], request: Request) -> list[Summary]
     """Run the scenarios and print what they came to; after Ctrl-C, those that have ended."""
     store, start_time = Store(request.store, request.path), start_time_now()
     summaries: list[Summary] = []
-    places = [request.subject.describe_nodes(scenario) for scenario in scenarios]
+    world_labels = [request.subject.describe_nodes(scenario) for scenario in scenarios]
     is_job = len(scenarios) > 1
 
     def keep_failure_latest() -> None:
         if any(summary.valid is False for summary in summaries):
-            store_job(store, summaries, places)
+            store_job(store, summaries, world_labels)
 
     try:
         for number, scenario in enumerate(scenarios):
@@ -207,18 +207,18 @@ def _in_each_world(scenarios: list[Scenario], request: Request) -> list[Summary]
                 summary = Summary(world=scenario.world, valid="unknown", failed=str(failure))
             summaries.append(summary)
             if summary.is_search:
-                places[number] = _seeds_phrase(summary)
+                world_labels[number] = _seeds_phrase(summary)
             # In one world too, a main job that does not pass ends with its guarantees.
             is_job |= request.workload is None and summary.valid is not True
             if summary.interrupted:
                 break
             if len(summaries) < len(scenarios):
                 # If this process is killed now, the parts so far must not stand as a pass.
-                _store_job(store, summaries, places)
+                _store_job(store, summaries, world_labels)
                 finish(summary, quiet=True)
     finally:
-        page = _store_job(store, summaries, places) if is_job else ""
-        _report(summaries, places, page, request)
+        page = _store_job(store, summaries, world_labels) if is_job else ""
+        _report(summaries, world_labels, page, request)
     return summaries
 
 
@@ -229,15 +229,15 @@ def _seeds_phrase(summary: Summary) -> str:
     return f"{invalid} of {seeds}" if 0 < invalid < summary.seed_count else seeds
 
 
-def _store_job(store: Store, summaries: list[Summary], places: list[str]) -> str:
+def _store_job(store: Store, summaries: list[Summary], world_labels: list[str]) -> str:
     """Store the job as it stands, and return the path of its page."""
     from reprise.reports.worlds_page import write_worlds_page
 
-    store_job(store, summaries, places)
-    return write_worlds_page(summaries, places)
+    store_job(store, summaries, world_labels)
+    return write_worlds_page(summaries, world_labels)
 
 
-def _report(summaries: list[Summary], places: list[str], page: str, request: Request) -> None:
+def _report(summaries: list[Summary], world_labels: list[str], page: str, request: Request) -> None:
     """Write the report of each run, and print the verdict. Only a job has a `page`."""
     from reprise.commands.cli.world_comparison import compare, print_comparison
 
@@ -249,10 +249,10 @@ def _report(summaries: list[Summary], places: list[str], page: str, request: Req
     if silent or not page:
         return
     if together:
-        print_worlds(summaries, places, page)
+        print_worlds(summaries, world_labels, page)
     else:
         print_comparison(compare(summaries))
-        print_job_verdict(summaries, places, page)
+        print_job_verdict(summaries, world_labels, page)
 
 
 def _in_one_world(

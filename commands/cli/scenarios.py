@@ -102,7 +102,7 @@ def _with_line(message: str, request: Request, system: Path) -> str:
     if request.path is None:
         return message
     text = read_text(request.path)
-    place = place_of(message, text)
-    if place is None or place.keys[0] in request.changes:  # an option has replaced that value
+    location = place_of(message, text)
+    if location is None or location.keys[0] in request.changes:  # an option has replaced that value
         return message
     return located(message, request.path, text)

@@ -21,8 +21,8 @@ def gap_lines(summary: Summary, free: int | None) -> list[str]:
     most = None if free is None else _LINES_OF_A_GAP
     indent = " " * len(_LABEL)
     gaps = [
-        wrapped(indent if number else _LABEL, words, most)
-        for number, words in enumerate(gap_phrases(summary))
+        wrapped(indent if number else _LABEL, phrase, most)
+        for number, phrase in enumerate(gap_phrases(summary))
     ]
     lines = [line for gap in gaps for line in gap]
     free = len(lines) if free is None else min(max(free, _GAP_LINES_MIN), _GAP_LINES_MAX)

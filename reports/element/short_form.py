@@ -98,12 +98,12 @@ def _last_steps(card: Card) -> list[str]:
 
 def _told(name: str, shown: list[Line], card: Card) -> list[str]:
     width = max(len(line.who or "network") for line in shown)
-    told = [f"{name} ({len(shown)} of {len(card.lines)} lines of the report)"]
+    output = [f"{name} ({len(shown)} of {len(card.lines)} lines of the report)"]
     for line in shown:
         start = f"{line.at_us / 1e6:8.3f} s  {line.who or 'network':<{width}}  "
         rows = _fitted_rows(line, _WIDTH - len(start))
-        told += [(" " * len(start) if at else start) + row for at, row in enumerate(rows)]
-    return told
+        output += [(" " * len(start) if at else start) + row for at, row in enumerate(rows)]
+    return output
 
 
 def _fitted_rows(line: Line, width: int) -> list[str]:

@@ -79,9 +79,9 @@ class Mentions:
     def chosen(self) -> list[Step]:
         """Return at most `STEPS_MAX` steps. The last one of a group tells of the rest."""
         ranked = [
-            (place + 2 * repeat, step, group)
+            (index + 2 * repeat, step, group)
             for groups in self._channels.values()
-            for place, group in enumerate(groups.values())
+            for index, group in enumerate(groups.values())
             for repeat, step in enumerate(group.first[: 1 if group.count > 2 * _REPEATS else None])
         ]
         best = sorted(ranked, key=lambda pair: (pair[0], pair[1].at_ns))[:STEPS_MAX]

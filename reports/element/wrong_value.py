@@ -55,6 +55,6 @@ def _write_seen_by(
 
 
 def _writes(access: Access, history: Sequence[Operation]) -> Iterator[Named]:
-    for place, operation in enumerate(history):
+    for index, operation in enumerate(history):
         if operation.type == "invoke" and access in accesses(operation):
-            yield Named(operation, completion_of(place, history))
+            yield Named(operation, completion_of(index, history))

@@ -37,8 +37,8 @@ def keys_phrase(runs: Sequence[RunResult]) -> str:
     if not ages:
         return ""
     missing = [
-        f"no {words} under a {_listed(lacking, 'or')} key"
-        for tried, words in _TRIED.items()
+        f"no {description} under a {_listed(lacking, 'or')} key"
+        for tried, description in _TRIED.items()
         if (lacking := [age for age in KEY_AGES if not _has(runs, under_key(tried, age))])
     ]
     if missing:
@@ -48,9 +48,9 @@ def keys_phrase(runs: Sequence[RunResult]) -> str:
 
 def gaps_phrase(runs: Sequence[RunResult]) -> str:
     """Return what a job or search of ``registry`` has not tried."""
-    struck = {fault for run in runs for fault, count in struck_counts(run.facts).items() if count}
+    fired = {fault for run in runs for fault, count in struck_counts(run.facts).items() if count}
     points = {point for run in runs for point in run.facts.get("crash_points_hit", ())}
-    lacking = [words for words, faults in _FAULTS.items() if struck.isdisjoint(faults)]
+    lacking = [description for description, faults in _FAULTS.items() if fired.isdisjoint(faults)]
     if not _has(runs, SEVERAL_GROUPS):
         lacking.append("second Raft group")
     gaps = [f"no {_listed([*lacking, 'other workloads'], 'or')} (search WORKLOAD)"]
@@ -65,5 +65,5 @@ def _has(runs: Sequence[RunResult], fact: str) -> bool:
     return any(run.facts.get(fact) for run in runs)
 
 
-def _listed(words: Sequence[str], last: str) -> str:
-    return f" {last} ".join(filter(None, [", ".join(words[:-1]), words[-1]]))
+def _listed(items: Sequence[str], last: str) -> str:
+    return f" {last} ".join(filter(None, [", ".join(items[:-1]), items[-1]]))

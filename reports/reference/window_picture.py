@@ -110,14 +110,17 @@ def window_picture(facts_of_parts: Iterable[Mapping[str, Any]]) -> Window:
         steps=STEPS,
         measures=[
             Measure(
-                name, words, counts[name], most_entries if name in _OF_ENTRIES else most_crashes
+                name,
+                description,
+                counts[name],
+                most_entries if name in _OF_ENTRIES else most_crashes,
             )
-            for name, words in MEASURES.items()
+            for name, description in MEASURES.items()
         ],
         points=[
-            Point(step.title, words, point, [by_point[point][name] for name in MEASURES])
+            Point(step.title, description, point, [by_point[point][name] for name in MEASURES])
             for step in STEPS
-            for point, words in ALL_POINTS.items()
+            for point, description in ALL_POINTS.items()
             if point in by_point and _step_of(point) is step
         ],
     )

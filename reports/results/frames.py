@@ -111,9 +111,9 @@ def events_frame(trace: Sequence[Event]) -> pd.DataFrame:
     import pandas as pd  # noqa: PLC0415 - takes seconds to import
 
     with without_collector():
-        places: dict[type[Any], list[int]] = {}
-        for place, event in enumerate(trace):
-            places.setdefault(type(event), []).append(place)
+        indexes: dict[type[Any], list[int]] = {}
+        for index, event in enumerate(trace):
+            indexes.setdefault(type(event), []).append(index)
         columns: dict[str, Any] = {
             "time": _times([event.at_ns for event in trace], len(trace)).view("m8[ns]"),
             "event": _names([cast("Any", type(event)).__struct_config__.tag for event in trace]),
@@ -122,7 +122,7 @@ def events_frame(trace: Sequence[Event]) -> pd.DataFrame:
             "group": np.array([event.group for event in trace], np.int64),
         }
         fields: dict[str, list[Any]] = {}
-        for kind, rows in places.items():
+        for kind, rows in indexes.items():
             for name in kind.__struct_fields__:
                 if name in {"at_ns", "node", "incarnation", "group"}:
                     continue
@@ -183,9 +183,9 @@ def _categories(codes: npt.NDArray[Any], names: Sequence[Any]) -> pd.Categorical
 
     used = np.flatnonzero(np.bincount(codes, minlength=1)).tolist() if len(codes) else []
     texts = sorted({names[code] for code in used} - {None, ""})
-    place = {text: number for number, text in enumerate(texts)}
+    code_of = {text: number for number, text in enumerate(texts)}
     numbers = np.full(len(names), -1, np.int64)
-    numbers[used] = [place.get(names[code], -1) for code in used]
+    numbers[used] = [code_of.get(names[code], -1) for code in used]
     categories = pd.Index(texts, dtype=None if texts else object)
     return pd.Categorical.from_codes(numbers[codes], categories=categories)
 

@@ -96,7 +96,7 @@ def write_trends(store: Path, plan: str, file: Path) -> bool:
     if len(nights) < 2:
         return False
     frame = frame[frame["started"] >= nights[0]]
-    place = {night: number for number, night in enumerate(nights)}
+    x_of = {night: number for number, night in enumerate(nights)}
     shown = [name for name in _PICTURES if frame[name].notna().any()]
     entries = list(dict.fromkeys(frame["entry"]))[:ENTRIES_MAX]
     figure = Figure(figsize=(12, 2.6), dpi=110, layout="constrained")
@@ -105,7 +105,7 @@ def write_trends(store: Path, plan: str, file: Path) -> bool:
         for number, entry in enumerate(entries):
             chosen = frame[(frame["entry"] == entry) & frame[name].notna()]
             if not chosen.empty:
-                at = [place[night] for night in chosen["started"]]
+                at = [x_of[night] for night in chosen["started"]]
                 label = entry.replace("$", r"\$").lstrip("_")
                 axes.plot(at, chosen[name].astype(float), ".-", color=f"C{number}", label=label)
         axes.set_ylim(bottom=0)

@@ -136,8 +136,8 @@ def _legend(figure: Any, rows: Any) -> None:
         for handle, label in zip(*axes.get_legend_handles_labels(), strict=True):
             found.setdefault(label, handle)
     if found:
-        places = {"loc": "outside upper right", "ncols": len(found), "fontsize": 8}
-        figure.legend(found.values(), found.keys(), frameon=False, **places)
+        layout = {"loc": "outside upper right", "ncols": len(found), "fontsize": 8}
+        figure.legend(found.values(), found.keys(), frameon=False, **layout)
 
 
 def _seconds(times: pd.Series[Any]) -> Floats:

@@ -125,24 +125,24 @@ def _first_difference(
     left: Sequence[Operation], right: Sequence[Operation]
 ) -> tuple[str, list[Line]]:
     """Return where the histories differ first, and the operations around that place."""
-    for place, (mine, other) in enumerate(zip_longest(left, right)):
+    for index, (mine, other) in enumerate(zip_longest(left, right)):
         if mine != other:
-            first = max(0, place - NEAR)
-            shown = range(first, min(place + NEAR + 1, max(len(left), len(right))))
+            first = max(0, index - NEAR)
+            shown = range(first, min(index + NEAR + 1, max(len(left), len(right))))
             at = min(event.time_ns for event in (mine, other) if event is not None)
             lines = [Line(str(n), _event(left, n), _event(right, n)) for n in shown]
-            return f"event {place}, {time_phrase(at)} after the start", lines
+            return f"event {index}, {time_phrase(at)} after the start", lines
     return "", []
 
 
-def _event(history: Sequence[Operation], place: int) -> str:
-    if place >= len(history):
+def _event(history: Sequence[Operation], index: int) -> str:
+    if index >= len(history):
         return "(the history has ended)"
-    operation = history[place]
+    operation = history[index]
     if operation.process == NEMESIS:
         return f"{operation.time_ns / 1e9:.6f} s {INJECTOR} {injection_phrase(operation)}"
     who = f"client {operation.process}"
-    words = [
+    parts = [
         f"{operation.time_ns / 1e9:.6f} s",
         who,
         operation.type,
@@ -150,4 +150,4 @@ def _event(history: Sequence[Operation], place: int) -> str:
         compact(operation.value),
         operation.error,
     ]
-    return " ".join(word for word in words if word)
+    return " ".join(word for word in parts if word)

@@ -44,8 +44,8 @@ def _text(row: IndexRow) -> str:
     fields = (row.name, row.started, row.workload, row.world, row.seed, row.remark, row.version)
     commits = (f"{commit.id} {commit.subject}" for commit in row.commits)
     parts = (f"job {part.world} {part.reason}" for part in row.parts)
-    words = (row.verdict, row.kind, row.options, row.about, *fields, *commits, *parts)
-    return " ".join(words).casefold()
+    texts = (row.verdict, row.kind, row.options, row.about, *fields, *commits, *parts)
+    return " ".join(texts).casefold()
 
 
 def _day(row: IndexRow) -> str:

@@ -66,9 +66,11 @@ def cure_of(commit: str, reverts: Reverts, test: TestCommit, likely: Sequence[Hu
         runs[edits] = tested.runs
         return tested.mark
 
-    files, places = {hunk.file for hunk in likely}, {hunk.place for hunk in likely}
+    files, locations = {hunk.file for hunk in likely}, {hunk.place for hunk in likely}
     first = tuple(
-        edit for edit in reverts.edits if edit.file in files and reverts.shown(edit).place in places
+        edit
+        for edit in reverts.edits
+        if edit.file in files and reverts.shown(edit).place in locations
     )
     try:
         cure.before = test(commit, None).runs

@@ -173,8 +173,8 @@ def _setting(key: str, value: str) -> str:
 
 
 def _commit(repository: Path, option: str, revision: str) -> str:
-    words = ("rev-parse", "--quiet", "--verify", "--end-of-options", f"{revision}^{{commit}}")
-    if commit := git_text(repository, *words, allowed=1):
+    arguments = ("rev-parse", "--quiet", "--verify", "--end-of-options", f"{revision}^{{commit}}")
+    if commit := git_text(repository, *arguments, allowed=1):
         return commit
     raise UserMistake(
         f"{option} {revision} is no commit of {repository}; "

@@ -184,9 +184,9 @@ def _in_own_harness(
     with tempfile.TemporaryDirectory(dir=folder) as store:
         file = Path(store, "scenario.toml")
         file.write_text(dump_scenario(scenario), encoding="utf-8")
-        words = ["run", "--scenario", str(file), "--store", store]
+        arguments = ["run", "--scenario", str(file), "--store", store]
         done = subprocess.run(
-            [sys.executable, "-P", str(main), *words, "--quiet"],
+            [sys.executable, "-P", str(main), *arguments, "--quiet"],
             env={**os.environ, "PYTHONPATH": python_path, "TMPDIR": store},
             stdin=subprocess.DEVNULL,
             capture_output=True,

@@ -102,8 +102,8 @@ class CommitTester(msgspec.Struct, kw_only=True):
         try:
             self.clone.check_out(commit)
         except UserMistake as error:  # the remote may have lost an old file
-            words = re.sub(r"(?<=://)[^\s/]+(?=@)", STARS, f"{error}\n")  # a token of the remote
-            log.write_text(self.masked(words), encoding="utf-8")
+            message = re.sub(r"(?<=://)[^\s/]+(?=@)", STARS, f"{error}\n")  # a token of the remote
+            log.write_text(self.masked(message), encoding="utf-8")
             return "git cannot get all its files"
         self.build_folder.mkdir(parents=True, exist_ok=True)
         return ""
@@ -184,8 +184,8 @@ class SystemTester(CommitTester, kw_only=True):
     def _add_todays_files(self) -> None:
         root = Path(self.request.root)
         missing = [name for name in self.today.if_missing if not os.path.lexists(root / name)]
-        for name, place in [*((name, name) for name in missing), *self.today.rules.items()]:
-            source, target = self.original / name, root / place
+        for name, target_name in [*((name, name) for name in missing), *self.today.rules.items()]:
+            source, target = self.original / name, root / target_name
             # A link of the commit may lead to the user's own files.
             if source.is_file() and target.parent.resolve().is_relative_to(self.clone.folder):
                 target.parent.mkdir(parents=True, exist_ok=True)

@@ -101,8 +101,8 @@ def _parts(edits: Edits, count: int) -> list[Edits]:
     parts = [edits]
     while len(parts) < min(count, len(edits)):
         largest = max(parts, key=len)
-        cut, place = _widest_gap(largest), parts.index(largest)
-        parts[place : place + 1] = [largest[:cut], largest[cut:]]
+        cut, index = _widest_gap(largest), parts.index(largest)
+        parts[index : index + 1] = [largest[:cut], largest[cut:]]
     return parts
 
 

@@ -78,14 +78,14 @@ def bisect_run(order: Order) -> tuple[Bisection, Path]:
     run, code = order.run, subject_of_run(order.run).own_code
     if code:
         _check_cluster_run(run, order.cause, order.build)
-    project, repository, place = find_program(run, order.here)
+    project, repository, subfolder = find_program(run, order.here)
     good, bad = commit_range(repository, *order.revisions)
-    if code and has_changes(repository / place / code):
+    if code and has_changes(repository / subfolder / code):
         order.say(f"the uncommitted changes in {code} are not tested")
     logs = folder_for_repeats(run, ProgramCopy()) / "bisect"
     logs.mkdir(exist_ok=True)
     with cloned(repository, good, bad) as clone:
-        tester = _tester(order, clone, (repository, place), project, logs)
+        tester = _tester(order, clone, (repository, subfolder), project, logs)
 
         def test(commit: str, clean_needed: int | None) -> TestedCommit:
             order.say(f"testing {commit[:12]} {clone.subject(commit)}")
@@ -97,13 +97,13 @@ def bisect_run(order: Order) -> tuple[Bisection, Path]:
         likely = [*dict.fromkeys(earlier.commit for earlier in order.likely if earlier.commit)]
         result = bisect(clone, good, bad, test, likely)
         if order.with_hunks and result.commit:
-            reverts = Reverts(clone.folder, result.commit, str(place / code) if code else ".")
+            reverts = Reverts(clone.folder, result.commit, str(subfolder / code) if code else ".")
             alike = (
                 earlier.guilty_hunks for earlier in order.likely if earlier.commit == result.commit
             )
             result.cure = cure_of(result.commit, reverts, test, next(filter(None, alike), ()))
     keeps_program = tomllib.loads(run.read_scenario()).get("keep_program", True)
-    private = {(place / name).as_posix() for name in project.private} if project else set()
+    private = {(subfolder / name).as_posix() for name in project.private} if project else set()
 
     def is_public(file: str) -> bool:
         if file in private or is_closed(repository / file, repository, run.scenario):
@@ -139,18 +139,18 @@ def _tester(
     order: Order, clone: Clone, home: tuple[Path, Path], project: Project | None, logs: Path
 ) -> CommitTester:
     """`home` is the top of the repository, and the path from there to the program."""
-    repository, place = home
+    repository, subfolder = home
     here = order.here if order.here.is_relative_to(repository) else repository
     question: dict[str, Any] = {
         "run": str(order.run.path.absolute()),
         "cause": order.cause,
-        "root": str(clone.folder / place),
+        "root": str(clone.folder / subfolder),
         "reach": order.reach,
         "jobs": order.jobs,
     }
     setting: dict[str, Any] = {
         "clone": clone,
-        "original": repository / place,
+        "original": repository / subfolder,
         "build_folder": clone.folder / here.relative_to(repository),
         "logs": logs,
         "end_s": order.end_s,
@@ -159,7 +159,7 @@ def _tester(
     if project is None:
         asked = ClusterRequest(**question, code=subject_of_run(order.run).own_code)
         return CommitTester(work=run_cluster_commit, request=asked, **setting)
-    today = _todays_files(project, order.run, repository / place)
+    today = _todays_files(project, order.run, repository / subfolder)
     own = {name: today.rules[file] for name, file in project.extensions.items()}
     request = Request(**question, project=project, extensions=own)
     return SystemTester(work=run_commit, request=request, today=today, build=order.build, **setting)

@@ -39,8 +39,8 @@ class Reverts:
     def __init__(self, clone: Path, commit: str, folder: str) -> None:
         self._clone, self._commit = clone, commit
         self._changes: dict[str, _Change] = {}
-        words = ("diff-tree", "-r", "-z", "--find-renames", f"{commit}^", commit, "--", folder)
-        fields = iter(self._git(*words).split("\0")[:-1])
+        arguments = ("diff-tree", "-r", "-z", "--find-renames", f"{commit}^", commit, "--", folder)
+        fields = iter(self._git(*arguments).split("\0")[:-1])
         for head in fields:
             *change, status = head.removeprefix(":").split()
             names = [next(fields) for _ in range(2 if status.startswith("R") else 1)]
@@ -87,8 +87,8 @@ class Reverts:
     def _content(self, blob: str) -> bytes:
         return git_bytes(self._clone, "cat-file", "blob", blob)
 
-    def _git(self, *words: str, stdin: bytes = b"") -> str:
+    def _git(self, *arguments: str, stdin: bytes = b"") -> str:
         """The clone's own index belongs to the commit that is checked out."""
         variables = {**_NOBODY, "GIT_INDEX_FILE": str(self._clone / ".git" / "reverts.index")}
-        output = git_bytes(self._clone, *words, stdin=stdin, variables=variables)
+        output = git_bytes(self._clone, *arguments, stdin=stdin, variables=variables)
         return output.decode(errors="surrogateescape").removesuffix("\n")

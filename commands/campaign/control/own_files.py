@@ -21,14 +21,14 @@ def program_files() -> dict[str, bytes]:
     """Return the content of each file by its path below ``site-packages``."""
     if IN_CHECKOUT:
         included = _configuration()["tool"]["hatch"]["build"]["targets"]["wheel"]["force-include"]
-        places = {target: ROOT / source for source, target in included.items()}
+        origins = {target: ROOT / source for source, target in included.items()}
     else:
-        places = {"reprise": ROOT}
+        origins = {"reprise": ROOT}
     return {
-        (target / file.relative_to(place)).as_posix(): file.read_bytes()
-        for target, place in places.items()
-        for file in (place.rglob("*") if place.is_dir() else [place])
-        if file.is_file() and _NOT_SOURCE.isdisjoint(file.relative_to(place).parts)
+        (target / file.relative_to(origin)).as_posix(): file.read_bytes()
+        for target, origin in origins.items()
+        for file in (origin.rglob("*") if origin.is_dir() else [origin])
+        if file.is_file() and _NOT_SOURCE.isdisjoint(file.relative_to(origin).parts)
     }
 
 

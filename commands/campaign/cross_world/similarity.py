@@ -30,15 +30,15 @@ _PREPARED = "transfer"
 def main_events(history: Sequence[Operation], trace: Sequence[Event]) -> list[str]:
     """Return the main events of a run as words, in order of time."""
     faults = [history[position] for position in nemesis_invocations(history)]
-    words = [(fault.time_ns, f"fault {fault.f}") for fault in faults if fault.f != _PREPARED]
-    words += [
+    labels = [(fault.time_ns, f"fault {fault.f}") for fault in faults if fault.f != _PREPARED]
+    labels += [
         (event.time_ns, f"{event.f} {event.type}")
         for event in history
         if event.process != NEMESIS and event.type != "invoke"
     ]
-    words += [(event.at_ns, word) for event in trace if (word := _word(event))]
-    words.sort(key=lambda pair: pair[0])
-    return [word for _, word in words]
+    labels += [(event.at_ns, word) for event in trace if (word := _word(event))]
+    labels.sort(key=lambda pair: pair[0])
+    return [word for _, word in labels]
 
 
 def similarity_of(events: Sequence[str], other: Sequence[str]) -> float:

@@ -188,14 +188,14 @@ class Stories:
     def line(self, label: str, index: int) -> Line:
         """Return the line of an operation."""
         operation = self._operations[index]
-        words = operation.words
+        description = operation.words
         if operation.kind == "output":
             printed = masked(self._disk.printed(operation).decode(errors="replace")).strip()
             text = legible(" / ".join(printed.splitlines()))
             text = text if len(text) <= _OUTPUT_SHOWN else f"{text[:_OUTPUT_SHOWN]}..."
-            words = f'output "{text}"'
+            description = f'output "{text}"'
         source, number = self._source(index), index + 1 - self._disk.recording.start
-        return Line(label, words, source, number, self._callers.named(source))
+        return Line(label, description, source, number, self._callers.named(source))
 
     def around(self, state: CrashState, since: int | None = None) -> list[Line]:
         """Return the operations before a crash, each with what has become of it."""
@@ -236,9 +236,9 @@ class Stories:
         return f"{how} {what or 'the start'}{zeros}"
 
     def _without_numbers(self, index: int) -> str:
-        words = legible(" ".join(self.rough_kind_of(index)).strip())
+        description = legible(" ".join(self.rough_kind_of(index)).strip())
         line = self.line("", index).named_line
-        return f"{words} ({function_of(line)})" if line else words
+        return f"{description} ({function_of(line)})" if line else description
 
     def _of_loss(self, state: CrashState) -> tuple[str, str]:
         last, lost = self._operations[state.point - 1], self._operations[state.lost[-1]]

@@ -146,13 +146,13 @@ class SingleNode:
         reasons, nodes = [*filter(None, reasons)], [self._node.name]
         roughly = (rough_line(line, crash) if reason == line else reason for reason in reasons)
         rough = "; ".join(without_particulars(reason, nodes) for reason in roughly)
-        error, place = crash or (line, "")
+        error, location = crash or (line, "")
         errors = (signed_error(error if reason == line else reason, nodes) for reason in reasons)
         symptom = self._symptom(f"{what}: {_with_log(problem, line)}", "; ".join(errors))
-        return msgspec.structs.replace(symptom, rough_message=rough, place=place)
+        return msgspec.structs.replace(symptom, rough_message=rough, place=location)
 
-    def _symptom(self, words: str, error: str) -> Symptom:
-        return Symptom(words, error, log=log_tail(self._host.log, self._log_start))
+    def _symptom(self, message: str, error: str) -> Symptom:
+        return Symptom(message, error, log=log_tail(self._host.log, self._log_start))
 
     def _failure(self) -> tuple[str, Crash | None]:
         has_ended = not self._host.is_running
@@ -195,8 +195,8 @@ class SingleNode:
     def _run(self, command: Sequence[str]) -> None:
         variables = variables_for_commands(self._system, self._node)
         self._secrets.add(secrets_of_start(self._system, (), variables))
-        words = find_program(command, self._system.install)
-        self._host.run(words, user=self._system.user, environment=variables)
+        arguments = find_program(command, self._system.install)
+        self._host.run(arguments, user=self._system.user, environment=variables)
 
     def _start(self, tracebacks: Path | None = None) -> None:
         log = self._host.log

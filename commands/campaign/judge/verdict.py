@@ -184,7 +184,9 @@ def _what_seeds_lack(
         for fact, least in goals.facts.items()
         if fact_total(facts.get(fact)) < least
     ]
-    if gaps := [words for fact, words in goals.guarantees.items() if not facts.get(fact)]:
+    if gaps := [
+        description for fact, description in goals.guarantees.items() if not facts.get(fact)
+    ]:
         reasons.append(
             f"not exercised by any seed: {', '.join(gaps)}; "
             f"give the search more time (--budget {budget}), or the nemesis {CRASH_REPLAY}"
@@ -197,8 +199,8 @@ def _what_seeds_lack(
 
 
 def _kinds_missing(goals: Goals, facts: Mapping[str, Any]) -> list[str]:
-    struck = struck_kinds(facts)
-    return [kind for kind in KINDS_OF_FAULT if kind in goals.kinds_of_fault and kind not in struck]
+    fired = struck_kinds(facts)
+    return [kind for kind in KINDS_OF_FAULT if kind in goals.kinds_of_fault and kind not in fired]
 
 
 def _had_other_faults(facts: Mapping[str, Any]) -> bool:
@@ -244,10 +246,10 @@ def _seconds_for_all(goals: Goals, covered: Collection[str], wall_s: float) -> f
         done_s = sum(goal.cost_s for goal in own if goal.is_in(covered))
         return sum(goal.cost_s for goal in own) * (spent_s / done_s if done_s else 1)
 
-    lives_s, crashes_s = goals.spent_s.get(RECORDING, 0.0), goals.spent_s.get(CRASH_STATE, 0.0)
-    states_s = needed_s(RECORDING, lives_s) + needed_s(CRASH_STATE, crashes_s)
-    entries_s = needed_s(SEED, wall_s - lives_s - crashes_s)
-    return _ADVICE_MARGIN * max(states_s / STATES_SHARE_MAX, states_s + entries_s)
+    recordings_s, crashes_s = goals.spent_s.get(RECORDING, 0.0), goals.spent_s.get(CRASH_STATE, 0.0)
+    states_s = needed_s(RECORDING, recordings_s) + needed_s(CRASH_STATE, crashes_s)
+    faults_s = needed_s(SEED, wall_s - recordings_s - crashes_s)
+    return _ADVICE_MARGIN * max(states_s / STATES_SHARE_MAX, states_s + faults_s)
 
 
 def _minutes(seconds: float) -> str:

@@ -75,9 +75,9 @@ def run_within_budget(
     if finished == planned:
         return Outcome(state="done", wall_s=wall_s, runs=runs)
     if late:
-        words = (
+        message = (
             f"timed out after {step.budget_s:g} s; {finished} of {planned} runs were finished"
         ) + (f" ({times})" if times else "")
-        return Outcome(state="late", wall_s=wall_s, runs=runs, words=words)
-    words = error.read_text(encoding="utf-8") if error.exists() else exited
-    return Outcome(state="failed", wall_s=wall_s, runs=runs, words=masked(words))
+        return Outcome(state="late", wall_s=wall_s, runs=runs, words=message)
+    message = error.read_text(encoding="utf-8") if error.exists() else exited
+    return Outcome(state="failed", wall_s=wall_s, runs=runs, words=masked(message))

@@ -58,15 +58,15 @@ def explore_entry(
     write_atomically(observation_file(folder, OWN_RUNS), observation)
     show(exploration)
     failing = [cause for cause in exploration.causes if not cause.accepted]
-    words = (
+    message = (
         main_finding(exploration)
         or "; ".join(exploration.unknown)
         or exploration_headline(exploration)
     )
     if messages := [*dict.fromkeys(f'"{cause.message}"' for cause in failing)]:
         more = len(messages[_MESSAGES_SHOWN:])
-        words += f"; messages: {', '.join(messages[:_MESSAGES_SHOWN])}"
-        words += f" and {more} more" if more else ""
+        message += f"; messages: {', '.join(messages[:_MESSAGES_SHOWN])}"
+        message += f" and {more} more" if more else ""
     return RunLine(
         world="local",
         workload=exploration.name,
@@ -74,7 +74,7 @@ def explore_entry(
         seeds=0,
         valid=exploration.valid,
         wall_s=exploration.wall_s,
-        words="; ".join([words, *(f"no longer occurs: {entry}" for entry in exploration.stale)]),
+        words="; ".join([message, *(f"no longer occurs: {entry}" for entry in exploration.stale)]),
         report=exploration.report,
         command=stored_command("replay", failing[0].image) if failing else exploration.command,
         interrupted=exploration.interrupted,

@@ -91,9 +91,9 @@ def lack_of(
     return judge(Goals(fix=fix), [record]).lack
 
 
-def reproducer_of(cause: KnownCause, places: Sequence[Path]) -> RunFolder:
-    """Return the reproducer from the first of `places` that has it. Raises HarnessError."""
-    folders = [place / cause.example.run for place in places]
+def reproducer_of(cause: KnownCause, stores: Sequence[Path]) -> RunFolder:
+    """Return the reproducer from the first of `stores` that has it. Raises HarnessError."""
+    folders = [store / cause.example.run for store in stores]
     run = open_run(next((folder for folder in folders if folder.exists()), folders[-1]))
     return shrunk_for(run, cause.example.cause) or run
 

@@ -62,15 +62,15 @@ def run_reproducers(
     """
     step, folder = plan.steps[number], night.step(number)
     # The memory's copy comes first: the user may shrink the other, which changes its rate.
-    places = [memory_folder(night.store, plan.name) / "runs", night.store]
-    least_s = max(REPRODUCERS_MIN_S, RUNS_IN_REAL_TIME * _one_run_each_s(causes, places))
+    stores = [memory_folder(night.store, plan.name) / "runs", night.store]
+    least_s = max(REPRODUCERS_MIN_S, RUNS_IN_REAL_TIME * _one_run_each_s(causes, stores))
     share_s = time_s or max(REPRODUCERS_SHARE * step.budget_s, least_s)
     call = partial(
         try_reproducers,
         step,
         causes,
         observation_file(folder, part),
-        places=places,
+        places=stores,
         end_s=time.time() + share_s,
         are_seen=part == RATES,
         files=registered_files(),
@@ -79,12 +79,12 @@ def run_reproducers(
         notice(f"{step.name}: its reproducers did not end; see {folder / REPRODUCERS_LOG}")
 
 
-def _one_run_each_s(causes: Sequence[KnownCause], places: Sequence[Path]) -> float:
+def _one_run_each_s(causes: Sequence[KnownCause], stores: Sequence[Path]) -> float:
     """Return how long the reproducers in real time took, of the first causes that fail a night."""
     total_s = 0.0
     for cause in [cause for cause in causes if cause.state in FAILING][:SHRUNK_MAX]:
         with suppress(HarnessError, OSError):  # its own process says what is wrong with it
-            results = reproducer_of(cause, places).read_results()
+            results = reproducer_of(cause, stores).read_results()
             total_s += results.duration_ns / 1e9 if results.world != "sim" else 0.0
     return total_s
 

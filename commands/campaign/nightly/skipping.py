@@ -35,9 +35,9 @@ def skipped(step: Step) -> Outcome | None:
     try:
         _require_world(scenario)
     except WorldUnavailable as missing:
-        words = f"it is optional, and the world {scenario.world} cannot run here: {missing}"
-        words = BEFORE_REMEDY.join(filter(None, (words, remedies_for(missing))))
-        return Outcome(state="skipped", wall_s=0.0, words=words)
+        message = f"it is optional, and the world {scenario.world} cannot run here: {missing}"
+        message = BEFORE_REMEDY.join(filter(None, (message, remedies_for(missing))))
+        return Outcome(state="skipped", wall_s=0.0, words=message)
     except (WorldFailed, HarnessError, OSError):
         return None  # the entry meets it again, and reports it
     return None

@@ -238,11 +238,11 @@ def _chosen(run: RunFolder, given: str | None) -> ProgramCopy:
         return _given(run, given, system, project)
     if project is None:
         return _without_record(run, system)
-    places: dict[Any, Path] = {"original": Path(project.root), "kept": kept_copy(run.path, project)}
-    original, kept = (_copy(source, root, system, project) for source, root in places.items())
+    roots: dict[Any, Path] = {"original": Path(project.root), "kept": kept_copy(run.path, project)}
+    original, kept = (_copy(source, root, system, project) for source, root in roots.items())
     if _is_usable(original, kept):
         return original
-    if is_readable(places["kept"] / project.main):
+    if is_readable(roots["kept"] / project.main):
         return kept
     others = [name for name in project.files if name != project.main]
     if is_file(system) and all(is_readable(run.path / name) for name in others):
@@ -250,7 +250,7 @@ def _chosen(run: RunFolder, given: str | None) -> ProgramCopy:
         return _without_record(run, system)
     if not is_file(system) and project.main in project.extensions.values():
         return ProgramCopy()  # the folder of the run has workloads and nemeses
-    raise _gone(run, str(places["original"] / project.main), system)
+    raise _gone(run, str(roots["original"] / project.main), system)
 
 
 def copy_in(root: Path, run: RunFolder, project: Project) -> ProgramCopy:
@@ -324,11 +324,11 @@ def _system_of(run: RunFolder) -> str:
 
 def _copy(source: Any, root: Path, system: str, project: Project) -> ProgramCopy:
     """Return the copy in `root`; `system` is that of the run, or the file that was given."""
-    places = {name: root / name for name in project.files}
+    paths = {name: root / name for name in project.files}
     if is_file(system):
         system = system if source == "given" else str(root / project.main)
-        places[project.main] = Path(system)
-    hashes = {name: hash_of(path) for name, path in places.items()}
+        paths[project.main] = Path(system)
+    hashes = {name: hash_of(path) for name, path in paths.items()}
     changed = tuple(name for name in hashes if hashes[name] != project.files.get(name))
     return ProgramCopy(
         source=source,

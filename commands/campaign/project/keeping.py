@@ -224,10 +224,10 @@ def _words(value: object) -> list[str]:
     return [value] if isinstance(value, str) else []
 
 
-def _first_named(words: Sequence[str]) -> Path | None:
-    """Return the first file of the user among `words`, such as the program of a Maelstrom node."""
+def _first_named(arguments: Sequence[str]) -> Path | None:
+    """Return the first file of the user among `arguments`, such as the program of a Maelstrom node."""
     found = References(Path.cwd(), ())
-    found.add_command(words)
+    found.add_command(arguments)
     return next(iter(found.files), None)
 
 

@@ -64,9 +64,9 @@ class References:
             self.files[file] = None
             self._pending.append(file)
 
-    def add_command(self, words: Sequence[str]) -> None:
+    def add_command(self, arguments: Sequence[str]) -> None:
         """Add what the words of a command name; they may be scripts, or values of variables."""
-        paths = [*dict.fromkeys(Path(path) for word in words for path in paths_in(word))]
+        paths = [*dict.fromkeys(Path(path) for word in arguments for path in paths_in(word))]
         folders = [self._whole(path) for path in paths if os.path.isdir(path)]  # noqa: PTH112 - never raises
         folders = [folder for folder in folders if not is_installed(folder / "file", self._project)]
         for path in paths:
@@ -74,7 +74,7 @@ class References:
             if path.suffix == ".py" and is_readable(path):
                 self._folders[self._whole(path).parent] = None
         self._folders |= dict.fromkeys(folders)
-        tokens = [token for word in words for token in _PATH.findall(word)]
+        tokens = [token for word in arguments for token in _PATH.findall(word)]
         for before, token in pairwise(tokens):
             if before in ("-m", "import", "from"):
                 self._add_module(f"{token}.__main__", ())

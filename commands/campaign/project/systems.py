@@ -190,8 +190,8 @@ def _option(kind: type[System], name: str, value: Any) -> Any:
     if isinstance(allowed, tuple):
         by_text = {str(choice): choice for choice in allowed}  # `-o` makes a number of "1"
         if str(value) not in by_text:
-            words = ", ".join(by_text)
-            raise UserMistake(f"option {name}: {value!r} is not allowed; allowed: {words}")
+            choices = ", ".join(by_text)
+            raise UserMistake(f"option {name}: {value!r} is not allowed; allowed: {choices}")
         return by_text[str(value)]
     form = allowed if isinstance(allowed, type) else type(allowed)
     try:

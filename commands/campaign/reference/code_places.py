@@ -57,7 +57,7 @@ def with_code_places(finished: Finished) -> Finished:
     again = watch.simulate(finished.scenario, finished.draws, judge=False)
     if again.results.fingerprint != finished.results.fingerprint:
         return finished
-    places = CodePlaces(
+    locations = CodePlaces(
         stacks=tuple(tuple(_frame(*call) for call in calls) for calls in numbers),
         of_events=tuple(0 if step is None else stack_of_step[step] for step in watch.step_of_event),
         excerpts={
@@ -65,7 +65,7 @@ def with_code_places(finished: Finished) -> Finished:
             for file, line, function in dict.fromkeys(chain(*numbers))
         },
     )
-    return msgspec.structs.replace(finished, places=places)
+    return msgspec.structs.replace(finished, places=locations)
 
 
 @without_breakpoints()

@@ -57,20 +57,20 @@ def debug(job: Job, scenario: Scenario, look: Look) -> Conclusion:
     trace = finished.trace
     is_same = finished.results.fingerprint == job.run.read_results().fingerprint
     candidates = [
-        place
-        for place, step in enumerate(watch.step_of_event)
-        if step is not None and look.debugged in ("", trace[place].node)
+        event_index
+        for event_index, step in enumerate(watch.step_of_event)
+        if step is not None and look.debugged in ("", trace[event_index].node)
     ]
     lines = [] if is_same else ["this is not the same run: reprise replay says what differs"]
     if look.until_s is not None:
-        place = nearest_event(round(look.until_s * 1e9), trace, candidates)
-        if place is None:
+        event_index = nearest_event(round(look.until_s * 1e9), trace, candidates)
+        if event_index is None:
             raise UserMistake(f"--debug: {look.debugged} is never started in this run")
     elif not (findings := _findings(job, finished)):
         text = "the failure is not reproduced, so no step goes wrong; reprise replay says why"
         return Conclusion(summary={"identical": is_same}, text=text, end="unconfirmed")
     elif first := first_wrong_step(findings, finished.history, trace, candidates):
-        place = first.place
+        event_index = first.place
         lines.append(f"{first.found.checker}: {summary(first.found)}")
         if first.is_near:
             lines.append("no finding names a step; this is the last one before that showed")
@@ -79,12 +79,12 @@ def debug(job: Job, scenario: Scenario, look: Look) -> Conclusion:
             f"--debug: no finding is about a step of {look.debugged or 'a node'}; "
             "give a time from the report with --until"
         )
-    event = trace[place]
+    event = trace[event_index]
     node, step = event.node, f"at {event.at_ns / 1e9:.4f} s: {event_phrase(event)}"
-    if (visit := last_visit(visits, place, node, look.debugged or "")) is None:
+    if (visit := last_visit(visits, event_index, node, look.debugged or "")) is None:
         lines += ["no node executes the guilty hunk before that"] if guilty else []
         lines.append(f"{node} is stopped {step}")
-        _Debugger(watch.step_of_event[place], lines).stop_at_step(scenario, recorded)
+        _Debugger(watch.step_of_event[event_index], lines).stop_at_step(scenario, recorded)
     else:
         lines.append(f"{node} goes wrong {step}")
         node = visits[visit].node

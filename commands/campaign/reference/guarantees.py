@@ -110,7 +110,7 @@ def not_exercised(results: RunResult) -> list[str]:
     """Return the guarantees that a valid run with these results says nothing about."""
     if results.workload != _WORKLOAD or results.valid is not True:
         return []
-    return [words for fact, words in GUARANTEES.items() if not results.facts.get(fact)]
+    return [description for fact, description in GUARANTEES.items() if not results.facts.get(fact)]
 
 
 def needed_guarantees(scenario: Scenario) -> dict[str, str]:

@@ -54,7 +54,7 @@ def check_requirements(scenario: Scenario) -> None:
     if {"hold-writes", "moments"} & {*missing}:
         raise UnsupportedByWorld("holding writes or messages, and timed faults, need --system")
     if missing:
-        able = sorted(world for world, words in CAPABILITIES.items() if plan.needs <= words)
+        able = sorted(world for world, abilities in CAPABILITIES.items() if plan.needs <= abilities)
         raise UnsupportedByWorld(
             f"the world {scenario.world!r} does not support {listed_needs(missing)}, "
             "which the nemeses need; "

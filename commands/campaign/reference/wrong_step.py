@@ -51,16 +51,20 @@ def first_wrong_step(
 
 def nearest_event(at_ns: int, trace: Sequence[Event], candidates: Sequence[int]) -> int | None:
     """Return the event nearest to a time, which may be a rounded one from a story."""
-    return min(candidates, key=lambda place: abs(trace[place].at_ns - at_ns), default=None)
+    return min(
+        candidates, key=lambda event_index: abs(trace[event_index].at_ns - at_ns), default=None
+    )
 
 
-def last_visit(visits: Sequence[Visit], place: int, node: str, only: str = "") -> int | None:
+def last_visit(visits: Sequence[Visit], event_index: int, node: str, only: str = "") -> int | None:
     """Return the number of the last visit before an event of `node`: its own, or else another's.
 
     With `only`, no other node counts.
     """
     before = [
-        at for at, visit in enumerate(visits) if visit.events <= place and only in ("", visit.node)
+        at
+        for at, visit in enumerate(visits)
+        if visit.events <= event_index and only in ("", visit.node)
     ]
     return max(before, key=lambda at: (visits[at].node == node, at), default=None)
 

@@ -57,8 +57,8 @@ def _is_shell(pid: int) -> bool:
 def _describe(pid: int) -> StoppedProcess:
     folder = Path(f"/proc/{pid}")
     mapped = os.fsdecode((folder / "maps").read_bytes())
-    words = os.fsdecode((folder / "cmdline").read_bytes()).rstrip("\0 ").split("\0")
-    short = [word.rpartition("/")[2] if word.startswith("/") else word for word in words]
+    arguments = os.fsdecode((folder / "cmdline").read_bytes()).rstrip("\0 ").split("\0")
+    short = [word.rpartition("/")[2] if word.startswith("/") else word for word in arguments]
     # By itself gdb reads files in the node's mount namespace, which only root may enter.
     own_code = re.search(rf"^\S+ ..x. .* {re.escape(RUN)}/", mapped, re.MULTILINE)
     root = f"{folder}/root" if own_code else "/"

@@ -161,8 +161,8 @@ def replay_exactly(job: Job, times: int | None) -> Conclusion:
         if explains_the_run:
             write_report(job.run)
 
-    places = [*main_crash_lines(folder), *place_lines(folder)]
-    return msgspec.structs.replace(conclusion, places=places, write_pages=write_pages)
+    crash_site_lines = [*main_crash_lines(folder), *place_lines(folder)]
+    return msgspec.structs.replace(conclusion, places=crash_site_lines, write_pages=write_pages)
 
 
 def _program_has_changed(job: Job, again: dict[str, Any]) -> bool:
@@ -222,13 +222,13 @@ def results_of_reproducer(run: RunFolder, cause: Cause) -> RunResult:
 
 
 def _other_outcomes(outcomes: Outcomes) -> str:
-    words = [
+    phrases = [
         *([f"{outcomes['otherwise']} failed in another way"] if outcomes["otherwise"] else []),
         *([f"{outcomes['unknown']} proved nothing"] if outcomes["unknown"] else []),
     ]
     if outcomes["fewer faults"]:
-        words.append(f"{outcomes['fewer faults']} missed a fault or crash point of the failure")
-    return f"\n  of these runs, {' and '.join(words)}" if words else ""
+        phrases.append(f"{outcomes['fewer faults']} missed a fault or crash point of the failure")
+    return f"\n  of these runs, {' and '.join(phrases)}" if phrases else ""
 
 
 def shrink_exactly(job: Job, budget_s: float, jobs: int) -> Conclusion:

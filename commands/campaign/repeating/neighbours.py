@@ -81,9 +81,9 @@ def _nearest_and_farther(
     scenario: Scenario, facts: _Facts, failed: _Facts
 ) -> tuple[list[Scenario], list[Scenario]]:
     found: tuple[list[Scenario], list[Scenario]] = [], []
-    for place, fault in enumerate(scenario.faults):
+    for index, fault in enumerate(scenario.faults):
         for is_nearest, moved in _moved(fault, facts, failed):
-            faults = _with(scenario.faults, place, moved)
+            faults = _with(scenario.faults, index, moved)
             found[not is_nearest].append(replace(scenario, faults=faults))
     return found
 
@@ -94,9 +94,9 @@ def _moved(fault: FaultEntry, facts: _Facts, failed: _Facts) -> Iterator[_Moved]
         for is_nearest, point, nth in _points(value["point"], value.get("nth", 1), facts, failed):
             if is_nearest or value.get("action") != "error":  # the others cannot fail so
                 yield is_nearest, replace(fault, value={**value, "point": point, "nth": nth})
-    for place, step in enumerate(value.get("steps", ())):
+    for index, step in enumerate(value.get("steps", ())):
         for is_nearest, words in _steps(shlex.split(step), facts, failed):
-            steps = _with(value["steps"], place, shlex.join(words))
+            steps = _with(value["steps"], index, shlex.join(words))
             yield is_nearest, replace(fault, value={**value, "steps": steps})
 
 
@@ -144,5 +144,5 @@ def _points(
                 yield False, point, 1
 
 
-def _with(items: Sequence[Any], place: int, item: object) -> list[Any]:
-    return [*items[:place], item, *items[place + 1 :]]
+def _with(items: Sequence[Any], index: int, item: object) -> list[Any]:
+    return [*items[:index], item, *items[index + 1 :]]

@@ -24,7 +24,9 @@ def clean_up_killed_runs(*, containers: bool) -> list[str]:
     Raises WorldFailed if something cannot be removed, and WorldMissing if Docker does not answer.
     """
     # Mounts come first: a repair must not wait for one, while it keeps other runs from the journal.
-    removed = [f"mount {place}: left by a killed run, unmounted" for place in unmount_stale()]
+    removed = [
+        f"mount {mount_point}: left by a killed run, unmounted" for mount_point in unmount_stale()
+    ]
     directory = runtime_directory()
     removed += [f"process {pid}: left by a killed run, ended" for pid in end_leftovers(directory)]
     if (directory / "changes").is_dir():
@@ -34,5 +36,7 @@ def clean_up_killed_runs(*, containers: bool) -> list[str]:
             removed += [
                 f"{name}: left by a killed run, removed" for name in remove_leftovers(client)
             ]
-    removed += [f"folder {place}: left by a killed run, removed" for place in remove_stale()]
+    removed += [
+        f"folder {mount_point}: left by a killed run, removed" for mount_point in remove_stale()
+    ]
     return removed

@@ -105,8 +105,8 @@ def cut_words(spent: str, *, is_first: bool, budget: str, longest: str = "") -> 
     spent = f" ({spent})" if spent else ""
     if not is_first:
         return f"the search ended before this run had a result{spent}"
-    words = f"the time was up before the first run had a result{spent}; give it --budget {budget}"
-    return f"{words}. {longest}" if longest else words
+    message = f"the time was up before the first run had a result{spent}; give it --budget {budget}"
+    return f"{message}. {longest}" if longest else message
 
 
 def for_safety(
@@ -122,7 +122,7 @@ def for_safety(
     """
     cut, now_s = _cuts[-1], time.time()
     rest_s = plan.scenario.time_limit_s + _WAITS * plan.patience_s
-    words = cut_words(
+    message = cut_words(
         cut.times.words(now_s),
         budget=budget_for_a_run(sum(cut.times.seconds(now_s).values()), rest_s),
         is_first=cut.is_first and now_s >= cut.end_s,
@@ -130,6 +130,6 @@ def for_safety(
     )
     kept = safety_checkers(plan.test.checkers)
     test = msgspec.structs.replace(
-        plan.test, checkers=(Unfinished(words, wait, overdue), *kept), stimuli={}
+        plan.test, checkers=(Unfinished(message, wait, overdue), *kept), stimuli={}
     )
     return msgspec.structs.replace(plan, test=test)

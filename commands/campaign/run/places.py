@@ -84,10 +84,10 @@ def prepare_place(world: str, needs: Needs, say: Say, reach: SshAccess | None = 
     Without `reach` the environment says how to reach the hosts. Raises RunFailed, and UserMistake
     with the remedy.
     """
-    place = PLACES[world]
+    real_world = PLACES[world]
     with world_errors(f"the world {world} cannot run here: "):
-        place.prepare(needs, reach or reach_from_environment(os.environ), say)
-        for line in clean_up_killed_runs(containers=place.makes_containers):
+        real_world.prepare(needs, reach or reach_from_environment(os.environ), say)
+        for line in clean_up_killed_runs(containers=real_world.makes_containers):
             say(line)
 
 

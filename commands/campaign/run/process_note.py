@@ -124,6 +124,8 @@ def client_crash(system: str, exit_code: int, output: str) -> HarnessError:
         )
     frames = _FRAME.findall(output.partition(_FATAL)[2])
     own = [frame for frame in frames if not frame[0].startswith((sys.prefix, sys.base_prefix))]
-    place = "".join(f" at {file}:{line} in {name}" for file, line, name in (own or frames)[:1])
-    words = signal.strsignal(-exit_code) or f"signal {-exit_code}"
-    return SystemFailed(f"the client of {system} crashed the process: {words.lower()}{place}")
+    location = "".join(f" at {file}:{line} in {name}" for file, line, name in (own or frames)[:1])
+    signal_name = signal.strsignal(-exit_code) or f"signal {-exit_code}"
+    return SystemFailed(
+        f"the client of {system} crashed the process: {signal_name.lower()}{location}"
+    )

@@ -117,9 +117,9 @@ def replay(
             "another; copy the run again"
         )
     others = other_causes(cause, now) if cause else []
-    words = _words(differs, reasons, now.fingerprint)
+    message = _words(differs, reasons, now.fingerprint)
     if cause and others:
-        words = "\n".join([words, *another_way("it", others, cause)])
+        message = "\n".join([message, *another_way("it", others, cause)])
     return {
         "identical": not differs,
         "differs": differs,
@@ -130,7 +130,7 @@ def replay(
         "same_code": not reasons,
         "other_environment": other_versions,
         "other_causes": others,
-        "words": words,
+        "words": message,
     }
 
 

@@ -282,16 +282,16 @@ def _may_come(entry: str, progress: Progress) -> bool:
 
 
 def _state(entry: str, progress: Progress) -> str:
-    done, struck, missed = (
+    done, fired, missed = (
         _count(progress, fact, entry) for fact in (ENTRIES_DONE, ENTRIES_STRUCK, ENTRIES_MISSED)
     )
-    if done > _count(progress, ENTRIES_VOID, entry) or (done and struck):
+    if done > _count(progress, ENTRIES_VOID, entry) or (done and fired):
         return "tried"
     if _is_settled(entry, progress):
         return "no effect" if missed else "nothing to strike"
     if not _may_come(entry, progress):
         return "never completed"
-    return "in part" if struck else "not yet"
+    return "in part" if fired else "not yet"
 
 
 def _shuffled(costs: Costs, draw: Stream) -> Costs:
@@ -301,6 +301,6 @@ def _shuffled(costs: Costs, draw: Stream) -> Costs:
         target, fault = target_and_fault(entry)
         return target, fault_and_place(fault)[0]
 
-    places = Counter(map(without_place, costs))
-    order = sorted(costs, key=lambda fault: draw.fraction() * places[without_place(fault)])
+    site_counts = Counter(map(without_place, costs))
+    order = sorted(costs, key=lambda fault: draw.fraction() * site_counts[without_place(fault)])
     return {fault: costs[fault] for fault in order}

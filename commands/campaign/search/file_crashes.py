@@ -156,22 +156,18 @@ class FileCrashes(Planner):
 
     def _entries_at(self, seen: Mapping[str, Mapping[str, int]]) -> list[_Entry]:
         entries = []
-        for target, places in seen.items():
+        for target, sites in seen.items():
             role = target.partition(" ")[2]
             # The counts are those of all nodes that have the role.
             nodes = {"leader": 1, "follower": self.scenario.nodes - 1}.get(
                 role, self.scenario.nodes
             )
-            for words, count in places.items():
-                place = place_from(words)
+            for site_name, count in sites.items():
+                site = place_from(site_name)
                 phase = STARTING if self._restart else SERVING
-                if (
-                    isinstance(place, FilePlace)
-                    and place.operation in KINDS
-                    and place.phase == phase
-                ):
-                    operation = cast("DiskOperation", place.operation)
-                    crash = DiskCrash(operation, place.files, power=self._power)
+                if isinstance(site, FilePlace) and site.operation in KINDS and site.phase == phase:
+                    operation = cast("DiskOperation", site.operation)
+                    crash = DiskCrash(operation, site.files, power=self._power)
                     entries += [
                         _Entry(role or "n1", replace(crash, number=number), self._watched_s)
                         for number in range(1, 1 + (count if self._restart else -(-count // nodes)))
@@ -190,12 +186,12 @@ class FileCrashes(Planner):
 
     def _finding(self, failure: RunRecord) -> CrashFinding:
         history = open_run(Path(failure.run)).read_history().operations
-        struck = [
+        fired = [
             operation.value.get("struck", {})
             for operation in history
             if operation.f == "disk-crash"
         ]
-        path = "".join(at.partition(" of ")[2] for nodes in struck for at in nodes.values())
+        path = "".join(at.partition(" of ")[2] for nodes in fired for at in nodes.values())
         crash = self._entries[failure.goals[0]].crash
         return CrashFinding(crash, path, _first_findings(failure), failure.run)
 

@@ -317,7 +317,7 @@ class SearchLoop:
         result = end.value if end.error is None else self._result_of_error(end)
         if result is None:  # it was too late to begin
             return
-        life, result = result.life, self._runner.receive(replace(result, life=None))
+        recording, result = result.life, self._runner.receive(replace(result, life=None))
         took_s = time.time() - (seed.started_s or 0.0)  # with the start of its process
         if seed.attempt.state:
             self._waiting.learn(seed.attempt.state, result.record, took_s, seed.standing)
@@ -340,10 +340,10 @@ class SearchLoop:
         seed.is_last = cannot_start or is_lost or is_finding
         if cannot_start:
             self.not_started = self.not_started or record
-        for place, received in enumerate(seed.results):
+        for index, received in enumerate(seed.results):
             if self._recorder.is_new_failure(received.record):
-                seed.results[place] = self._recorder.announce(received)
-                self._unconfirmed.append(seed.results[place])
+                seed.results[index] = self._recorder.announce(received)
+                self._unconfirmed.append(seed.results[index])
         is_usual = scenario.nemesis != [NO_NEMESIS] and not seed.attempt.is_recorded
         if not self._is_simulated and record.state == COUNTED and is_usual:
             self._besides_load_s.append(besides_load_s(scenario, record.facts, took_s))
@@ -353,7 +353,7 @@ class SearchLoop:
             seed.attempt, seed.started_s, seed.has_ended = again, None, False
             seed.standing = "works"
         elif seed.attempt.is_recorded:
-            self._planner.states.take_life(None if seed.is_last else life, result.took_s)
+            self._planner.states.take_life(None if seed.is_last else recording, result.took_s)
         elif seed.attempt.state:
             self._planner.states.survey.learn(*(result.record for result in seed.results))
 

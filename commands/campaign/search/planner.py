@@ -86,12 +86,12 @@ def fresh_attempt(
 
 
 def _attempt_at(
-    searching: Searching, scenario: Scenario, place: Place, mode: SearchMode
+    searching: Searching, scenario: Scenario, position: Place, mode: SearchMode
 ) -> Attempt:
-    number = place.number
+    number = position.number
     plan = replace(scenario, seed=scenario.seed + number)
     if mode.wide or mode.profiles:
-        plan = searching.plan_seed(plan, mode.chosen, place, wide=mode.wide)
+        plan = searching.plan_seed(plan, mode.chosen, position, wide=mode.wide)
     return Attempt(number, plan, may_be_longer=mode.profiles and "time_limit_s" not in mode.chosen)
 
 
@@ -200,9 +200,9 @@ class Planner:
 
     def _attempt(self, number: int, due: Costs, left_s: float = inf) -> Attempt:
         workload = self._turns.workload(number) or self.scenario.workload
-        place = self._place(number)._replace(left_s=left_s, due=due)
+        position = self._place(number)._replace(left_s=left_s, due=due)
         given = replace(self.scenario, workload=workload)
-        return _attempt_at(self.searching, given, place, self.mode)
+        return _attempt_at(self.searching, given, position, self.mode)
 
     def _place(self, number: int) -> Place:
         listed = sum(other < number for other in (*self._listed, *self._lives))
@@ -231,8 +231,8 @@ class Planner:
         """
         if self.seeds is not None and self._number >= self.seeds:
             return None
-        if (life := self._next_life(left_s)) or self.mode.only_states:
-            return life
+        if (recording := self._next_life(left_s)) or self.mode.only_states:
+            return recording
         workload = self._turns.workload(self._number)
         given = replace(self.scenario, workload=workload or self.scenario.workload)
         if (budget_s := self._budget_s or 0.0) >= _LONG_BUDGET_S and left_s < budget_s / 2:
@@ -263,8 +263,10 @@ class Planner:
         number = record.seed - self.scenario.seed
         workload = self._workloads.get(number, self.scenario.workload)
         given = replace(self.scenario, workload=workload)
-        place = self._place(number)
-        attempt = self._listed.get(number) or _attempt_at(self.searching, given, place, self.mode)
+        position = self._place(number)
+        attempt = self._listed.get(number) or _attempt_at(
+            self.searching, given, position, self.mode
+        )
         return attempt.longer() if record.longer else attempt
 
     def learn_from_trial(self, trial: AttemptResult) -> Sequence[str]:
@@ -310,8 +312,8 @@ class Planner:
         scenario, mode, searching, states = self.scenario, self.mode, self.searching, self.states
         if mode.only_states:
             counts = states.counts(attempts)
-            words = "; ".join(counts.gaps) or "no kind of crash state was tried; allow more time"
-            missing = [] if counts.kinds_tried else [Goal("any", CRASH_STATE, if_missing=words)]
+            message = "; ".join(counts.gaps) or "no kind of crash state was tried; allow more time"
+            missing = [] if counts.kinds_tried else [Goal("any", CRASH_STATE, if_missing=message)]
             wanted = [*states.goals, *missing, *self._controls.goals]
             return Goals(wanted=wanted, spent_s=states.spent_s)
         entries = [Goal(name, cost_s=cost_s) for name, cost_s in self.checklist.wanted().items()]

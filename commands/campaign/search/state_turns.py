@@ -184,23 +184,25 @@ class StateTurns:
             number, replace(scenario, faults=faults), is_recorded=True, goals=goals
         )
 
-    def take_life(self, life: Life | None, took_s: float) -> None:
+    def take_life(self, recording: Life | None, took_s: float) -> None:
         """Take what a recorded run has left."""
-        dropped = [*life.dropped_stages()] if life else []
-        if life and dropped[:2] == [NEW_LEADER, CRASH_OF_ALL]:
+        dropped = [*recording.dropped_stages()] if recording else []
+        if recording and dropped[:2] == [NEW_LEADER, CRASH_OF_ALL]:
             # A bug there may stop every recording, so this turn is recorded again without it.
             self._left_out.add(NEW_LEADER)
-            self.survey.note_stages(life)
+            self.survey.note_stages(recording)
             self._used.pop()
             return
         self._lives_taken += 1
-        if life:
-            if any(INSTALLED in stage.effects for stage in life.stages):
+        if recording:
+            if any(INSTALLED in stage.effects for stage in recording.stages):
                 # The draws are varied to get snapshots. One life with other values is enough then.
                 del self._turns[max(2, self._lives) :]
             self._life_s = took_s
             is_last = not self._missing(self._turns[self._lives :])
-            self.survey.take(life, repeats=is_last, goes_further=self._lives > len(self._turns))
+            self.survey.take(
+                recording, repeats=is_last, goes_further=self._lives > len(self._turns)
+            )
             self._crashes[self._used[-1]] = self.survey.newest
 
     def next_state(self) -> Attempt | None:

@@ -102,7 +102,7 @@ def plan_lives(given: Scenario, system: System, workloads: Collection[str]) -> L
         "they need kill among the system's faults": "kill" not in scope.verbs,
         f"they need one of the workloads {', '.join(RESUMABLE)}": not usable,
     }
-    obstacle = next((words for words, holds in obstacles.items() if holds), "")
+    obstacle = next((reason for reason, holds in obstacles.items() if holds), "")
     draws = {name: values for name, values in system.draws.items() if name not in given.options}
     return LifePlan(
         given=given,

@@ -121,7 +121,9 @@ class Place(NamedTuple):
     transfer_turn: int = 0
 
 
-def plan_seed(given: Scenario, system: System, chosen: AbstractSet[str], place: Place) -> Scenario:
+def plan_seed(
+    given: Scenario, system: System, chosen: AbstractSet[str], position: Place
+) -> Scenario:
     """Return the plan of one seed; its `time_limit_s` is its deadline.
 
     `given` has the seed and its workloads. Its options and its `chosen` fields stay. So do faults
@@ -135,15 +137,15 @@ def plan_seed(given: Scenario, system: System, chosen: AbstractSet[str], place: 
         if why_no_restore(given, system):  # the list may have one for the other workloads
             due = {
                 fault: cost_s
-                for fault, cost_s in place.due.items()
+                for fault, cost_s in position.due.items()
                 if fault_of(fault) is not RESTORE
             }
-            place = place._replace(due=due)
-        kind, turn = _kind_at(place, given, system, chosen)
-        plan = _with_faults(given, system, place, kind, turn)
-        plan = _with_deadline(plan, system, place, is_chosen="time_limit_s" in chosen)
+            position = position._replace(due=due)
+        kind, turn = _kind_at(position, given, system, chosen)
+        plan = _with_faults(given, system, position, kind, turn)
+        plan = _with_deadline(plan, system, position, is_chosen="time_limit_s" in chosen)
         plan = _with_pace(plan, system, draw)
-    plan = _with_clients(_with_settings(plan, system, draw, place), draw)
+    plan = _with_clients(_with_settings(plan, system, draw, position), draw)
     if "rate" in chosen:
         plan = replace(plan, rate=given.rate, drawn=replace(plan.drawn, waiting_rate=0.0))
     return replace(plan, concurrency=given.concurrency) if "concurrency" in chosen else plan
@@ -199,12 +201,12 @@ def plan_second_run(first: Scenario) -> Scenario:
 
 def in_turns(shares: Mapping[str, int]) -> list[str]:
     """Return each name as often as its share says, spread evenly; earlier names come sooner."""
-    places = [
+    slots = [
         ((turn + row / (len(shares) + 1)) / share, name)
         for row, (name, share) in enumerate(shares.items(), 1)
         for turn in range(share)
     ]
-    return [name for _, name in sorted(places)]
+    return [name for _, name in sorted(slots)]
 
 
 def turn_of(items: Sequence[Item], number: int, name: str) -> Item:
@@ -264,11 +266,11 @@ def _kind_at(
     return kind, rounds * order.count(kind) + order[:position].count(kind)
 
 
-def _rotated(order: Sequence[str], given: Scenario, place: Place) -> list[str]:
+def _rotated(order: Sequence[str], given: Scenario, position: Place) -> list[str]:
     """Return `order` as this search has it, see `FIXED_TURNS`."""
-    fixed = FIXED_TURNS if place.is_long else 1
+    fixed = FIXED_TURNS if position.is_long else 1
     rest = deque(order[fixed:])
-    rest.rotate(place.number - given.seed)
+    rest.rotate(position.number - given.seed)
     return [*order[:fixed], *rest]
 
 
@@ -295,7 +297,9 @@ def _shares(given: Scenario, system: System, chosen: AbstractSet[str]) -> dict[s
     return shares
 
 
-def _with_faults(given: Scenario, system: System, place: Place, kind: str, turn: int) -> Scenario:
+def _with_faults(
+    given: Scenario, system: System, position: Place, kind: str, turn: int
+) -> Scenario:
     """Return the nodes and the faults of a seed that has this `turn` among those of its `kind`."""
     nodes = {kinds.ONE_NODE: 1, kinds.MORE_NODES: max(system.sizes, default=given.nodes)}
     nemesis = {
@@ -311,7 +315,7 @@ def _with_faults(given: Scenario, system: System, place: Place, kind: str, turn:
         drawn=Drawn(kind=kind),
     )
     if kind == EVERYDAY:
-        entries = _entries(place.due, _entry_seconds(plan, system, place))
+        entries = _entries(position.due, _entry_seconds(plan, system, position))
         return replace(plan, drawn=replace(plan.drawn, entries=entries))
     first_power_loss = entry_name(OWN, FIRST_POWER_LOSS.name)
     if kind == kinds.CRASH and first_power_loss in listed_faults(given, system, {}):
@@ -321,7 +325,7 @@ def _with_faults(given: Scenario, system: System, place: Place, kind: str, turn:
     scope = episode_scope(resolve(plan, system))
     order = kinds.CLUSTER_EPISODES if scope.fails_over else kinds.SINGLE_EPISODES
     possible = possible_openings(scope)
-    names = _rotated([name for name in order if name in possible], given, place)
+    names = _rotated([name for name in order if name in possible], given, position)
     first = _first_episodes(names, turn)
     all_lead = scope.fails_over and scope.tells_leader and not (turn + 1) % kinds.ALL_LEAD_EVERY
     return replace(plan, drawn=replace(plan.drawn, episodes=first, all_lead=all_lead))
@@ -344,9 +348,9 @@ def _entries(due: Mapping[str, float], seconds: float) -> tuple[str, ...]:
     return tuple(sorted(taken, key=lambda entry: [fault_of(entry) is not fault for fault in first]))
 
 
-def _entry_seconds(plan: Scenario, system: System, place: Place) -> float:
+def _entry_seconds(plan: Scenario, system: System, position: Place) -> float:
     """Return what the entries of one seed may cost."""
-    if is_application(system) and place.listed >= kinds.SHORT_LISTED_SEEDS:
+    if is_application(system) and position.listed >= kinds.SHORT_LISTED_SEEDS:
         return kinds.LATER_ENTRIES_S
     is_cluster = not is_application(system) and not _is_single(plan, system)
     return _sizes(plan)[EVERYDAY].seconds * (kinds.CLUSTER_LIST_LENGTH if is_cluster else 1)
@@ -366,14 +370,14 @@ def _first_episodes(order: Sequence[str], turn: int) -> tuple[str, ...]:
     return tuple(order[(turn + ahead) % len(order)] for ahead in steps if ahead < len(order))
 
 
-def _with_deadline(plan: Scenario, system: System, place: Place, *, is_chosen: bool) -> Scenario:
+def _with_deadline(plan: Scenario, system: System, position: Place, *, is_chosen: bool) -> Scenario:
     """Return `plan` with its time limit. This is the one place that decides how long a seed is."""
-    length_s, left_s = plan.time_limit_s, max(place.left_s, LOAD_MIN_S)
+    length_s, left_s = plan.time_limit_s, max(position.left_s, LOAD_MIN_S)
     if not is_chosen and plan.kind == EVERYDAY:
-        length_s = _time_for_entries(plan, system, place, left_s)
+        length_s = _time_for_entries(plan, system, position, left_s)
     elif not is_chosen:
         length_s = _sizes(plan)[plan.kind].seconds
-        length_s *= min(kinds.GROWTH_MAX, 1 + place.number / kinds.GROWTH_SEEDS)
+        length_s *= min(kinds.GROWTH_MAX, 1 + position.number / kinds.GROWTH_SEEDS)
         if _is_single(plan, system) and plan.kind in (EPISODES, kinds.ONE_NODE):
             length_s *= kinds.SINGLE_NODE_LENGTH
         length_s = min(round(length_s, 1), left_s)
@@ -392,11 +396,11 @@ def _costs_s(plan: Scenario, system: System) -> list[float]:
     return [entry.cost_s for entry in entries]
 
 
-def _time_for_entries(plan: Scenario, system: System, place: Place, left_s: float) -> float:
+def _time_for_entries(plan: Scenario, system: System, position: Place, left_s: float) -> float:
     """Return the time limit of a seed that ends sooner if its entries are done."""
     cost_s = sum(_costs_s(plan, system))
-    length_s = max(cost_s, _entry_seconds(plan, system, place)) * _entries_slower(plan, system)
-    if not place.listed:
+    length_s = max(cost_s, _entry_seconds(plan, system, position)) * _entries_slower(plan, system)
+    if not position.listed:
         left_s = max(LOAD_MIN_S, FIRST_ENTRIES_SHARE * left_s)
     return round(min(length_s, left_s, SECONDS_MAX), 1)
 
@@ -428,13 +432,13 @@ def _with_pace(plan: Scenario, system: System, draw: Stream) -> Scenario:
     return with_workloads(plan, names)
 
 
-def _with_settings(plan: Scenario, system: System, draw: Stream, place: Place) -> Scenario:
+def _with_settings(plan: Scenario, system: System, draw: Stream, position: Place) -> Scenario:
     """Return `plan` with safe settings of the system, and perhaps large values or slow
     operations.
     """
     options = {name: turn_of(values, plan.seed, name) for name, values in system.draws.items()}
     if any(map(needs_transfer, plan.drawn.entries)):
-        options = drawn_together(system.draws, place.transfer_turn)
+        options = drawn_together(system.draws, position.transfer_turn)
     habit = "" if plan.kind == kinds.CRASH else pick(draw, "", "", "large", "slow")
     if LARGE_STATE in map(fault_of, plan.drawn.entries):
         options["value_bytes"] = LARGE_STATE_VALUE_BYTES

@@ -41,10 +41,10 @@ def blamed_s(
     for wait in waits_in(found):
         if wait.is_stuck and wait.power_lost_ns is not None:
             return wait.power_lost_ns / SECOND_NS
-    struck = msgspec.convert(results.faults_struck or [], prepared(list[StruckFault]))
-    struck = [fault for fault in struck if fault.at_ns < end_s * SECOND_NS]
-    losses = [fault for fault in struck if fault.fault == "power" and found.get(UNSYNCED)]
-    times_ns = [fault.at_ns for fault in losses or struck]
+    fired = msgspec.convert(results.faults_struck or [], prepared(list[StruckFault]))
+    fired = [fault for fault in fired if fault.at_ns < end_s * SECOND_NS]
+    losses = [fault for fault in fired if fault.fault == "power" and found.get(UNSYNCED)]
+    times_ns = [fault.at_ns for fault in losses or fired]
     since_ns = min((operation.time_ns for operation in named), default=math.inf)
     likely_ns = [at_ns for at_ns in times_ns if at_ns >= since_ns] or times_ns[-1:]
     return likely_ns[0] / SECOND_NS if likely_ns else None
@@ -60,10 +60,10 @@ def with_blamed_fault(
         return
     at_s += _ROUNDING_S
     recorded = at_recorded_times(scenario.faults, history, math.inf)  # an episode may begin late
-    begun = [place for place, fault in enumerate(recorded) if moment_s(fault) <= at_s]
+    begun = [index for index, fault in enumerate(recorded) if moment_s(fault) <= at_s]
     if not begun:
         return
-    fault = scenario.faults[max(begun, key=lambda place: (moment_s(recorded[place]), place))]
+    fault = scenario.faults[max(begun, key=lambda index: (moment_s(recorded[index]), index))]
     yield replace(
         trimmed(scenario, [_between_calms(fault, history, at_s)]),
         concurrency=min(scenario.concurrency, scenario.nodes),
@@ -84,7 +84,9 @@ def _between_calms(fault: FaultEntry, history: Sequence[Operation], at_s: float)
         return fault
     notes = [note.split(" s: ", 1) for note in ended[-1].value.get("seen", ())]
     # Each step that names a role is noted when it begins, as in "0.56 s: kill n1".
-    begun = sum(float(time_s) <= at_s and words.split()[0] in VERBS for time_s, words in notes)
+    begun = sum(
+        float(time_s) <= at_s and step_text.split()[0] in VERBS for time_s, step_text in notes
+    )
     parts: list[list[str]] = [[]]
     for step in fault.value["steps"]:
         verb = step.split()[0]

@@ -86,7 +86,7 @@ def needed_losses(trace: Sequence[Event], rerun: Rerun) -> str:
 
     kinds = shrink_list(kinds, fails)
     trace = traces.get(tuple(kinds)) or trace
-    lost = [*dict.fromkeys(words for kind, words in _losses(trace) if kind in kinds)]
+    lost = [*dict.fromkeys(description for kind, description in _losses(trace) if kind in kinds)]
     more = f", and {len(lost) - _SHOWN} more" if lost[_SHOWN:] else ""
     return f"{', '.join(lost[:_SHOWN])}{more}; with everything kept, this failure is gone"
 
@@ -96,10 +96,12 @@ def _losses(trace: Sequence[Event]) -> Iterator[tuple[Losable, str]]:
     events = [event for event in trace if isinstance(event, WorkLost)]
     for event in events:
         for path, first, end in event.files:
-            words = f"write {path}[{first}+{end - first}] on {event.node}"
-            yield ("bytes", file_kind(path)), words
+            description = f"write {path}[{first}+{end - first}] on {event.node}"
+            yield ("bytes", file_kind(path)), description
     for event in events:
         for path in event.names:
             kind = file_kind(path.rpartition("/")[2])
-            words = f"the change of the name {path} on {event.node} (its folder was not fsynced)"
-            yield ("name", kind), words
+            description = (
+                f"the change of the name {path} on {event.node} (its folder was not fsynced)"
+            )
+            yield ("name", kind), description

@@ -51,7 +51,10 @@ def listed_faults(
         # An armed crash may strike after the fault that has armed it.
         if begin.at_ns <= times_ns[-1] or (isinstance(begin, Stopped) and begin.message)
     )
-    return [words if count == 1 else f"{words} ({count} times)" for words, count in counts.items()]
+    return [
+        description if count == 1 else f"{description} ({count} times)"
+        for description, count in counts.items()
+    ]
 
 
 def _words(fault: Event) -> str:

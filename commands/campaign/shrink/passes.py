@@ -134,7 +134,7 @@ def fewer_clients(schedule: RecordedSchedule) -> Iterator[RecordedSchedule]:
     replaced by the first.
     """
     used = sorted({step.client for step in schedule.steps})
-    consecutive = {client: place for place, client in enumerate(used)}
+    consecutive = {client: index for index, client in enumerate(used)}
     if len(used) > 1:
         yield _with_clients(schedule, dict.fromkeys(used, 0))
     if schedule.scenario.concurrency > max(1, len(used)):

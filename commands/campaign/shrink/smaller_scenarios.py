@@ -54,10 +54,10 @@ def smaller_scenarios(scenario: Scenario) -> Iterator[Scenario]:
         if shorter.time_limit_s < SHORTER * scenario.time_limit_s:
             yield shorter
     yield from (with_faults(scenario, fewer) for fewer in shorter_lists(scenario.faults))
-    for place, fault in enumerate(scenario.faults):
+    for index, fault in enumerate(scenario.faults):
         for value in with_fewer_steps(fault.value):
             faults = [*scenario.faults]
-            faults[place] = msgspec.structs.replace(fault, value=value)
+            faults[index] = msgspec.structs.replace(fault, value=value)
             yield msgspec.structs.replace(scenario, faults=faults)
     for clients in (scenario.nodes, (scenario.nodes + scenario.concurrency) // 2):
         if clients < scenario.concurrency:

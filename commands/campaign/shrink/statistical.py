@@ -323,8 +323,8 @@ def _progress_words(trials: Trials) -> str:
     if (result := trials.result()) is None:
         return "nothing smaller has failed yet"
     sizes = size_of(result.scenario).items()
-    words = ", ".join(f"{name} {value:g}" for name, value in sizes if name not in _OF_A_RUN)
-    return f"{words}: {result.failed} of {result.runs} failed"
+    text = ", ".join(f"{name} {value:g}" for name, value in sizes if name not in _OF_A_RUN)
+    return f"{text}: {result.failed} of {result.runs} failed"
 
 
 def describe_shrunk(summary: Mapping[str, Any]) -> str:

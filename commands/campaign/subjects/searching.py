@@ -67,9 +67,9 @@ class Searching(Protocol):
         return {}
 
     def plan_seed(
-        self, scenario: Scenario, chosen: AbstractSet[str], place: Place, *, wide: bool
+        self, scenario: Scenario, chosen: AbstractSet[str], position: Place, *, wide: bool
     ) -> Scenario:
-        """Return `scenario` with what its seed draws at this `place` of a search; the fields
+        """Return `scenario` with what its seed draws at this `position` of a search; the fields
         `chosen` by the user stay.
         """
 

@@ -95,9 +95,9 @@ class SystemSearching(Searching):
         return system
 
     def plan_seed(
-        self, scenario: Scenario, chosen: AbstractSet[str], place: Place, *, wide: bool
+        self, scenario: Scenario, chosen: AbstractSet[str], position: Place, *, wide: bool
     ) -> Scenario:
-        return plan_seed(scenario, self.system(scenario), chosen, place)
+        return plan_seed(scenario, self.system(scenario), chosen, position)
 
     def simulate(self, scenario: Scenario, **more: Any) -> Finished:
         from reprise.commands.campaign.systems.simulation import simulate_system

@@ -435,4 +435,4 @@ async def _leader(system: System, nodes: Sequence[Node]) -> int:
     name = ""
     with suppress(Exception):  # nobody may know the leader
         name = await ask_hook(system, system.failover_timeout_s, "leader", system.leader, nodes)
-    return next((place for place, node in enumerate(nodes) if node.name in names_of(name)), 0)
+    return next((index for index, node in enumerate(nodes) if node.name in names_of(name)), 0)

@@ -146,8 +146,8 @@ def planned_entries(run: ResolvedRun) -> list[Entry]:
     entries = []
     for name in run.scenario.drawn.entries:
         target, fault = target_and_fault(name)
-        place = fault_and_place(fault)[1]
-        possible = {fault.name: fault for fault in everyday_list(run, {target: {str(place): 1}})}
+        site = fault_and_place(fault)[1]
+        possible = {fault.name: fault for fault in everyday_list(run, {target: {str(site): 1}})}
         # An entry that names only the service stands for each of its roles.
         in_roles = [entry_name(target_name(target, role), fault, None) for role in ROLES]
         names = [known for known in (name, *in_roles) if known in possible]

@@ -46,11 +46,11 @@ def _seen_node(view: NodeView, look: Look) -> SeenNode:
     ]
     processes.sort(key=lambda pair: not any(thread.sockets & dead for thread in pair[1]))
     threads = []
-    for place, (process, waiting) in enumerate(processes):
+    for index, (process, waiting) in enumerate(processes):
         waiting.sort(key=lambda thread: not thread.sockets & dead)
         stacks: dict[int, list[SourceLine]] = {}
         why = f"only {STACKS_MAX} processes of a node get one"
-        if place < STACKS_MAX:
+        if index < STACKS_MAX:
             stacks, why = _stacks(process.pid, waiting, view, look)
         for waiter in waiting:
             lines = stacks.get(waiter.tid, [])

@@ -75,8 +75,8 @@ def system_with_options(kind: type[System], scenario: Scenario) -> System:
     images = dict.fromkeys(IMAGE_OPTIONS if scenario.world == "docker" else (), str)
     allowed = option_types(scenario.workload) | OF_RUNS | images | dict.fromkeys(kind.options, Any)
     shared = {name: CLUSTER_OPTIONS[name] for name in OPTIONS}
-    words = f"{scenario.workload} on {name_of(kind)}"
-    check_options(rest, words, allowed, shared=shared, in_file=is_file(scenario.workload))
+    test_name = f"{scenario.workload} on {name_of(kind)}"
+    check_options(rest, test_name, allowed, shared=shared, in_file=is_file(scenario.workload))
     system = with_options(kind, own)
     for name in TIMES.keys() & rest.keys():
         setattr(system, name, rest[name])

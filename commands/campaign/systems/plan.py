@@ -500,8 +500,8 @@ def _joint_load(
     promises: dict[str, str] = {}
     aside: dict[str, None] = {}
     stated: dict[str, Definition] = {}
-    for place, name in enumerate(names):
-        own = msgspec.structs.replace(clients, first=place * period, period=period, slower=slower)
+    for index, name in enumerate(names):
+        own = msgspec.structs.replace(clients, first=index * period, period=period, slower=slower)
         load = make_load(with_workloads(scenario, [name]), own)
         threads = range(own.first, own.first + own.threads)
         if name not in JOINABLE:

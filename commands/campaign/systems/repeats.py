@@ -154,14 +154,14 @@ def recorded_failure(
     cause = failure_of(run, "repeat", UserMistake, signature)
     copy = copy or choose_copy(run)
     scenario = copy.in_place(load_scenario(run.read_scenario(), known), run)
-    words = findings_of(cause, results)[0].what or cause.anomaly
+    message = findings_of(cause, results)[0].what or cause.anomaly
     return Failure(
         run=run,
         scenario=written_down(
             scenario, results.plan, run.read_history().operations, run.read_trace()
         ),
         cause=cause,
-        words=f"{cause.checker}: {words.splitlines()[0].rstrip(':')}",
+        words=f"{cause.checker}: {message.splitlines()[0].rstrip(':')}",
         program=results.program,
         reach=reach,
         copy=copy,

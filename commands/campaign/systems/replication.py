@@ -26,8 +26,8 @@ class NotTested:
 
     def __init__(self, needs: Mapping[str, str]) -> None:
         ticks = tuple(
-            Tick(f"{words} (needs {what})", "{nothing}", counter="nothing")
-            for words, what in needs.items()
+            Tick(f"{guarantee} (needs {what})", "{nothing}", counter="nothing")
+            for guarantee, what in needs.items()
         )
         self.traits = Traits(promise="none", scope="the run", is_main=True, ticks=ticks)
 

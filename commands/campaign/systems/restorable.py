@@ -26,4 +26,6 @@ def why_no_restore(scenario: Scenario, system: System) -> str:
         "a system without further services": bool(further_nodes(system)),
         f"other workloads than {', '.join(others)}": bool(others),
     }
-    return next((f"that needs {words}" for words, holds in obstacles.items() if holds), "")
+    return next(
+        (f"that needs {requirement}" for requirement, holds in obstacles.items() if holds), ""
+    )

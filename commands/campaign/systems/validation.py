@@ -47,9 +47,9 @@ def found_system(system: str, folder: Path) -> str:
     """
     if not is_file(system, folder) and not is_file(system):
         return system
-    for place in (folder / system, folder / name_of_copy(system), Path(system)):
-        if os.path.isfile(place):  # noqa: PTH113 - does not raise in another user's folder
-            return str(place.absolute())
+    for path in (folder / system, folder / name_of_copy(system), Path(system)):
+        if os.path.isfile(path):  # noqa: PTH113 - does not raise in another user's folder
+            return str(path.absolute())
     raise missing_file(system, folder)
 
 
@@ -157,6 +157,6 @@ def unknown_placeholders(system: System, scenario: Scenario) -> list[str]:
 def _needs_leader(scenario: Scenario) -> bool:
     """Return whether an exact fault depends on who leads."""
     triggers = [trigger for first in triggers_of(scenario.faults) for trigger in chain_of(first)]
-    words = [word for fault in scenario.faults for word in fault.targets]
-    words += [word for trigger in triggers for word in (trigger.event, trigger.on)]
-    return not {"leader", "follower", "leader-changed"}.isdisjoint(words)
+    targets = [word for fault in scenario.faults for word in fault.targets]
+    targets += [word for trigger in triggers for word in (trigger.event, trigger.on)]
+    return not {"leader", "follower", "leader-changed"}.isdisjoint(targets)

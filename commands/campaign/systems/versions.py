@@ -29,9 +29,9 @@ def set_versions(system: System, scenario: Scenario) -> None:
     if given is not None:
         system.versions = _table(given)
     for name, program in system.versions.items():
-        words = [program] if isinstance(program, str) else [*program]
-        if scenario.world == "local" and any(words) and which(words[0]) is None:
-            raise UserMistake(f"version {name}: there is no program {words[0]}")
+        arguments = [program] if isinstance(program, str) else [*program]
+        if scenario.world == "local" and any(arguments) and which(arguments[0]) is None:
+            raise UserMistake(f"version {name}: there is no program {arguments[0]}")
     first_versions(system, scenario)
 
 

@@ -53,12 +53,12 @@ class Never(NamedTuple):
         return self.may_come and has_fault and (episodes or not self.episodes)
 
 
-def _not_yet(words: str, *faults: str, episodes: bool = False) -> Never:
-    return Never(words, may_come=True, faults=faults, episodes=episodes)
+def _not_yet(message: str, *faults: str, episodes: bool = False) -> Never:
+    return Never(message, may_come=True, faults=faults, episodes=episodes)
 
 
-def _on_the_list(words: str, *faults: str, episodes: bool = False) -> Never:
-    return _not_yet(words, *faults, episodes=episodes)._replace(is_listed=True)
+def _on_the_list(message: str, *faults: str, episodes: bool = False) -> Never:
+    return _not_yet(message, *faults, episodes=episodes)._replace(is_listed=True)
 
 
 def draws_episodes(scenario: Scenario, *, profiles: bool = True) -> bool:
@@ -173,8 +173,8 @@ def _draws_messages(scenario: Scenario) -> bool:
     return has_kinds and "message-crashes" in abilities(scenario.nodes, world=scenario.world)
 
 
-def _listed(words: Sequence[str]) -> str:
-    return " or ".join(filter(None, [", ".join(words[:-1]), words[-1]]))
+def _listed(items: Sequence[str]) -> str:
+    return " or ".join(filter(None, [", ".join(items[:-1]), items[-1]]))
 
 
 def _fewest_methods(workload: str) -> tuple[str, ...]:
@@ -186,8 +186,8 @@ def _no_call(name: str, episodes: Mapping[str, int]) -> Never:
     failed = episodes.get(f"failed maintenance {name}", 0)
     if failed > 1:
         return Never(f"{name} was called {failed:,} times and failed each time")
-    words = f"{name} was called once and failed" if failed else f"{name} was not called"
-    return _not_yet(words, *_CRASHES, episodes=True)._replace(is_listed=not failed)
+    message = f"{name} was called once and failed" if failed else f"{name} was not called"
+    return _not_yet(message, *_CRASHES, episodes=True)._replace(is_listed=not failed)
 
 
 def went_through(
@@ -241,7 +241,7 @@ def went_through(
         )
         if episodes.get(fact)
     ]
-    rows += [("", 0, Never(words)) for words in in_vain(facts)]
+    rows += [("", 0, Never(message)) for message in in_vain(facts)]
     if torn := facts.get(WRITES_TORN):
         rows.append(("torn writes", torn, Never("")))
     if is_database and not system.maintenance:
@@ -260,13 +260,13 @@ def went_through(
 
 def _installs(facts: Mapping[str, Any], system: type[System]) -> tuple[str, int, Never]:
     """Return the row of `went_through` for the snapshots that nodes have got from their peers."""
-    words = "no node was seen to install a snapshot"
+    message = "no node was seen to install a snapshot"
     if not (system.snapshot_received or "comparisons" in facts):
-        never = Never(f"{words}: that needs local_state or snapshot_received")
+        never = Never(f"{message}: that needs local_state or snapshot_received")
     elif any(entry.endswith(TRANSFER) for entry in facts.get(ENTRIES_MISSED, ())):
-        never = Never(f"{words}{_in_python(system, 'attributes draws, snapshot_received')}")
+        never = Never(f"{message}{_in_python(system, 'attributes draws, snapshot_received')}")
     else:
-        never = _on_the_list(words, "partition", episodes=True)
+        never = _on_the_list(message, "partition", episodes=True)
     return INSTALLED, facts.get("episodes", {}).get(INSTALLED, 0), never
 
 

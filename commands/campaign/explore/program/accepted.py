@@ -74,12 +74,12 @@ def complete_entries(causes: Sequence[CrashCause]) -> None:
     )
     placeless = _numbering((cause.entry, cause.lines, cause.rough_message) for cause in causes)
     for cause in causes:
-        error, place = _writable(cause.signature.message), _writable(cause.signature.place)
+        error, location = _writable(cause.signature.message), _writable(cause.signature.place)
         if cause.rough_message not in ("", cause.message):
             crash = placeless(cause.entry, cause.lines, cause.rough_message)
             cause.rough = Cause(EXPLORE, crash, message=_writable(cause.rough_message))
         crash = precise(cause.entry, cause.lines, cause.message)
-        cause.signature = Cause(EXPLORE, crash, message=error, place=place)
+        cause.signature = Cause(EXPLORE, crash, message=error, place=location)
         cause.entry = cause.signature.words
         cause.rough_entries = {
             rough(entry, lines, ""): lines for entry, lines in cause.rough_entries.items()
@@ -101,13 +101,13 @@ def _numbering(
     entries: Iterable[tuple[str, list[str], str]],
 ) -> Callable[[str, list[str], str], str]:
     """Number equal entries by their lines, so that one does not cover a second bug beside it."""
-    places: dict[tuple[str, str], set[tuple[int, ...]]] = defaultdict(set)
+    line_numbers: dict[tuple[str, str], set[tuple[int, ...]]] = defaultdict(set)
     for entry, lines, message in entries:
-        places[_writable(entry), message].add(_line_numbers(lines))
+        line_numbers[_writable(entry), message].add(_line_numbers(lines))
 
     def numbered(entry: str, lines: list[str], message: str) -> str:
         entry = _writable(entry)
-        number = sorted(places[entry, message]).index(_line_numbers(lines)) + 1
+        number = sorted(line_numbers[entry, message]).index(_line_numbers(lines)) + 1
         return entry if number == 1 else f"{entry} ({number})"
 
     return numbered

@@ -184,8 +184,8 @@ def _cures(refused: list[str]) -> list[str]:
     return [f"Reprise refused {what}: {CURES[what]}" for what in refused]
 
 
-def _is_exempt(file: str, steps: Steps, place: str) -> bool:
-    given = [filled(pattern, place) for pattern in steps.exempt]
+def _is_exempt(file: str, steps: Steps, work_folder: str) -> bool:
+    given = [filled(pattern, work_folder) for pattern in steps.exempt]
     patterns = [
         pattern if pattern.startswith("*") else os.path.realpath(pattern) for pattern in given
     ]

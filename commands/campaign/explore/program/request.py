@@ -96,17 +96,17 @@ def _name_of(run: Step) -> str:
 
 def _command_for(request: Request) -> str:
     """Return the command that explores the same; ``""`` if there are functions."""
-    words = ["explore"]
+    arguments = ["explore"]
     for name in ("prepare", "run", "check"):
         if not isinstance(step := getattr(request.steps, name), str):
             return ""
-        words += [f"--{name}", step] if step else []
-    words += ["--depth", "2"] if request.depth > 1 else []
-    words += ["--errors"] if request.errors else []
-    words += ["--only", "kills"] if request.only_kills else []
-    words += ["--accept", str(request.accepted.file)] if request.accepted else []
-    words += [word for path in request.steps.exempt for word in ("--exempt", path)]
-    words += ["-o", "names=posix"] if request.disk_rule != "ext4" else []
-    words += [] if request.zeros else ["--no-zeros"]
-    words += ["--budget", f"{request.budget_s:g}s"] if request.budget_s != BUDGET_S else []
-    return stored_command(*words)
+        arguments += [f"--{name}", step] if step else []
+    arguments += ["--depth", "2"] if request.depth > 1 else []
+    arguments += ["--errors"] if request.errors else []
+    arguments += ["--only", "kills"] if request.only_kills else []
+    arguments += ["--accept", str(request.accepted.file)] if request.accepted else []
+    arguments += [word for path in request.steps.exempt for word in ("--exempt", path)]
+    arguments += ["-o", "names=posix"] if request.disk_rule != "ext4" else []
+    arguments += [] if request.zeros else ["--no-zeros"]
+    arguments += ["--budget", f"{request.budget_s:g}s"] if request.budget_s != BUDGET_S else []
+    return stored_command(*arguments)

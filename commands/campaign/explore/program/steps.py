@@ -48,18 +48,20 @@ def words_for(step: Step) -> str:
     return f"{file}:{getattr(function, '__qualname__', type(function).__name__)}"
 
 
-def filled(command: str, place: str) -> str:
+def filled(command: str, work_folder: str) -> str:
     """Return `command` with its paths. They have no character that a shell would read, so they are
     one word in quotes and out of them.
     """
-    return command.replace("{data}", f"{place}/data").replace("{output}", f"{place}/output")
+    return command.replace("{data}", f"{work_folder}/data").replace(
+        "{output}", f"{work_folder}/output"
+    )
 
 
 class Commands:
     """Starts a command again and again, each time in a session of its own, with output to `log`."""
 
-    def __init__(self, command: str, place: str, log: int) -> None:
-        self._words = ["sh", "-c", filled(command, place)]
+    def __init__(self, command: str, work_folder: str, log: int) -> None:
+        self._words = ["sh", "-c", filled(command, work_folder)]
         self._environment = dict(os.environb)
         self._log = log
         self._pid = 0
@@ -102,7 +104,7 @@ class Forks:
     """
 
     def __init__(
-        self, function: Callable[..., Any], place: str, log: int, *, is_check: bool
+        self, function: Callable[..., Any], work_folder: str, log: int, *, is_check: bool
     ) -> None:
         orders, self._orders = os.pipe()
         self._replies, replies = os.pipe()
@@ -112,7 +114,7 @@ class Forks:
                 os.close(self._orders)
                 os.close(self._replies)
                 _enter((log, log))
-                _fork_on_order(function, place, (orders, replies), is_check=is_check)
+                _fork_on_order(function, work_folder, (orders, replies), is_check=is_check)
             finally:
                 os._exit(0)
         os.close(orders)
@@ -145,7 +147,7 @@ class Forks:
 
 def become(
     step: Step,
-    place: str,
+    work_folder: str,
     streams: tuple[int, int],
     environment: Mapping[str, str],
     first: Callable[[], None],
@@ -159,10 +161,10 @@ def become(
         os.environ.update(environment)
         first()
         if not isinstance(step, str):
-            _call(step, Path(place, "data"), *more)
+            _call(step, Path(work_folder, "data"), *more)
         for number in _IGNORED_BY_PYTHON:
             signal.signal(number, signal.SIG_DFL)
-        os.execv(_SHELL, ["sh", "-c", filled(step, place)])  # noqa: S606 - the user's command
+        os.execv(_SHELL, ["sh", "-c", filled(step, work_folder)])  # noqa: S606 - the user's command
     except OSError as error:
         sys.stderr.write(f"it cannot be started: {error}\n")
     finally:
@@ -186,14 +188,14 @@ def _enter(streams: tuple[int, int]) -> None:
 
 
 def _fork_on_order(
-    function: Callable[..., Any], place: str, pipes: tuple[int, int], *, is_check: bool
+    function: Callable[..., Any], work_folder: str, pipes: tuple[int, int], *, is_check: bool
 ) -> None:
     """Touch as little memory as possible, here and in the child: each page is copied first."""
-    data = Path(place, "data")
+    data = Path(work_folder, "data")
     os.fspath(data)  # it keeps its text
     adopt_orphans()
     gc.freeze()
-    output = os.open(f"{place}/output", os.O_RDONLY | os.O_CREAT, 0o600) if is_check else -1
+    output = os.open(f"{work_folder}/output", os.O_RDONLY | os.O_CREAT, 0o600) if is_check else -1
     while os.read(pipes[0], 1):
         printed = os.pread(output, os.lseek(output, 0, os.SEEK_END), 0) if is_check else b""
         text = [printed.decode(errors="replace")] if is_check else []

@@ -134,8 +134,8 @@ def fails_alike(cause: CrashCause, ending: Ending) -> bool:
 
 def _has_not_started(ending: Ending) -> bool:
     line = telling_line(ending.log)
-    said = bool(_CANNOT_START.search(line)) and "{data}" not in line
-    return said or ending.code in (126, 127)
+    has_start_error = bool(_CANNOT_START.search(line)) and "{data}" not in line
+    return has_start_error or ending.code in (126, 127)
 
 
 def _files_in(step: Step) -> list[str]:

@@ -73,14 +73,14 @@ class Trials:
     def __init__(
         self,
         steps: Steps,
-        place: str,
+        work_folder: str,
         scratch: Path,
         *,
         ext4: bool,
         zeros: bool = True,
         only_kills: bool = False,
     ) -> None:
-        self.workplace = Workplace(place)
+        self.workplace = Workplace(work_folder)
         self._steps, self._scratch, self._loaded = steps, scratch, scratch / LOADED
         self._opened = partial(opened_disk, ext4=ext4, zeros=zeros)
         self._only_kills = only_kills

@@ -120,13 +120,13 @@ def _signals_held() -> Iterator[None]:
         signal.pthread_sigmask(signal.SIG_SETMASK, before)
 
 
-def _can_be_private(place: str) -> bool:
+def _can_be_private(work_folder: str) -> bool:
     """Try it in a child: a process cannot leave a namespace in which it may do nothing."""
     answer, tell = os.pipe()
     with _signals_held():
         if not (pid := os.fork()):
             try:
-                make_private(place)
+                make_private(work_folder)
                 os.write(tell, b".")
             finally:
                 os._exit(0)

@@ -75,17 +75,17 @@ class Ending(msgspec.Struct, frozen=True):
         line, crash = failure_told(self.log)
         if not (rough := without_particulars(rough_line(line, crash))):
             return Symptom(how, how)
-        words = shortened(line) if self.code > 0 else f"{how}: {shortened(line)}"
-        error, place = crash or (line, "")
+        message = shortened(line) if self.code > 0 else f"{how}: {shortened(line)}"
+        error, location = crash or (line, "")
         if error.startswith("AssertionError"):
-            place = ""  # that is the verdict of the check, and no crash
+            location = ""  # that is the verdict of the check, and no crash
         # Some checks tell their failures apart by exit codes alone.
         lead = "" if self.code == 1 else f"{how}: "
         return Symptom(
-            words,
+            message,
             lead + signed_error(error),
             rough_message=lead + rough,
-            place=place,
+            place=location,
         )
 
     @property
@@ -109,15 +109,15 @@ def new_place(wanted: str = "") -> str:
     return tempfile.mkdtemp(prefix=_PREFIX, dir=parent if _PLAIN_PATH.fullmatch(parent) else "/tmp")  # noqa: S108
 
 
-def make_private(place: str) -> None:
-    """Mount memory at `place`, for this process and its children only. Raises OSError."""
+def make_private(work_folder: str) -> None:
+    """Mount memory at `work_folder`, for this process and its children only. Raises OSError."""
     try:
         abi.call("unshare", abi.NEW_MOUNTS)
     except PermissionError:
         abi.stand_for(os.getuid(), os.getgid())
         abi.call("unshare", abi.NEW_MOUNTS)
     abi.mount("none", "/", flags=abi.RECURSIVE | abi.PRIVATE)
-    abi.mount("reprise-explore", place, "tmpfs", options="mode=0700")
+    abi.mount("reprise-explore", work_folder, "tmpfs", options="mode=0700")
 
 
 def copy_into(folder: str | Path, *paths: str | Path) -> None:
@@ -128,8 +128,8 @@ def copy_into(folder: str | Path, *paths: str | Path) -> None:
 class Workplace:
     """The files below `place`: ``data``, ``output``, and what steps put beside them."""
 
-    def __init__(self, place: str) -> None:
-        self.place, self.data = place, f"{place}/data"
+    def __init__(self, work_folder: str) -> None:
+        self.place, self.data = work_folder, f"{work_folder}/data"
         self._child, self._log = 0, -1
         self._starter: Commands | Forks | None = None
         self._started: tuple[Step, bool] | None = None

@@ -128,7 +128,7 @@ def explore_crashes(
     scope = _steps(short, occurrences)
     within = {node: of_node[:steps] for node, of_node in sorted(scope.items())}
     schedules = list(_schedules(within))
-    struck = {0: 0, 1: 0, 2: 0}
+    fired = {0: 0, 1: 0, 2: 0}
     about: dict[str, Any] = {}
     records: list[RunRecord] = []
     tried = 0
@@ -137,10 +137,10 @@ def explore_crashes(
         crashing = msgspec.structs.replace(short, nemesis=[], faults=faults)
         results = simulate(crashing).results
         hit = sum(results.facts["crash_points_hit"].values())
-        struck[hit] += 1
+        fired[hit] += 1
         covered = (_goal_name(tried), _BOTH_CRASH) if hit == 2 else (_goal_name(tried),)
         records.append(msgspec.structs.replace(record_of(results), goals=covered))
-        progress(tried, len(schedules), struck[2])
+        progress(tried, len(schedules), fired[2])
         if results.valid is not True:
             about = {
                 "failed": crashing,
@@ -156,7 +156,7 @@ def explore_crashes(
         steps={node: len(of_node) for node, of_node in within.items()},
         schedules=len(schedules),
         tried=tried,
-        struck=struck,
+        struck=fired,
         valid=judge(_goals(len(schedules)), records).valid,
         **about,
     )

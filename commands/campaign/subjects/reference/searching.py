@@ -53,7 +53,7 @@ class ReferenceSearching(Searching):
         return (*WORKLOADS[scenario.workload].nemeses, *(OF_PROFILES if profiles else ()))
 
     def plan_seed(
-        self, scenario: Scenario, chosen: AbstractSet[str], place: Place, *, wide: bool
+        self, scenario: Scenario, chosen: AbstractSet[str], position: Place, *, wide: bool
     ) -> Scenario:
         tape = Tape(scenario.seed)
         if wide:

@@ -92,17 +92,17 @@ def _goals_of(aim: StateAim, survey: Survey, stages: Sequence[Stage]) -> Goals:
     effects = next((stage.effects for stage in stages if stage.name == aim.stage), None)
     aimed = {goal_of(aim.kind, way.name) for way in WAYS if is_aimed_at(way, aim)}
     needed = aimed.intersection(survey.newest) or survey.newest
-    words = f"not each kind of crash in the stage {aim.stage!r} has passed"
+    message = f"not each kind of crash in the stage {aim.stage!r} has passed"
     wanted = [
-        replace(goal, if_missing=words) if goal.name in needed else goal for goal in survey.goals
+        replace(goal, if_missing=message) if goal.name in needed else goal for goal in survey.goals
     ]
     if effects is None:
-        words = f"the stage {aim.stage!r} was not recorded to its end"
+        message = f"the stage {aim.stage!r} was not recorded to its end"
     elif missing := [effect for effect in aim.effects if effect not in effects]:
-        words = f"the stage {aim.stage!r} took no effect: it had no {missing[0]}"
+        message = f"the stage {aim.stage!r} took no effect: it had no {missing[0]}"
     elif wanted and not survey.is_blocked:
         return Goals(wanted=wanted)
-    return Goals(wanted=[Goal(aim.stage, if_missing=words)])
+    return Goals(wanted=[Goal(aim.stage, if_missing=message)])
 
 
 class StagePassed:

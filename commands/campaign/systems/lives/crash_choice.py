@@ -15,19 +15,25 @@ from reprise.harness.records.cluster_states import SECOND_LIFE, UPGRADE_AFTER_CR
 class CrashChoice:
     """Its `kinds` are those of `life`, or of `only_stage`, the rare ones first."""
 
-    def __init__(self, life: Life, only_stage: str, *, power: bool) -> None:
-        self._life, self._has_power = life, power
-        self._draw = Random(life.scenario.seed)  # noqa: S311 - it must repeat
-        self.kinds = {str(kind): own for kind, own in moments_by_kind(life, only_stage).items()}
+    def __init__(self, recording: Life, only_stage: str, *, power: bool) -> None:
+        self._life, self._has_power = recording, power
+        self._draw = Random(recording.scenario.seed)  # noqa: S311 - it must repeat
+        self.kinds = {
+            str(kind): own for kind, own in moments_by_kind(recording, only_stage).items()
+        }
         self._kills = {
-            kind: [moment for moment in own if life.kill_time(moment.node, moment.last) is not None]
+            kind: [
+                moment
+                for moment in own
+                if recording.kill_time(moment.node, moment.last) is not None
+            ]
             for kind, own in self.kinds.items()
         }
         self._stages_of_old_versions = {
             stage.name
-            for stage in life.stages
-            if (next_version := life.version_after_crash(stage.begin_ns))
-            and next_version == life.version_after_crash(stage.end_ns)
+            for stage in recording.stages
+            if (next_version := recording.version_after_crash(stage.begin_ns))
+            and next_version == recording.version_after_crash(stage.end_ns)
         }
         self._firsts: dict[str, Moment] = {}
 
@@ -71,10 +77,10 @@ class CrashChoice:
             moment for moment in self._kills[kind] or self.kinds[kind] if moment.stage in stages
         ]
 
-    def _in_stage(self, moments: Sequence[Moment], place: int) -> Moment:
-        """Draw a moment of the stage that has this `place` among theirs."""
+    def _in_stage(self, moments: Sequence[Moment], index: int) -> Moment:
+        """Draw a moment of the stage that has this `index` among theirs."""
         own = {moment.stage for moment in moments}
-        stage = [stage.name for stage in self._life.stages if stage.name in own][place]
+        stage = [stage.name for stage in self._life.stages if stage.name in own][index]
         return self._draw.choice([moment for moment in moments if moment.stage == stage])
 
     def _number(self) -> int:

@@ -55,8 +55,8 @@ class MomentKind(NamedTuple):
     def __str__(self) -> str:
         changes = [*dict.fromkeys(filter(None, [self.last_name, self.before]))]
         changes += ["other writes"] if self.routine == "between" else []
-        place = f"{', '.join(changes)} | {self.after}".strip()
-        return f"{self.situation}: {place}" if self.situation else place
+        between = f"{', '.join(changes)} | {self.after}".strip()
+        return f"{self.situation}: {between}" if self.situation else between
 
 
 class _Change(NamedTuple):
@@ -65,13 +65,13 @@ class _Change(NamedTuple):
     label: str
 
 
-def moments_by_kind(life: Life, only_stage: str = "") -> dict[MomentKind, list[Moment]]:
-    """Return the moments of `life`, or of one stage, with the rare kinds first."""
-    changes = _changes(life)
+def moments_by_kind(recording: Life, only_stage: str = "") -> dict[MomentKind, list[Moment]]:
+    """Return the moments of `recording`, or of one stage, with the rare kinds first."""
+    changes = _changes(recording)
     routine = _routine_labels(changes)
     found: defaultdict[MomentKind, list[Moment]] = defaultdict(list)
     for node, own in changes.items():
-        for kind, moment in _moments_of(life, node, own, routine):
+        for kind, moment in _moments_of(recording, node, own, routine):
             if only_stage in ("", moment.stage):
                 found[kind].append(moment)
     return {kind: found[kind] for kind in _rare_first(found)}
@@ -89,7 +89,7 @@ def _rare_first(found: Mapping[MomentKind, Sequence[Moment]]) -> list[MomentKind
     return sorted(found, key=ranks.__getitem__)
 
 
-def _changes(life: Life) -> dict[str, list[_Change]]:
+def _changes(recording: Life) -> dict[str, list[_Change]]:
     """Return what each node has changed. A file without a name is gone after any crash."""
     changing = {
         node: [
@@ -99,7 +99,7 @@ def _changes(life: Life) -> dict[str, list[_Change]]:
             and operation.path
             and operation.kind not in (*SYNCS, *UNSEEN)
         ]
-        for node, disk in life.disks.items()
+        for node, disk in recording.disks.items()
     }
     operations = [operation for own in changing.values() for _, operation in own]
     kinds = {
@@ -129,7 +129,7 @@ def _routine_labels(changes: Mapping[str, Sequence[_Change]]) -> set[str]:
 
 
 def _moments_of(
-    life: Life, node: str, changes: Sequence[_Change], routine: set[str]
+    recording: Life, node: str, changes: Sequence[_Change], routine: set[str]
 ) -> Iterator[tuple[MomentKind, Moment]]:
     steps = deque(change for change in changes if change.label not in routine)
     last_name = last_step = None
@@ -139,14 +139,14 @@ def _moments_of(
         if before.operation.kind not in _OF_CONTENT:
             last_name = before
         time_ns = after.operation.at_ns - 1
-        stage = life.stage_at(time_ns)
+        stage = recording.stage_at(time_ns)
         # While a node is down, its files are changed by hooks and not by its program.
-        if stage is None or not isinstance(life.last_event(node, time_ns), Started):
+        if stage is None or not isinstance(recording.last_event(node, time_ns), Started):
             continue
         situation = SITUATIONS.get(stage.name, "") if node == stage.node else ""
         name = last_name.label if last_name else ""
         is_near = bool(steps) and _are_near(last_step, steps[0])
-        if life.membership(node, time_ns) != "member":
+        if recording.membership(node, time_ns) != "member":
             kind = MomentKind(stage.name, "", "", "any change")  # nothing is asked of this node
         elif before is last_step:
             kind = MomentKind(situation, name, before.label, steps[0].label if is_near else "")

@@ -47,8 +47,10 @@ class RecordedRun:
         finished = files.add_to(finished)
         world, observed = self._testbed.world, self._testbed.observation
         if world.disks and not observed.is_cut_off:
-            life = _life_of(run.scenario, world, observed, folder.path / "nodes")
-            self.life = replace(life, used=finished.used, causes=record_of(finished.results).seen)
+            recording = _life_of(run.scenario, world, observed, folder.path / "nodes")
+            self.life = replace(
+                recording, used=finished.used, causes=record_of(finished.results).seen
+            )
         return finished
 
     def judged_with(self, checker: Checker) -> RunResult:

@@ -203,11 +203,11 @@ def _plan_of_recovery(
             on_threads([0], [{"f": COMPARE}] if plan.settings.replicas else []),
         )
 
-    lives: list[Generatorish] = [recovery()]
+    parts: list[Generatorish] = [recovery()]
     checkers = [checker for checker in test.checkers if checker.name not in _OF_THE_LIFE]
     if state.crash.second_life:
         load = clients(writes.further_load(state.history))
-        lives += second_life(
+        parts += second_life(
             journal.operations, members, system.maintenance, recovery=recovery, load=load
         )
         checkers.append(Maintained())
@@ -215,7 +215,7 @@ def _plan_of_recovery(
     maintenance = Maintenance(round(system.failover_timeout_s * SECOND_NS))
     test = replace(
         test,
-        generator=phases(*lives, clients(workload.final_generator), workload.epilogue),
+        generator=phases(*parts, clients(workload.final_generator), workload.epilogue),
         nemesis=Composed([ProcessNemesis(), ready, maintenance]),
         client_nodes=tuple(node if node in members else members[0] for node in test.client_nodes),
         checkers=tuple(checkers),

@@ -36,8 +36,8 @@ class Planned(NamedTuple):
 class StateQueue:
     """Builds the states of `life` a batch at a time."""
 
-    def __init__(self, life: Life, planned: Iterable[Planned]) -> None:
-        self.life = life
+    def __init__(self, recording: Life, planned: Iterable[Planned]) -> None:
+        self.life = recording
         self.planned = deque(sorted(planned, key=lambda crash: crash.turn))
         self.digests: set[str] = set()
         """Those of the states that were handed out."""

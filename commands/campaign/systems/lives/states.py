@@ -100,12 +100,12 @@ class StateOrder(msgspec.Struct, frozen=True, eq=False):
         return FURTHER_LIFE.cost if self.state.crash.second_life else 1.0
 
 
-def crash_at(life: Life, moment: Moment, kind: str, way: Way, draw: int = 0) -> Crash:
+def crash_at(recording: Life, moment: Moment, kind: str, way: Way, draw: int = 0) -> Crash:
     """Return a crash as late in `moment` as can be, since most was acknowledged by then. A power
     loss comes before one of its syncs, if it has any.
     """
-    stage = next(stage for stage in life.stages if stage.name == moment.stage)
-    operations = life.disks[moment.node].recording.operations
+    stage = next(stage for stage in recording.stages if stage.name == moment.stage)
+    operations = recording.disks[moment.node].recording.operations
     syncs = [
         operation for operation in operations[moment.first : moment.last] if operation.kind in SYNCS
     ]
@@ -113,31 +113,34 @@ def crash_at(life: Life, moment: Moment, kind: str, way: Way, draw: int = 0) -> 
     times_ns = times_ns or [operations[moment.last].at_ns - 1]
     at_ns: int | None = times_ns[draw % len(times_ns)]
     if way.loss == "kill":
-        at_ns = life.kill_time(moment.node, moment.last)
+        at_ns = recording.kill_time(moment.node, moment.last)
     assert at_ns is not None
     crash = Crash(at_ns, moment.node, moment.stage, kind, way.loss, draw)
-    upgrade = life.version_after_crash(at_ns) if way.name == UPGRADE_AFTER_CRASH else ""
+    upgrade = recording.version_after_crash(at_ns) if way.name == UPGRADE_AFTER_CRASH else ""
     return crash._replace(zeros=way == ZEROS, second_life=way.name == SECOND_LIFE, upgrade=upgrade)
 
 
-def build_states(life: Life, crashes: Sequence[Crash]) -> list[ClusterState]:
+def build_states(recording: Life, crashes: Sequence[Crash]) -> list[ClusterState]:
     """Return the state of each crash. One pass builds all, since disks are slow to go back."""
-    disks = life.replayed_disks()
+    disks = recording.replayed_disks()
     folders = {
         node: ReplayedDisk(folder.recording, folder.read, ext4=True)
-        for node, folder in life.folders.items()
+        for node, folder in recording.folders.items()
     }
-    built = {crash: _state(life, disks, folders, crash) for crash in sorted(crashes)}
+    built = {crash: _state(recording, disks, folders, crash) for crash in sorted(crashes)}
     return [built[crash] for crash in crashes]
 
 
 def _state(
-    life: Life, disks: Mapping[str, ReplayedDisk], folders: Mapping[str, ReplayedDisk], crash: Crash
+    recording: Life,
+    disks: Mapping[str, ReplayedDisk],
+    folders: Mapping[str, ReplayedDisk],
+    crash: Crash,
 ) -> ClusterState:
     at_ns = crash.at_ns
     losses = _losses(disks, crash)
     images = {node: image_of(disk, losses[node]).copy() for node, disk in disks.items()}
-    told = ClusterCrash(
+    crash_record = ClusterCrash(
         node=crash.node,
         at_ns=at_ns,
         stage=crash.stage,
@@ -147,20 +150,20 @@ def _state(
         upgrade=crash.upgrade,
         operations={node: _around(disk, images[node]) for node, disk in disks.items()},
     )
-    trace = [event for event in life.trace if event.at_ns <= at_ns]
+    trace = [event for event in recording.trace if event.at_ns <= at_ns]
     for node, disk in disks.items():
-        if last := life.last_event(node, at_ns):
-            trace += _events(last, told, disk, images[node], losses[node])
-    setup = next(setup for setup in reversed(life.setups) if setup.at_ns <= at_ns)
+        if last := recording.last_event(node, at_ns):
+            trace += _events(last, crash_record, disk, images[node], losses[node])
+    setup = next(setup for setup in reversed(recording.setups) if setup.at_ns <= at_ns)
     nodes = {
         node: CrashedNode(
             disk=image,
             folder=_folder_at(folders[node], at_ns) if folders else setup.folders[node],
-            log=_last_lines(life.logs[node], at_ns) if node in life.logs else "",
-            boot_id=life.boot_ids[node] if crash.loss == "kill" else "",
-            membership=life.membership(node, at_ns),
-            has_rejoined=life.has_rejoined(node, at_ns),
-            version=crash.upgrade or life.version(node, at_ns),
+            log=_last_lines(recording.logs[node], at_ns) if node in recording.logs else "",
+            boot_id=recording.boot_ids[node] if crash.loss == "kill" else "",
+            membership=recording.membership(node, at_ns),
+            has_rejoined=recording.has_rejoined(node, at_ns),
+            version=crash.upgrade or recording.version(node, at_ns),
         ).without_given(setup.given.get(node, {}))
         for node, image in images.items()
     }
@@ -168,18 +171,18 @@ def _state(
         at_ns=at_ns,
         nodes=nodes,
         trace=trace,
-        home=life.home,
+        home=recording.home,
         addresses=setup.addresses,
         attributes=setup.attributes,
-        methods=life.methods,
-        program=life.program,
-        first_start_ns=life.first_start_ns,
+        methods=recording.methods,
+        program=recording.program,
+        first_start_ns=recording.first_start_ns,
     )
     f, value = "kill" if crash.loss == "kill" else "power-loss", {"targets": [*nodes]}
     fault = Operation(time_ns=at_ns, process=NEMESIS, type="info", f=f, value=value)
     ended = replace(fault, value={**value, "nodes": [*nodes]})
-    history = [*cut_history(life.history, at_ns), fault, ended]
-    return ClusterState(crash=told, cluster=cluster, history=history)
+    history = [*cut_history(recording.history, at_ns), fault, ended]
+    return ClusterState(crash=crash_record, cluster=cluster, history=history)
 
 
 def _losses(disks: Mapping[str, ReplayedDisk], crash: Crash) -> dict[str, CrashState]:

@@ -110,21 +110,23 @@ class Survey:
         """Return whether this search or an earlier night has tried `goal`."""
         return goal in self._earlier or self._goals[goal].is_in(self.covered)
 
-    def take(self, life: Life, *, repeats: bool = True, goes_further: bool = False) -> None:
-        """Plan the new kinds of `life`, or those that its scenario aims at. Those of earlier nights
+    def take(self, recording: Life, *, repeats: bool = True, goes_further: bool = False) -> None:
+        """Plan the new kinds of `recording`, or those that its scenario aims at. Those of earlier nights
         follow if it `repeats`, and other moments if it `goes_further`.
         """
-        self.note_stages(life)
-        if control := self._control_of(life):
-            planned = self._plan(life, repeats=repeats, goes_further=goes_further)
-            self._queues.append(StateQueue(life, [Planned(NEW_AND_CHEAP, "", control), *planned]))
+        self.note_stages(recording)
+        if control := self._control_of(recording):
+            planned = self._plan(recording, repeats=repeats, goes_further=goes_further)
+            self._queues.append(
+                StateQueue(recording, [Planned(NEW_AND_CHEAP, "", control), *planned])
+            )
 
-    def note_stages(self, life: Life) -> None:
+    def note_stages(self, recording: Life) -> None:
         """Count a recording, and name the stages that it lacks until another has them."""
         self.recordings += 1
-        for stage, reason in life.dropped_stages().items():
+        for stage, reason in recording.dropped_stages().items():
             self._stages.setdefault(stage, reason)
-        self._stages |= {stage.name: "" for stage in life.stages}
+        self._stages |= {stage.name: "" for stage in recording.stages}
 
     def next_order(self) -> StateOrder | None:
         """Return the next state; None if there is none for now."""
@@ -207,7 +209,7 @@ class Survey:
             unknown=outcomes["unknown"] + outcomes["error"],
             cut_off=len(states) - len(ended),
             gaps=self.gaps,
-            waited_out=dict(Counter(words for state in states for words in state.waited_out)),
+            waited_out=dict(Counter(wait for state in states for wait in state.waited_out)),
         )
 
     def _of_crashes(self, goals: Iterable[str]) -> list[str]:
@@ -218,32 +220,32 @@ class Survey:
         cost = next(way.cost for way in self._ways if way.name == way_and_kind(name)[0])
         return Goal(name, CRASH_STATE, cost)
 
-    def _control_of(self, life: Life) -> Crash | None:
-        """Note the gaps of `life`, and return its control if it can have states."""
-        obstacle = life.obstacle
-        if life.mapped_file() and not self._has_power:
-            obstacle = obstacle or life.why_no_kill()
-        stage = next((stage for stage in life.stages if stage.name == CRASH_OF_ALL), None)
+    def _control_of(self, recording: Life) -> Crash | None:
+        """Note the gaps of `recording`, and return its control if it can have states."""
+        obstacle = recording.obstacle
+        if recording.mapped_file() and not self._has_power:
+            obstacle = obstacle or recording.why_no_kill()
+        stage = next((stage for stage in recording.stages if stage.name == CRASH_OF_ALL), None)
         if obstacle or stage is None:
-            reason = life.dropped_stages().get(CRASH_OF_ALL, "it was not planned")
+            reason = recording.dropped_stages().get(CRASH_OF_ALL, "it was not planned")
             self._block(obstacle or f"the recording lacks the {CRASH_OF_ALL}: {reason}")
             return None
-        if beside := life.data_in_folder():
+        if beside := recording.data_in_folder():
             lack = f"no crash state is aimed at {beside}, or loses a write to it"
             self._gaps[f"{lack}: keep it in the node's data"] = None
-        later = (event for event in life.trace if event.at_ns >= stage.begin_ns)
+        later = (event for event in recording.trace if event.at_ns >= stage.begin_ns)
         until_start = takewhile(lambda event: not isinstance(event, Started), later)
         ends_ns = [event.at_ns for event in until_start if isinstance(event, Stopped)]
         at_ns = max(ends_ns, default=stage.begin_ns)
-        return Crash(at_ns, next(iter(life.disks)), stage.name, CONTROL, "kill")
+        return Crash(at_ns, next(iter(recording.disks)), stage.name, CONTROL, "kill")
 
-    def _plan(self, life: Life, *, repeats: bool, goes_further: bool) -> Iterator[Planned]:
-        aim = life.scenario.drawn.states
-        choice = CrashChoice(life, aim.stage if aim else "", power=self._has_power)
+    def _plan(self, recording: Life, *, repeats: bool, goes_further: bool) -> Iterator[Planned]:
+        aim = recording.scenario.drawn.states
+        choice = CrashChoice(recording, aim.stage if aim else "", power=self._has_power)
         if choice.lacks_kills:
             some = "some kinds of crash state have no kill"
-            lack = "the crash states have no kills" if life.mapped_file() else some
-            self._gaps[f"{lack}: {life.why_no_kill()}"] = None
+            lack = "the crash states have no kills" if recording.mapped_file() else some
+            self._gaps[f"{lack}: {recording.why_no_kill()}"] = None
         queued = {planned.goal for queue in self._queues for planned in queue.planned}
         self.newest, further = [], []
         for rank, kind in enumerate(choice.kinds, 1):
@@ -266,7 +268,7 @@ class Survey:
     def _order_from(self, queue: StateQueue) -> StateOrder | None:
         """Take the next state of `queue`; None if that has given an equal one before."""
         (_, name, _), state = queue.take()
-        life, digest = queue.life, f"state {state.digest}"
+        recording, digest = queue.life, f"state {state.digest}"
         if state.crash.kind == CONTROL:
             self._unproven = queue
         elif digest in queue.digests:
@@ -276,7 +278,9 @@ class Survey:
         else:
             queue.digests.add(digest)
         goals = (name, digest) if name else ()
-        return StateOrder(state, _aimed_at(life, state.crash), life.used, life.causes, goals)
+        return StateOrder(
+            state, _aimed_at(recording, state.crash), recording.used, recording.causes, goals
+        )
 
     def _block(self, reason: str) -> None:
         further = "further " if self._of_crashes(self.covered) else ""
@@ -285,12 +289,12 @@ class Survey:
         self._queues.clear()
 
 
-def _aimed_at(life: Life, crash: ClusterCrash) -> Scenario:
+def _aimed_at(recording: Life, crash: ClusterCrash) -> Scenario:
     """Return the life until the stage of `crash`, as a run that tries the states of that stage."""
-    scenario = life.scenario
+    scenario = recording.scenario
     if scenario.drawn.states:
         return scenario
-    effects = next(stage.effects for stage in life.stages if stage.name == crash.stage)
+    effects = next(stage.effects for stage in recording.stages if stage.name == crash.stage)
     aim = StateAim(stage=crash.stage, kind=crash.kind, loss=crash.loss, effects=effects)
     aim = replace(aim, second_life=crash.second_life, upgrade=bool(crash.upgrade))
     names = [fault.value.get(STAGE) for fault in scenario.faults]
