@@ -17,7 +17,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from reprise.cluster.telling_line import failure_told
+from reprise.cluster.error_line import error_and_crash
 from reprise.harness.checkers.signature import error_and_place, signed_fields, with_place
 
 ROOT = Path(__file__).resolve().parents[1]
@@ -80,7 +80,7 @@ def crashes(program: Program, *, is_edited: bool) -> Iterator[tuple[str, str]]:
 
 def message_of(log: str) -> str:
     """Return the message in the signature of a node that has ended with this `log`."""
-    return with_place(*error_and_place(signed_fields(*failure_told(log), ())))
+    return with_place(*error_and_place(signed_fields(*error_and_crash(log), ())))
 
 
 def main() -> None:

@@ -15,8 +15,8 @@ from pathlib import Path
 from statistics import median
 
 from reprise.cluster.worlds.hosts.namespaces.opened_files import OpenedFiles
-from reprise.cluster.worlds.hosts.namespaces.orders import Surroundings, make_order
-from reprise.cluster.worlds.hosts.namespaces.process import Program
+from reprise.cluster.worlds.hosts.namespaces.orders import HostSettings, make_order
+from reprise.cluster.worlds.hosts.namespaces.process import IsolatedProgram
 
 OPENS = "import os\nfor _ in range(10_000): os.close(os.open(os.__file__, os.O_RDONLY))"
 COMMANDS = {
@@ -29,12 +29,12 @@ COMMANDS = {
 def duration_ms(command: list[str], *, is_watched: bool) -> float:
     """Return the time from the start of a program to the end of all its processes."""
     with tempfile.TemporaryDirectory() as data, closing(OpenedFiles()) as opened:
-        around = Surroundings(host="n1", data=Path(data), names=Path(os.devnull), groups=[])
+        around = HostSettings(host="n1", data=Path(data), names=Path(os.devnull), groups=[])
         order = make_order(around, command, user="", environment={}, open_files=0)
         if is_watched:
             order["opened"] = opened.file
         began_s = time.monotonic()
-        if Program(order, None, sys.stderr.buffer).wait():
+        if IsolatedProgram(order, None, sys.stderr.buffer).wait():
             sys.exit(f"{command[0]} has failed")
         return 1000 * (time.monotonic() - began_s)
 

@@ -14,7 +14,7 @@ from itertools import pairwise
 from typing import Final, NamedTuple
 
 from reprise.cluster import frames
-from reprise.cluster.frames import Frame, place_among
+from reprise.cluster.frames import BacktraceFrame, function_to_blame
 from reprise.cluster.log_record import plain_text, read_record
 
 TRACEBACK: Final = "Traceback (most recent call last):"
@@ -61,7 +61,7 @@ and exit handlers can still log after a crash, so only more lines show that the 
 """
 
 
-class Crash(NamedTuple):
+class LoggedCrash(NamedTuple):
     """The `error` at the root, verbatim, and as `place` the function that raised it, if known."""
 
     error: str
@@ -73,7 +73,7 @@ class _Report(NamedTuple):
 
     rows: range
     error: str
-    stack: list[Frame]
+    stack: list[BacktraceFrame]
     is_from_the_top: bool = True
     """Whether it has the form of one that ends a process."""
     may_be_logged: bool = False
@@ -85,8 +85,8 @@ class _Report(NamedTuple):
         return self.is_from_the_top and not self.may_be_logged
 
     @property
-    def crash(self) -> Crash:
-        return Crash(self.error, place_among(self.stack))
+    def crash(self) -> LoggedCrash:
+        return LoggedCrash(self.error, function_to_blame(self.stack))
 
     def wrapped_in(self, outer: _Report) -> _Report:
         """Return one report for both. The `outer` frames count if this has none of the user's."""
@@ -99,19 +99,19 @@ def announces_uncaught(line: str) -> bool:
     return any(heading in line for heading in UNCAUGHT)
 
 
-def crashes_by_row(output: str) -> dict[int, Crash]:
+def crashes_by_row(output: str) -> dict[int, LoggedCrash]:
     """Return the crash that each line of a backtrace belongs to, by the number of the line."""
-    crashes: dict[int, Crash] = {}
+    crashes: dict[int, LoggedCrash] = {}
     for report in _reports(_rows(output)):
         crashes |= dict.fromkeys(report.rows, report.crash)
     return crashes
 
 
-def counted_crashes(output: str) -> Counter[Crash]:
+def counted_crashes(output: str) -> Counter[LoggedCrash]:
     """Return how often each backtrace stands in `output`. Numbers in its error may differ."""
     if not any(sign in output for sign in (TRACEBACK, "  at ", "\tat ", "goroutine ")):
         return Counter()
-    firsts: dict[tuple[str, str], Crash] = {}
+    firsts: dict[tuple[str, str], LoggedCrash] = {}
     return Counter(
         firsts.setdefault((_DIGITS.sub("", crash.error), crash.place), crash)
         for crash in (report.crash for report in _reports(_rows(output)))
@@ -149,7 +149,7 @@ def members_of(backtrace: str) -> list[str]:
 
 
 def is_caught(line: str, output: str) -> bool:
-    """Return whether the telling `line` is that of a backtrace which has not ended a process."""
+    """Return whether the error `line` is that of a backtrace which has not ended a process."""
     rows = _rows(output)
     reports = _reports(rows)
     by_row = {at: report for report in reports for at in _with_members(report.rows, rows)}
@@ -158,8 +158,8 @@ def is_caught(line: str, output: str) -> bool:
     return next((not report.is_uncaught for report in own), False)
 
 
-def crash_behind(line: str, output: str) -> Crash | None:
-    """Return the crash for which the telling `line` of a program's last `output` stands.
+def crash_behind(line: str, output: str) -> LoggedCrash | None:
+    """Return the crash for which the error `line` of a program's last `output` stands.
 
     If `line` is that of a supervisor, this is the crash that has just ended its child. Any other
     backtrace is of an error that the program has survived.
@@ -205,7 +205,7 @@ def _reports_by_row(rows: Sequence[str]) -> dict[int, _Report]:
 
 
 def _rows_of(line: str, rows: Sequence[str]) -> list[int]:
-    """Return where a telling line stands. It may have the next line or a statement appended."""
+    """Return where an error line stands. It may have the next line or a statement appended."""
     line = _MARGIN.sub("", line).removeprefix("| ").strip()
     return [at for at, row in enumerate(map(str.strip, rows)) if _is_told(row, line)]
 
@@ -314,7 +314,7 @@ _GO_STACK: Final = re.compile(r"\t|\S+\(.*\)$")
 def _go(rows: Sequence[str]) -> Iterator[_Report]:
     for at, head, first in _announced(rows, _GO_PANIC, _GOROUTINE):
         end = _end(rows, first + 1, _GO_STACK)
-        stack: list[Frame] = []
+        stack: list[BacktraceFrame] = []
         for call, file in pairwise(rows[first + 1 : end]):
             if call.startswith("panic("):
                 stack.clear()  # those were deferred functions, which ran because of this panic
@@ -333,7 +333,9 @@ def _rust(rows: Sequence[str]) -> Iterator[_Report]:
         stack = [
             frames.of_rust(*groups) for groups in _RUST_FRAME.findall("\n".join(rows[first:end]))
         ]
-        if place_among(stack):  # without symbols, the file in the telling line is the best place
+        if function_to_blame(
+            stack
+        ):  # without symbols, the file in the error line is the best place
             yield _Report(range(at, end), f"panicked: {head[1] or rows[at + 1]}", stack)
 
 

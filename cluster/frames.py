@@ -13,7 +13,7 @@ from enum import IntEnum
 from typing import Final, NamedTuple
 
 
-class Owner(IntEnum):
+class CodeOwner(IntEnum):
     """Whose code a frame is."""
 
     LANGUAGE = 0
@@ -21,33 +21,37 @@ class Owner(IntEnum):
     USER = 2
 
 
-class Frame(NamedTuple):
+class BacktraceFrame(NamedTuple):
     """`function` is empty if it has no name."""
 
     function: str
-    owner: Owner
+    owner: CodeOwner
 
 
-def place_among(stack: Iterable[Frame]) -> str:
+def function_to_blame(stack: Iterable[BacktraceFrame]) -> str:
     """Return the first function of the user, or else of a package: a program may be installed."""
-    named = (frame for frame in stack if frame.function and frame.owner > Owner.LANGUAGE)
-    return max(named, key=lambda frame: frame.owner, default=Frame("", Owner.USER)).function
+    named = (frame for frame in stack if frame.function and frame.owner > CodeOwner.LANGUAGE)
+    return max(
+        named, key=lambda frame: frame.owner, default=BacktraceFrame("", CodeOwner.USER)
+    ).function
 
 
-def _owner(text: str, *, language: str, package: str) -> Owner:
+def _owner(text: str, *, language: str, package: str) -> CodeOwner:
     if re.search(package, text):
-        return Owner.PACKAGE
-    return Owner.LANGUAGE if re.search(language, text) else Owner.USER
+        return CodeOwner.PACKAGE
+    return CodeOwner.LANGUAGE if re.search(language, text) else CodeOwner.USER
 
 
-def of_python(function: str, file: str) -> Frame:
+def of_python(function: str, file: str) -> BacktraceFrame:
     """Return a frame of Python. A script in ``bin`` only starts an installed program."""
     language = r"^<frozen |/lib(?:64)?/python\d"
     if function == "<module>":
         language += r"|/bin/[\w-]+$"
     elif function.startswith("<"):
         function = ""
-    return Frame(function, _owner(file, language=language, package=r"/(?:site|dist)-packages/"))
+    return BacktraceFrame(
+        function, _owner(file, language=language, package=r"/(?:site|dist)-packages/")
+    )
 
 
 GO_LIBRARY: Final = (
@@ -59,23 +63,23 @@ GO_LIBRARY: Final = (
 _GO_PACKAGE: Final = r"@v\d|/vendor/|^go\.uber\.org/zap|\.Panic(?:f|ln)?\t"
 
 
-def of_go(function: str, file: str) -> Frame:
+def of_go(function: str, file: str) -> BacktraceFrame:
     """Return a frame of Go, whose `file` begins with a tab."""
     name = re.sub(r"\.(?:func|gowrap|deferwrap)?\d+\b|-range\d+|\[\.\.\.\]|[(*)]", "", function)
     owner = _owner(function + file, language=GO_LIBRARY, package=_GO_PACKAGE)
-    return Frame(name.rpartition("/")[2], owner)
+    return BacktraceFrame(name.rpartition("/")[2], owner)
 
 
-def of_rust(function: str, file: str) -> Frame:
+def of_rust(function: str, file: str) -> BacktraceFrame:
     """Return a frame of Rust. Modules are named after files, so only a type stays in the name."""
     crate = re.search(r"(\w+)(?:\[\w+\])?::", function)
     if not crate or crate[1] in ("std", "core", "alloc", "__rustc"):
-        return Frame("", Owner.LANGUAGE)
+        return BacktraceFrame("", CodeOwner.LANGUAGE)
     path = re.sub(r"::\{.*\}|::h[0-9a-f]{16}$| as .*(?=>::)", "", function)
     *outer, name = re.findall(r"\w+", _without_generics(path)) or [""]
     types = [name for name in outer[-1:] if name[0].isupper()]
     owner = _owner(file, language=r"^/rustc/", package=r"cargo/(?:registry|git)/|/vendor/")
-    return Frame("::".join([*types, name]), owner)
+    return BacktraceFrame("::".join([*types, name]), owner)
 
 
 _JAVA_PACKAGE: Final = (
@@ -87,22 +91,22 @@ _JAVA_PACKAGE: Final = (
 """Java prints no paths, so libraries are known only by their names."""
 
 
-def of_java(function: str) -> Frame:
+def of_java(function: str) -> BacktraceFrame:
     """Return a frame of Java, named by class and method."""
     name = re.sub(r"lambda\$|\$\d+|\$\$[\w$]*", "", ".".join(function.split(".")[-2:]))
     language = r"^(?:javax?|jakarta|jdk|sun|com\.sun|kotlinx?|scala|clojure)\."
-    return Frame(name, _owner(function, language=language, package=_JAVA_PACKAGE))
+    return BacktraceFrame(name, _owner(function, language=language, package=_JAVA_PACKAGE))
 
 
-def of_node(function: str, file: str) -> Frame:
+def of_node(function: str, file: str) -> BacktraceFrame:
     """Return a frame of Node."""
     language = r"^(?:node:|internal/|<anonymous>|native\)|index \d)"
     owner = _owner(file, language=language, package="/node_modules/")
     is_named = function and "<anonymous>" not in function
-    return Frame(function.removeprefix("Object.") if is_named else "<anonymous>", owner)
+    return BacktraceFrame(function.removeprefix("Object.") if is_named else "<anonymous>", owner)
 
 
-def of_native(function: str, file: str) -> Frame:
+def of_native(function: str, file: str) -> BacktraceFrame:
     """Return a frame of C or C++, without the types of its result and its arguments."""
     plain = _without_generics(function.replace("(anonymous namespace)::", "")).partition("(")[0]
     name = plain.rpartition(" ")[2].partition(".")[0]
@@ -112,7 +116,7 @@ def of_native(function: str, file: str) -> Frame:
         r"|/lib(?:c|\w+san|stdc\+\+)\.so"
     )
     package = r"/lib(?!c\.|\w+san\.|stdc)[\w.+-]+\.so"
-    return Frame(name, _owner(f"{name} {file}", language=language, package=package))
+    return BacktraceFrame(name, _owner(f"{name} {file}", language=language, package=package))
 
 
 def _without_generics(name: str) -> str:

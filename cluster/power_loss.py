@@ -27,7 +27,7 @@ Where the replaced bytes stop short of the end, the file had a hole or had ended
 
 Target = TypeVar("Target")
 
-Change = tuple[str, str, Target | None]
+EntryChange = tuple[str, str, Target | None]
 """A change of a directory: removed name (or ""), added name (or ""), target of the added name."""
 
 
@@ -119,7 +119,7 @@ def _written_sectors(undo: Sequence[Undo], size: int) -> list[int]:
     return list(order)
 
 
-def change_entries(entries: dict[str, Target], change: Change[Target]) -> None:
+def change_entries(entries: dict[str, Target], change: EntryChange[Target]) -> None:
     """Apply `change` to `entries`; the target loses any other name."""
     removed, added, target = change
     if removed:
@@ -131,7 +131,7 @@ def change_entries(entries: dict[str, Target], change: Change[Target]) -> None:
 
 
 def surviving_entries(
-    durable: dict[str, Target], changes: Sequence[Change[Target]], below: Below | None
+    durable: dict[str, Target], changes: Sequence[EntryChange[Target]], below: Below | None
 ) -> dict[str, Target]:
     """Return the entries of a directory after a power loss."""
     entries = dict(durable)

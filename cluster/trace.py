@@ -343,7 +343,7 @@ class ZerosLeft(_Fact, frozen=True, tag="zeros_left"):
 class Logged(_Fact, frozen=True, tag="logged"):
     """The program of a system wrote a line that reports an error into its log.
 
-    `error` is the telling line, if `line` only announces that, or had to be shortened.
+    `error` is the error line, if `line` only announces that, or had to be shortened.
     """
 
     line: str

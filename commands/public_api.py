@@ -5,39 +5,28 @@ import, and no simulation depends on one. A new name also needs a row in `repris
 """
 
 from reprise.child_process import Answer
-from reprise.cluster.systems.etcd import Client as EtcdClient
-from reprise.cluster.systems.etcd import Etcd
+from reprise.cluster.systems.etcd import Etcd, EtcdClient
 from reprise.cluster.systems.http_client import HttpClient
 from reprise.cluster.systems.kvrocks import Kvrocks
-from reprise.cluster.systems.maelstrom import Client as MaelstromClient
-from reprise.cluster.systems.maelstrom import Maelstrom
-from reprise.cluster.systems.mariadb import Client as MySQLClient
-from reprise.cluster.systems.mariadb import MariaDB
+from reprise.cluster.systems.maelstrom import Maelstrom, MaelstromClient
+from reprise.cluster.systems.mariadb import MariaDB, MySQLClient
 from reprise.cluster.systems.mariadb_galera import MariaDBGalera
-from reprise.cluster.systems.mongodb import Client as MongoDBClient
-from reprise.cluster.systems.mongodb import MongoDB
+from reprise.cluster.systems.mongodb import MongoDB, MongoDBClient
 from reprise.cluster.systems.mysql import MySQL
 from reprise.cluster.systems.mysql_group_replication import MySQLGroupReplication
-from reprise.cluster.systems.nats import Client as NatsClient
-from reprise.cluster.systems.nats import Nats
-from reprise.cluster.systems.postgresql import Client as PostgreSQLClient
-from reprise.cluster.systems.postgresql import PostgreSQL
+from reprise.cluster.systems.nats import Nats, NatsClient
+from reprise.cluster.systems.postgresql import PostgreSQL, PostgreSQLClient
 from reprise.cluster.systems.postgresql_replica import PostgreSQLReplica
-from reprise.cluster.systems.pysyncobj import Client as PySyncObjClient
-from reprise.cluster.systems.pysyncobj import PySyncObj
-from reprise.cluster.systems.rabbitmq import Client as RabbitMQClient
-from reprise.cluster.systems.rabbitmq import RabbitMQ
-from reprise.cluster.systems.redis import Client as RedisClient
-from reprise.cluster.systems.redis import Redis
+from reprise.cluster.systems.pysyncobj import PySyncObj, PySyncObjClient
+from reprise.cluster.systems.rabbitmq import RabbitMQ, RabbitMQClient
+from reprise.cluster.systems.redis import Redis, RedisClient
 from reprise.cluster.systems.redis_commands import redis_client_with
 from reprise.cluster.systems.redis_sentinel import RedisSentinel
 from reprise.cluster.systems.replies import BadReply, decoding
 from reprise.cluster.systems.system import Fail, Missing, Node, Service, System
-from reprise.cluster.systems.tarantool import Client as TarantoolClient
-from reprise.cluster.systems.tarantool import Tarantool
+from reprise.cluster.systems.tarantool import Tarantool, TarantoolClient
 from reprise.cluster.systems.valkey import Valkey
-from reprise.cluster.systems.zookeeper import Client as ZooKeeperClient
-from reprise.cluster.systems.zookeeper import ZooKeeper
+from reprise.cluster.systems.zookeeper import ZooKeeper, ZooKeeperClient
 from reprise.cluster.worlds.world import LinkFault, World
 from reprise.commands.campaign.project.lookup import find_project
 from reprise.commands.cli.programs import Result, check, explore, load, replay, run, search, shrink

@@ -6,8 +6,8 @@ import re
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
+from reprise.cluster.error_line import MESSAGE_MAX, tells_of_trouble
 from reprise.cluster.log_record import fields_of, read_record
-from reprise.cluster.telling_line import MESSAGE_MAX, tells_of_trouble
 
 GIST_MAX: Final = MESSAGE_MAX * 3 // 2
 _LINE_MAX: Final = 20_000

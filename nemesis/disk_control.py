@@ -13,7 +13,7 @@ from collections.abc import Callable
 from typing import Any, Final, cast
 
 from reprise.cluster.ledger import legible
-from reprise.cluster.masking.in_force import masked
+from reprise.cluster.masking.active_masks import masked
 from reprise.cluster.worlds.disks.control_copies import Copies
 from reprise.cluster.worlds.run_signals import signals_of
 from reprise.cluster.worlds.world import World

@@ -21,7 +21,7 @@ from typing import Any, ClassVar, cast
 import msgspec
 
 from reprise.cluster.decoding import prepared
-from reprise.cluster.worlds.world import Moment, MomentName, Moments, MomentStrike, World
+from reprise.cluster.worlds.world import FaultMoment, MomentAction, MomentName, Moments, World
 from reprise.harness.generator import SECOND_NS, Context, Generatorish
 from reprise.harness.history.operation import Operation
 from reprise.nemesis.fault_arguments import Arguments, FaultKind, Nanoseconds, Times, drawn
@@ -49,7 +49,7 @@ _KINDS = {"kill": "kill", "hold": "kill", "cut": "partition"}
 
 class _Timed(Arguments, kw_only=True):
     moment: MomentName
-    then: MomentStrike
+    then: MomentAction
     number: Times = 1
     duration_ns: Nanoseconds = SECOND_NS
     wait_ns: Nanoseconds = WAIT_NS
@@ -75,8 +75,8 @@ class TimedNemesis(ListedNemesis):
         if fault.election:
             waiting = [node for node in world.nodes if node not in targets]
             await world.cut(between(targets, waiting))
-        moment = Moment(fault.moment, fault.then, fault.number, fault.duration_ns)
-        fired = await cast("Moments", world).strike_at(waiting, moment, fault.wait_ns)
+        moment = FaultMoment(fault.moment, fault.then, fault.number, fault.duration_ns)
+        fired = await cast("Moments", world).fire_at(waiting, moment, fault.wait_ns)
         if fired and fault.then == "cut":
             await world.cut(between([fired], [node for node in world.nodes if node != fired]))
         elif fired and fault.then != "stall":

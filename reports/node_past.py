@@ -5,8 +5,8 @@ from collections.abc import Iterator, Sequence
 from itertools import pairwise
 from typing import Final, NamedTuple
 
+from reprise.cluster.error_line import signed_message, tells_of_trouble
 from reprise.cluster.log_record import plain_text, read_record
-from reprise.cluster.telling_line import signed_message, tells_of_trouble
 from reprise.cluster.trace import Event, Fault, Repaired, Restored, Started, Stopped, VersionStarted
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.run.paired_faults import paired_faults

@@ -11,7 +11,7 @@ from typing import Final
 
 import msgspec
 
-from reprise.cluster.worlds.activity import Activity, DiskCall, Message
+from reprise.cluster.worlds.activity import Activity, DiskCall, MessageRecord
 from reprise.reports.byte_text import data_text, line_text
 from reprise.reports.element.steps import LOG, MESSAGE, WRITE
 from reprise.reports.findings import Card
@@ -79,7 +79,7 @@ def diagram(card: Card, activity: Activity, nodes: Sequence[str]) -> Diagram:
     lost_us = never_synced(shown, records_of(card, activity))
     rows = {
         (at_us, number): _message(record)
-        if isinstance(record, Message)
+        if isinstance(record, MessageRecord)
         else _disk_call(record, lost_us.get(number))
         for at_us, number, record in shown
     }
@@ -123,7 +123,7 @@ def _joined(rows: list[Row]) -> list[Row]:
     return [msgspec.structs.replace(begin, text=f"{text}, takes {duration}")]
 
 
-def _message(message: Message) -> Row:
+def _message(message: MessageRecord) -> Row:
     arrives = message.delay_ns >= 0
     # The port of the side that has connected is a chance number.
     port = f":{message.port}" if message.port < 1 << 15 and message.node != CLIENTS else ""
@@ -170,8 +170,8 @@ class _Gap:
         self._calls: Counter[tuple[str, str]] = Counter()
         self._files: dict[str, dict[str, None]] = defaultdict(dict)
 
-    def add(self, record: Message | DiskCall) -> None:
-        if isinstance(record, Message):
+    def add(self, record: MessageRecord | DiskCall) -> None:
+        if isinstance(record, MessageRecord):
             self._messages[record.delay_ns >= 0] += 1
         elif record.operation == "write":
             self._calls[record.node, "write"] += 1

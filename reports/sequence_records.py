@@ -9,7 +9,7 @@ from bisect import bisect_right, insort
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final, NamedTuple
 
-from reprise.cluster.worlds.activity import Activity, DiskCall, Message, Record
+from reprise.cluster.worlds.activity import Activity, ActivityRecord, DiskCall, MessageRecord
 from reprise.reports.element.steps import LOG, MESSAGE, WRITE
 from reprise.reports.findings import Card
 
@@ -30,7 +30,7 @@ class Numbered(NamedTuple):
 
     at_us: int
     number: int
-    record: Record
+    record: ActivityRecord
 
 
 def moments_us(card: Card) -> list[int]:
@@ -47,9 +47,9 @@ def records_of(card: Card, activity: Activity) -> Iterator[Numbered]:
         yield Numbered(record.at_ns // 1000, number, record)
 
 
-def sort_of(record: Record) -> str:
+def sort_of(record: ActivityRecord) -> str:
     """Return a key of `_KEPT`; ``""`` for a record that is not a call of the program."""
-    if isinstance(record, Message):
+    if isinstance(record, MessageRecord):
         return "client" if CLIENTS in (record.node, record.receiver) else "message"
     if record.operation in _OF_THE_HARNESS:
         return ""

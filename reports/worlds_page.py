@@ -44,7 +44,8 @@ class Part(NamedTuple):
 def write_worlds_page(summaries: Sequence[Summary], world_labels: Sequence[str]) -> str:
     """Write the page into the folder of each run; return that of the main run, or ``""``.
 
-    `world_labels` say what was to run in each world. After an interrupt there are fewer `summaries`.
+    `world_labels` say what was to run in each world. After an interrupt there are fewer
+    `summaries`.
     """
     for folder in [Path(run) for summary in summaries for run in summary.kept_runs]:
         write_atomically(folder / JOB_PAGE, _render(summaries, world_labels, folder).encode())

@@ -95,7 +95,7 @@ class Acknowledged:
             self._last_write = operation
 
     def checkpoint(self, *, is_kept: bool) -> Callable[[], None]:
-        """See `cluster.worlds.run_signals.Memory`. The keys stay, and are read back."""
+        """See `cluster.worlds.run_signals.ClientKnowledge`. The keys stay, and are read back."""
         step = next(self._steps) if is_kept else -1
         known = self if is_kept else Acknowledged(self._workload, self._carry)
         then = deepcopy((known._elements, known._delivered, known._balances, known.lists))  # noqa: SLF001 - its own class

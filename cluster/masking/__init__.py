@@ -5,7 +5,7 @@
 `standard_variables`  the harmless variables of shells, tools and CI runners
 `variables`           which values of a shell or of a file of variables are masked
 `mask`                finds them in text and bytes, however they are spelt
-`in_force`            the masks of the run under way, for the code that reads output
+`active_masks`        the masks of the run under way, for the code that reads output
 ====================  ======================================================================
 
 Output is masked where it is read, before it is shortened and becomes an event or a finding. So a

@@ -23,7 +23,7 @@ NODES_MAX = 99
 PORT_MAX = 65_535
 SECONDS_MAX = 10_000_000
 
-Rule = tuple[Callable[[Any], bool], str]
+ValueRule = tuple[Callable[[Any], bool], str]
 """Whether a value is allowed, and the allowed values in words."""
 
 
@@ -46,7 +46,7 @@ def _table_of(allowed: Callable[[Any], bool]) -> Callable[[Any], bool]:
     )
 
 
-def _whole(least: int, most: int) -> Rule:
+def _whole(least: int, most: int) -> ValueRule:
     expected = f"a whole number from {least} to {most}"
     return lambda value: type(value) is int and least <= value <= most, expected
 
@@ -58,10 +58,13 @@ def _is_seconds(value: Any) -> bool:
 is_command = _list_of(_is_text)
 """Whether a value is a list of texts."""
 
-_TEXT: Rule = (_is_text, "text")
-_COMMAND: Rule = (is_command, 'a list of texts, such as ["mydb", "--port", "7000"]')
-_TEXTS: Rule = (_table_of(_is_text), "a table of texts")
-_TIMEOUT: Rule = (lambda value: _is_seconds(value) and value > 0, "a number of seconds above 0")
+_TEXT: ValueRule = (_is_text, "text")
+_COMMAND: ValueRule = (is_command, 'a list of texts, such as ["mydb", "--port", "7000"]')
+_TEXTS: ValueRule = (_table_of(_is_text), "a table of texts")
+_TIMEOUT: ValueRule = (
+    lambda value: _is_seconds(value) and value > 0,
+    "a number of seconds above 0",
+)
 _LISTS_OF_PATTERNS = ("log_errors", "unset_variables")
 _PATTERNS = ("snapshot_received", "old_disk_message", "wiped_disk_message")
 _REFUSALS = {"old_disk_message": "on_old_disk", "wiped_disk_message": "on_wiped_disk"}
@@ -71,7 +74,7 @@ HOOKS = (
 )
 """The methods that are lists of commands in TOML."""
 
-_ATTRIBUTES: Mapping[str, Rule] = {
+_ATTRIBUTES: Mapping[str, ValueRule] = {
     **dict.fromkeys(("name", "user", "source", "install", "image", "dockerfile"), _TEXT),
     "nodes": _whole(1, NODES_MAX),
     "sizes": (_list_of(_whole(1, NODES_MAX)[0]), f"a list of numbers from 1 to {NODES_MAX}"),
@@ -122,7 +125,7 @@ _ATTRIBUTES: Mapping[str, Rule] = {
     **dict.fromkeys(("failover_timeout_s", "stop_timeout_s"), _TIMEOUT),
 }
 
-_KEYS: Mapping[str, Rule] = {
+_KEYS: Mapping[str, ValueRule] = {
     **_ATTRIBUTES,
     "command": _COMMAND,
     "client": _COMMAND,

@@ -20,8 +20,8 @@ from functools import cache
 from typing import Final
 
 from reprise.cluster.backtraces import CAUGHT_AT_TOP, TRACEBACK
-from reprise.cluster.systems.last_words import is_about_outage
-from reprise.cluster.telling_line import is_routine
+from reprise.cluster.error_line import is_routine
+from reprise.cluster.systems.exit_errors import is_about_outage
 
 _FROM_THE_TOP: Final = re.compile(
     rf"^.*?(?P<group>Exception Group )?{re.escape(TRACEBACK)}\n"

@@ -10,7 +10,7 @@ from __future__ import annotations
 import traceback
 from collections.abc import Iterator
 
-from reprise.cluster.systems.last_words import is_about_outage
+from reprise.cluster.systems.exit_errors import is_about_outage
 
 _CAUSES_MAX = 10
 

@@ -38,7 +38,7 @@ from reprise.cluster.systems.placeholders import filled, unknown_placeholders
 from reprise.cluster.systems.protocols import PROTOCOLS
 from reprise.cluster.systems.protocols.protocol import Protocol
 from reprise.cluster.systems.protocols.redis import with_commands
-from reprise.cluster.systems.protocols.server import Server
+from reprise.cluster.systems.protocols.server import ServerSettings
 from reprise.cluster.systems.system import Node, Service, System
 from reprise.cluster.systems.weaknesses import OF_ANY_SERVICE
 
@@ -345,7 +345,7 @@ def protocol_named(name: str, login: Collection[str]) -> type[Protocol] | None:
 
 def _protocol_in_toml(found: ServiceDescription, *, is_shared: bool) -> Protocol | None:
     kind = protocol_named(found.protocol, found.login)
-    server = Server(found.command, found.environment, found.image)
+    server = ServerSettings(found.command, found.environment, found.image)
     return kind(server, found.nodes, found.login, is_shared=is_shared) if kind else None
 
 

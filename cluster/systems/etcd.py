@@ -110,13 +110,13 @@ class Etcd(Shipped):
         return variables
 
     async def ready(self, node: Node) -> None:
-        async with aclosing(Client(node)) as client:
+        async with aclosing(EtcdClient(node)) as client:
             await client.ready()
 
     async def setup(self, nodes: Sequence[Node]) -> None:
         if self.slow:
             puts = [{"request_put": {"key": _text(f"b/{number}")}} for number in range(_BALLAST)]
-            async with aclosing(Client(nodes[0])) as client:
+            async with aclosing(EtcdClient(nodes[0])) as client:
                 await client.ask("kv/txn", {"success": puts})
 
     async def leader(self, nodes: Sequence[Node]) -> str:
@@ -124,20 +124,20 @@ class Etcd(Shipped):
 
     async def remove_member(self, node: Node, members: Sequence[Node]) -> None:
         """An earlier call may have removed it."""
-        async with aclosing(Client(members[0])) as client:
+        async with aclosing(EtcdClient(members[0])) as client:
             if found := await _member(client, node):
                 await client.ask("cluster/member/remove", {"ID": found["ID"]}, self.timeout_s)
 
     async def add_member(self, node: Node, members: Sequence[Node]) -> None:
         """It joins as a learner. An earlier call may have added it."""
-        async with aclosing(Client(members[0])) as client:
+        async with aclosing(EtcdClient(members[0])) as client:
             if not await _member(client, node):
                 learner = {"peerURLs": [_peer_url(node)], "isLearner": True}
                 await client.ask("cluster/member/add", learner, self.timeout_s)
 
     async def promote_member(self, node: Node, members: Sequence[Node]) -> None:
         """The leader refuses until the learner has caught up."""
-        async with aclosing(Client(members[0])) as client:
+        async with aclosing(EtcdClient(members[0])) as client:
             if not (found := await _member(client, node)):
                 raise ConnectionError(f"{members[0].name} does not list it as a member")
             if found.get("isLearner"):
@@ -170,9 +170,9 @@ class Etcd(Shipped):
         beside = shutil.which(name, path=Path(server).parent) if server else None
         return beside or shutil.which(name) or ""
 
-    def client(self, node: Node) -> Client:
+    def client(self, node: Node) -> EtcdClient:
         stale = self.options["reads"] == "serializable"
-        return Client(node, serializable=stale, value_bytes=self.value_bytes, slow=self.slow)
+        return EtcdClient(node, serializable=stale, value_bytes=self.value_bytes, slow=self.slow)
 
 
 def _identity(node: Node) -> dict[str, object]:
@@ -197,7 +197,7 @@ def _peer_url(node: Node) -> str:
     return f"http://{node.address}:2380"
 
 
-async def _member(client: Client, node: Node) -> Any:
+async def _member(client: EtcdClient, node: Node) -> Any:
     """Return the entry of `node`, or None. The list is local, so a read must go before it."""
     await client.ask("kv/range", {"key": _text("none")}, _LIST_S)
     listed = (await client.ask("cluster/member/list", {}, _LIST_S))["members"]
@@ -206,13 +206,13 @@ async def _member(client: Client, node: Node) -> Any:
 
 async def _leader(node: Node) -> str:
     """Return the name of the leader that `node` knows."""
-    async with aclosing(Client(node)) as client:
+    async with aclosing(EtcdClient(node)) as client:
         leader = (await client.ask("maintenance/status", {})).get("leader")
         members = (await client.ask("cluster/member/list", {}))["members"]
     return next((member["name"] for member in members if member["ID"] == leader), "")
 
 
-class Client:
+class EtcdClient:
     """Talks to one node. Writes return their revision."""
 
     def __init__(
@@ -312,7 +312,7 @@ class Client:
 
     async def add(self, element: int) -> int:
         """Add an element to the set: a key below ``e/``."""
-        return await Client.write(self, f"e/{element}", element)
+        return await EtcdClient.write(self, f"e/{element}", element)
 
     async def elements(self) -> list[int]:
         """Return the set."""
@@ -399,7 +399,7 @@ class Client:
 
     async def compact(self) -> None:
         """Drop all revisions but the newest."""
-        await self.ask("kv/compaction", {"revision": await Client.newest_revision(self)})
+        await self.ask("kv/compaction", {"revision": await EtcdClient.newest_revision(self)})
 
     async def defragment(self) -> None:
         """Write the node's database anew."""

@@ -83,13 +83,13 @@ def _key_of(key: Any) -> Any:
     return int(key[1:]) if isinstance(key, str) and re.fullmatch(r"[rek][0-9]+", key) else key
 
 
-def make_client(node: Node, options: Mapping[str, Any]) -> Client:
+def make_client(node: Node, options: Mapping[str, Any]) -> MaelstromClient:
     """Return a client with the methods for the messages in `options`."""
     messages = options.get("set", OPTIONS["set"][0])
-    return Client(node) if messages == "lin-kv" else SetClient(node, messages)
+    return MaelstromClient(node) if messages == "lin-kv" else MaelstromSetClient(node, messages)
 
 
-class Client:
+class MaelstromClient:
     """A client with a connection to one node."""
 
     _numbers = itertools.count(1)
@@ -193,7 +193,7 @@ class Client:
         return _field(reply, field)
 
 
-class SetClient(Client):
+class MaelstromSetClient(MaelstromClient):
     """The same with a set, by the messages of ``g-set`` or ``broadcast``."""
 
     def __init__(self, node: Node, messages: str) -> None:

@@ -94,14 +94,14 @@ class MariaDB(Shipped):
         }
 
     def ready(self, node: Node) -> None:  # type: ignore[override]  # plain methods are allowed
-        Client(node, database=None).close()
+        MySQLClient(node, database=None).close()
 
     def setup(self, nodes: Sequence[Node]) -> None:
-        with closing(Client(nodes[0], database=None)) as client:
+        with closing(MySQLClient(nodes[0], database=None)) as client:
             client.setup()
 
-    def client(self, node: Node) -> Client:
-        return Client(node)
+    def client(self, node: Node) -> MySQLClient:
+        return MySQLClient(node)
 
 
 def arguments(settings: Mapping[str, Any]) -> list[str]:
@@ -109,7 +109,7 @@ def arguments(settings: Mapping[str, Any]) -> list[str]:
     return [f"--{name}={value}" for name, value in settings.items()]
 
 
-class Client:
+class MySQLClient:
     """One connection. Its methods block; none is tried again."""
 
     name_prefix = ""

@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 from contextlib import closing
 
-from reprise.cluster.systems.mariadb import Client, MariaDB, arguments
+from reprise.cluster.systems.mariadb import MariaDB, MySQLClient, arguments
 from reprise.cluster.systems.system import Node
 
 _ID = "{number:08x}-0000-11ef-8000-000000000000"
@@ -84,7 +84,7 @@ class MariaDBGalera(MariaDB):
         return ["sh", "-c", _START, f"{node.data}/db", *super().command(node), *arguments(options)]
 
     def ready(self, node: Node) -> None:  # type: ignore[override]  # plain methods are allowed
-        with closing(Client(node, database=None)) as client:
+        with closing(MySQLClient(node, database=None)) as client:
             _, found = client.ask("show status like 'wsrep_local_state_comment'")
         if found[0][1] != "Synced":
             raise ConnectionError(f"its state is {found[0][1]}")

@@ -62,7 +62,7 @@ class MongoDB(Shipped):
             raise ConnectionError("it knows no primary")
 
     async def setup(self, nodes: Sequence[Node]) -> None:
-        client = Client()
+        client = MongoDBClient()
         await client.connect(nodes[0])
         await client.initiate("reprise", nodes)
         client.close()
@@ -78,15 +78,15 @@ class MongoDB(Shipped):
 
         return await named_by_most(known, nodes)
 
-    async def client(self, node: Node) -> Client:
-        client = Client(self.options["w"], member=node)
+    async def client(self, node: Node) -> MongoDBClient:
+        client = MongoDBClient(self.options["w"], member=node)
         await client.connect(await _primary(node))
         return client
 
 
 async def state_of(node: Node) -> dict[str, Any]:
     """Return what a member says about itself and the primary."""
-    client = Client()
+    client = MongoDBClient()
     await client.connect(node)
     with closing(client):
         return await client.ask({"hello": 1}, database="admin")
@@ -114,7 +114,7 @@ async def _primary(node: Node) -> Node:
     raise ConnectionError("there is no primary")
 
 
-class Client:
+class MongoDBClient:
     """A connection to one member, or to the primary."""
 
     database = "reprise"

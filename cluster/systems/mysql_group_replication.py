@@ -16,7 +16,7 @@ from typing import Any
 
 import msgspec
 
-from reprise.cluster.systems.mariadb import Client
+from reprise.cluster.systems.mariadb import MySQLClient
 from reprise.cluster.systems.mysql import MySQL
 from reprise.cluster.systems.system import Node
 
@@ -130,12 +130,14 @@ class MySQLGroupReplication(MySQL):
                 return _primary(node).name
         return ""
 
-    def client(self, node: Node) -> Client:
+    def client(self, node: Node) -> MySQLClient:
         primary = _primary(node)
-        return SplitClient(primary, node) if self.options["reads"] == "local" else Client(primary)
+        return (
+            GroupClient(primary, node) if self.options["reads"] == "local" else MySQLClient(primary)
+        )
 
 
-class State(msgspec.Struct, frozen=True):
+class MemberState(msgspec.Struct, frozen=True):
     """What a server says about the group."""
 
     address: str
@@ -150,16 +152,16 @@ class State(msgspec.Struct, frozen=True):
         return self.members.get(self.address, ("OFFLINE", ""))[0]
 
 
-def _state(node: Node, *, counts: bool = False) -> State:
+def _state(node: Node, *, counts: bool = False) -> MemberState:
     """Ask a server about the group, with `counts` about its transactions too. Raises what the
     library raises.
     """
-    with closing(Client(node, database=None)) as client:
+    with closing(MySQLClient(node, database=None)) as client:
         members = {host: (state, role) for host, state, role in client.ask(_MEMBERS)[1]}
         found = str(client.ask(_TRANSACTIONS)[1]) if counts else ""
     ranges = re.findall(r":(\d+)(?:-(\d+))?", found)
     count = sum(int(last or first) - int(first) + 1 for first, last in ranges)
-    return State(node.address, members, count)
+    return MemberState(node.address, members, count)
 
 
 async def _until_online(node: Node) -> None:
@@ -177,7 +179,7 @@ def _primary(node: Node) -> Node:
     raise ConnectionError("there is no primary")
 
 
-def next_step(own: State, others: Sequence[State | None]) -> str:
+def next_step(own: MemberState, others: Sequence[MemberState | None]) -> str:
     """Return what a server must do: ``join`` the group, ``begin`` a new one, or ``""``: nothing
     yet.
 
@@ -216,7 +218,7 @@ async def _operate(nodes: Sequence[Node], errors: dict[str, str]) -> None:
         await asyncio.sleep(_INTERVAL_S)
 
 
-def _known_state(node: Node) -> State | None:
+def _known_state(node: Node) -> MemberState | None:
     """Return what a server says about the group, or None if it does not answer."""
     with suppress(Exception):  # it is down or cut off
         return _state(node, counts=True)
@@ -234,19 +236,19 @@ async def _start(node: Node, step: str, delay_s: float, errors: dict[str, str]) 
 
 def _start_server(node: Node, *, begin: bool) -> None:
     """Start Group Replication on a server; with `begin` it is the first member of a new group."""
-    with closing(Client(node, database=None, timeout_s=_START_TIMEOUT_S)) as client:
+    with closing(MySQLClient(node, database=None, timeout_s=_START_TIMEOUT_S)) as client:
         client.ask("stop group_replication")
         client.ask("set global group_replication_bootstrap_group = %s", begin)
         client.ask("start group_replication user = 'root'")
         client.ask("set global offline_mode = off")
 
 
-class SplitClient(Client):
+class GroupClient(MySQLClient):
     """Writes at the primary, and reads at a member."""
 
     def __init__(self, primary: Node, member: Node) -> None:
         super().__init__(primary)
-        self._reader = Client(member)
+        self._reader = MySQLClient(member)
         self.read, self.elements = self._reader.read, self._reader.elements  # type: ignore[method-assign]
 
     def txn(self, operations: list[list[Any]]) -> list[list[Any]]:

@@ -106,13 +106,13 @@ class Nats(Shipped):
         async with aclosing(await self.client(nodes[0])) as client:
             await client.setup(len(nodes), self.ready_timeout_s)
 
-    async def client(self, node: Node) -> Client:
-        client = Client(self.value_bytes)
+    async def client(self, node: Node) -> NatsClient:
+        client = NatsClient(self.value_bytes)
         await client.connect(node)
         return client
 
 
-class Client:
+class NatsClient:
     """One connection, which is not made again."""
 
     stream_name = "elements"
@@ -180,7 +180,7 @@ class Client:
         The consumer's server may have an old copy, so it must get as far as a message that is
         published first.
         """
-        newest, reached, found = await Client.newest_revision(self), 0, []
+        newest, reached, found = await NatsClient.newest_revision(self), 0, []
         source = await self.stream.subscribe(
             f"{self.stream_name}.*", stream=self.stream_name, ordered_consumer=True
         )

@@ -139,22 +139,22 @@ class PostgreSQL(Shipped):
         node.run(["rm", "-f", f"{node.data}/pg/postmaster.pid"])
 
     async def ready(self, node: Node) -> None:
-        async with aclosing(Client(node, database=DATABASE)) as client:
+        async with aclosing(PostgreSQLClient(node, database=DATABASE)) as client:
             await client.ready()
 
     async def setup(self, nodes: Sequence[Node]) -> None:
         if self.is_dependency:  # the application may have tables with the names of ours
             return
-        async with aclosing(Client(nodes[0], database=DATABASE)) as client:
+        async with aclosing(PostgreSQLClient(nodes[0], database=DATABASE)) as client:
             await client.setup(self.value_bytes)
 
-    async def client(self, node: Node) -> Client:
-        client = Client(node, self.options["isolation"], DATABASE, slow=self.slow)
+    async def client(self, node: Node) -> PostgreSQLClient:
+        client = PostgreSQLClient(node, self.options["isolation"], DATABASE, slow=self.slow)
         await client.connect()
         return client
 
 
-class Client:
+class PostgreSQLClient:
     """One connection. Serialization failures and deadlocks are definite failures."""
 
     name_prefix = ""

@@ -11,7 +11,7 @@ import asyncio
 from collections.abc import Sequence
 from typing import Any
 
-from reprise.cluster.systems.postgresql import DATABASE, Client, PostgreSQL
+from reprise.cluster.systems.postgresql import DATABASE, PostgreSQL, PostgreSQLClient
 from reprise.cluster.systems.system import Node
 
 
@@ -64,9 +64,9 @@ class PostgreSQLReplica(PostgreSQL):
         primary = await super().client(await _primary(node.nodes))
         if self.options["reads"] == "primary" or node.number == 1:
             return primary
-        replica = Client(node, "repeatable read", DATABASE)
+        replica = PostgreSQLClient(node, "repeatable read", DATABASE)
         await replica.connect()
-        return SplitClient(primary, replica)
+        return ReplicaReadClient(primary, replica)
 
 
 async def _primary(nodes: Sequence[Node]) -> Node:
@@ -80,7 +80,7 @@ async def _primary(nodes: Sequence[Node]) -> Node:
 
 async def _history(node: Node) -> str:
     """Return the timeline of a primary, which grows with each promotion; ``""`` for others."""
-    client = Client(node, database=DATABASE)
+    client = PostgreSQLClient(node, database=DATABASE)
     try:
         async with asyncio.timeout(1):
             return await client.timeline()
@@ -90,10 +90,10 @@ async def _history(node: Node) -> str:
         await client.aclose()
 
 
-class SplitClient:
+class ReplicaReadClient:
     """Writes at the primary and reads at the replica."""
 
-    def __init__(self, primary: Client, replica: Client) -> None:
+    def __init__(self, primary: PostgreSQLClient, replica: PostgreSQLClient) -> None:
         self._primary, self._replica = primary, replica
         self.write, self.cas, self.add = primary.write, primary.cas, primary.add
         self.read, self.elements = replica.read, replica.elements

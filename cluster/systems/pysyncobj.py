@@ -58,20 +58,22 @@ class PySyncObj(Shipped):
 
         return await named_by_most(known, nodes)
 
-    async def client(self, node: Node) -> Client:
-        client = Client(local=self.options["reads"] == "local", value_bytes=self.value_bytes)
+    async def client(self, node: Node) -> PySyncObjClient:
+        client = PySyncObjClient(
+            local=self.options["reads"] == "local", value_bytes=self.value_bytes
+        )
         await client.connect(node)
         return client
 
 
 async def _status(node: Node) -> Any:
-    client = Client()
+    client = PySyncObjClient()
     await client.connect(node)
     with closing(client):
         return await client.ask({})
 
 
-class Client:
+class PySyncObjClient:
     """A connection to one node."""
 
     def __init__(self, *, local: bool = False, value_bytes: int = 0) -> None:
@@ -120,21 +122,21 @@ class Client:
 
     async def read(self, key: str) -> Any:
         """Return the value of `key`."""
-        with decoding(await Client.txn(self, [["r", key, None]])) as done:
+        with decoding(await PySyncObjClient.txn(self, [["r", key, None]])) as done:
             return done[0][2]
 
     async def write(self, key: str, value: Any) -> None:
         """Set `key`."""
-        await Client.txn(self, [["w", key, value]])
+        await PySyncObjClient.txn(self, [["w", key, value]])
 
     async def cas(self, key: str, old: Any, new: Any) -> None:
         """Replace `old` by `new`."""
-        await Client.txn(self, [["cas", key, [old, new]]])
+        await PySyncObjClient.txn(self, [["cas", key, [old, new]]])
 
     async def add(self, element: int) -> None:
         """Add an element to the set."""
-        await Client.txn(self, [["append", "elements", element]])
+        await PySyncObjClient.txn(self, [["append", "elements", element]])
 
     async def elements(self) -> Any:
         """Return the set."""
-        return await Client.read(self, "elements")
+        return await PySyncObjClient.read(self, "elements")

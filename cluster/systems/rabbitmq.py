@@ -105,13 +105,13 @@ class RabbitMQ(Shipped):
             names = f"{node.data}/rabbit@{node.name}/quorum/rabbit@{node.name}/names.dets"
             await asyncio.to_thread(node.run, ["sh", "-c", _UNTIL_KEPT, "sh", _QUEUE, names])
 
-    async def client(self, node: Node) -> Client:
-        client = Client()
+    async def client(self, node: Node) -> RabbitMQClient:
+        client = RabbitMQClient()
         await client.connect(node, confirms=self.options["confirms"] == "yes")
         return client
 
 
-class Client:
+class RabbitMQClient:
     """One connection with one channel."""
 
     async def connect(

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 from contextlib import aclosing
 from typing import Any
 
-from reprise.cluster.systems.redis_client import ErrorReply, KeyValueClient, numbers_in
+from reprise.cluster.systems.redis_client import ErrorReply, RespClient, numbers_in
 from reprise.cluster.systems.replies import decoding
 from reprise.cluster.systems.shipped import Shipped
 from reprise.cluster.systems.system import Fail, Node
@@ -71,16 +71,16 @@ class Redis(Shipped):
         node.run(["sh", "-c", REPAIR, self._check_aof, str(node.data)])
 
     async def ready(self, node: Node) -> None:
-        async with aclosing(Client(node)) as client:
+        async with aclosing(RedisClient(node)) as client:
             await client.ready()
 
-    async def client(self, node: Node) -> Client:
-        client = Client(node, value_bytes=self.value_bytes)
+    async def client(self, node: Node) -> RedisClient:
+        client = RedisClient(node, value_bytes=self.value_bytes)
         await client.connect()
         return client
 
 
-class Client(KeyValueClient):
+class RedisClient(RespClient):
     """Adds what only Redis has: scripts, sets, queues and transactions."""
 
     async def cas(self, key: str, old: Any, new: Any) -> None:

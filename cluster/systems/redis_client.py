@@ -1,6 +1,6 @@
 """Clients for servers that speak the Redis protocol (RESP 2).
 
-`KeyValueClient` needs only ``PING``, ``GET`` and ``SET``. There is one connection and no retry: a
+`RespClient` needs only ``PING``, ``GET`` and ``SET``. There is one connection and no retry: a
 library that sends a command again after a lost connection would falsify the history.
 """
 
@@ -31,7 +31,7 @@ class ErrorReply(RuntimeError):
     """
 
 
-class KeyValueClient:
+class RespClient:
     """A connection to one server. Values are kept as JSON."""
 
     name_prefix = ""

@@ -9,8 +9,8 @@ from collections.abc import Callable, Collection, Iterable, Mapping
 from contextlib import suppress
 from typing import Any, ClassVar, Final
 
-from reprise.cluster.systems.redis import Client
-from reprise.cluster.systems.redis_client import ErrorReply, KeyValueClient, numbers_in
+from reprise.cluster.systems.redis import RedisClient
+from reprise.cluster.systems.redis_client import ErrorReply, RespClient, numbers_in
 from reprise.cluster.systems.refused_commands import CommandRefused
 from reprise.cluster.systems.replies import BadReply, decoding
 from reprise.cluster.systems.system import Fail
@@ -36,9 +36,9 @@ _TRIALS_S: Final = 5.0
 _ERRORS: Final = (Fail, ErrorReply, BadReply, OSError, EOFError)
 
 
-class _NamedCommands(KeyValueClient):
-    """It matters which methods a client has. Those that `Client` lacks begin with ``_`` here, and
-    `redis_client_with` gives them their names.
+class _NamedCommands(RespClient):
+    """It matters which methods a client has. Those that `RedisClient` lacks begin with ``_`` here,
+    and `redis_client_with` gives them their names.
     """
 
     commands: ClassVar[Collection[str]] = ()
@@ -100,18 +100,18 @@ _USES: Final[Mapping[tuple[str, ...], Mapping[str, Callable[..., Any]]]] = {
         "add": vars(_NamedCommands)["_add_to_list"],
         "elements": vars(_NamedCommands)["_elements_of_list"],
     },
-    ("SADD", "SMEMBERS"): {"add": Client.add, "elements": Client.elements},
-    ("RPUSH", "LPOP"): {"enqueue": Client.enqueue, "dequeue": Client.dequeue},
-    ("INCRBY",): {"increment": Client.increment, "count": Client.count},
-    ("MULTI", "EXEC", "RPUSH", "LRANGE"): {"txn": Client.txn},
-    ("EVAL",): {"cas": Client.cas},
+    ("SADD", "SMEMBERS"): {"add": RedisClient.add, "elements": RedisClient.elements},
+    ("RPUSH", "LPOP"): {"enqueue": RedisClient.enqueue, "dequeue": RedisClient.dequeue},
+    ("INCRBY",): {"increment": RedisClient.increment, "count": RedisClient.count},
+    ("MULTI", "EXEC", "RPUSH", "LRANGE"): {"txn": RedisClient.txn},
+    ("EVAL",): {"cas": RedisClient.cas},
     ("WATCH", "MULTI", "EXEC"): {"cas": vars(_NamedCommands)["_watched_cas"]},
     ("DEL",): {"delete": vars(_NamedCommands)["_delete"]},
 }
 """Commands -> the methods that they make possible together. Of two ways, the later is taken."""
 
 
-def redis_client_with(commands: Iterable[str]) -> type[KeyValueClient]:
+def redis_client_with(commands: Iterable[str]) -> type[RespClient]:
     """Return a class like `RedisClient` for a server that has only these `commands`, beside
     ``PING``, ``GET`` and ``SET``. Raises ValueError if one is unknown, or of no use without others.
     """

@@ -10,8 +10,8 @@ from collections.abc import Sequence
 from contextlib import aclosing
 from typing import Any
 
-from reprise.cluster.systems.redis import Client, Redis
-from reprise.cluster.systems.redis_client import ErrorReply, KeyValueClient
+from reprise.cluster.systems.redis import Redis, RedisClient
+from reprise.cluster.systems.redis_client import ErrorReply, RespClient
 from reprise.cluster.systems.replies import decoding
 from reprise.cluster.systems.shipped import named_by_most, quoted
 from reprise.cluster.systems.system import Fail, Node
@@ -96,7 +96,7 @@ class RedisSentinel(Redis):
 
         return await named_by_most(known, nodes)
 
-    async def client(self, node: Node) -> Client:
+    async def client(self, node: Node) -> RedisClient:
         client = ConfirmedClient(await _primary(node), self.options["wait"])
         await client.connect()
         return client
@@ -108,7 +108,7 @@ the writes of others that it has read. A message is sent to them, and stored now
 """
 
 
-class ConfirmedClient(Client):
+class ConfirmedClient(RedisClient):
     """Waits after each command until replicas have everything that the primary had then."""
 
     def __init__(self, node: Node, replicas: int) -> None:
@@ -120,7 +120,7 @@ class ConfirmedClient(Client):
         return await self._confirmed(await super().ask(*arguments))
 
     async def ask_at_once(self, commands: Sequence[Sequence[Any]]) -> Any:
-        """See `KeyValueClient`, and `ask`."""
+        """See `RespClient`, and `ask`."""
         return await self._confirmed(await super().ask_at_once(commands))
 
     async def _confirmed(self, reply: Any) -> Any:
@@ -144,6 +144,6 @@ async def _primary(node: Node) -> Node:
 
 
 async def _ask(node: Node, port: int, *arguments: str) -> Any:
-    async with aclosing(KeyValueClient(node, port)) as client:
+    async with aclosing(RespClient(node, port)) as client:
         await client.connect()
         return await client.ask(*arguments)

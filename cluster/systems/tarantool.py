@@ -63,13 +63,13 @@ class Tarantool(Shipped):
     def command(self, node: Node) -> Sequence[str]:
         return ["tarantool", str(node.folder / "start.lua")]
 
-    async def client(self, node: Node) -> Client:
-        client = Client(node)
+    async def client(self, node: Node) -> TarantoolClient:
+        client = TarantoolClient(node)
         await client.connect()
         return client
 
 
-class Client:
+class TarantoolClient:
     """One connection, which is not made again."""
 
     def __init__(self, node: Node) -> None:

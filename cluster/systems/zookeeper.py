@@ -92,11 +92,13 @@ class ZooKeeper(Shipped):
         return await named_by_most(claim, nodes)
 
     def setup(self, nodes: Sequence[Node]) -> None:
-        with closing(Client(nodes[0])) as client:
+        with closing(ZooKeeperClient(nodes[0])) as client:
             client.create(_ELEMENTS)
 
-    def client(self, node: Node) -> Client:
-        return Client(node, sync=self.options["reads"] == "sync", value_bytes=self.value_bytes)
+    def client(self, node: Node) -> ZooKeeperClient:
+        return ZooKeeperClient(
+            node, sync=self.options["reads"] == "sync", value_bytes=self.value_bytes
+        )
 
 
 async def mode_of(node: Node) -> str:
@@ -108,7 +110,7 @@ async def mode_of(node: Node) -> str:
     return answer.partition("Mode: ")[2].partition("\n")[0]
 
 
-class Client:
+class ZooKeeperClient:
     """A session with one server. Its methods block; none is tried again. Writes return
     their zxid.
     """
@@ -222,4 +224,4 @@ class Client:
         it.
         """
         if self._sync:
-            Client.newest_revision(self)
+            ZooKeeperClient.newest_revision(self)

@@ -23,7 +23,7 @@ STORED_BYTES_MAX = 16 << 20
 _BLOCK_RECORDS = 2000
 
 
-class Message(msgspec.Struct, array_like=True, tag="m", gc=False):
+class MessageRecord(msgspec.Struct, array_like=True, tag="m", gc=False):
     """Bytes that `node` has sent to `port` of `receiver`; either may be ``clients``. `delay_ns` is
     -1 if they never arrived.
     """
@@ -52,8 +52,10 @@ class DiskCall(msgspec.Struct, array_like=True, tag="d", gc=False):
     data: bytes = b""
 
 
-Record = Message | DiskCall
-_records: msgspec.msgpack.Decoder[list[Record]] = msgspec.msgpack.Decoder(prepared(list[Record]))
+ActivityRecord = MessageRecord | DiskCall
+_records: msgspec.msgpack.Decoder[list[ActivityRecord]] = msgspec.msgpack.Decoder(
+    prepared(list[ActivityRecord])
+)
 
 
 class _Block(msgspec.Struct, array_like=True):
@@ -61,7 +63,7 @@ class _Block(msgspec.Struct, array_like=True):
     last_ns: int
     packed: bytes
 
-    def records(self) -> list[Record]:
+    def records(self) -> list[ActivityRecord]:
         """Return its records; none if it is damaged, which must not cost the run its page."""
         try:
             return _records.decode(zlib.decompress(self.packed))
@@ -78,7 +80,7 @@ class Activity(msgspec.Struct):
     dropped_ns: int
     blocks: list[_Block]
 
-    def between(self, since_ns: int, until_ns: int) -> Iterator[Record]:
+    def between(self, since_ns: int, until_ns: int) -> Iterator[ActivityRecord]:
         """Yield the records of this time, in no order. All times count from `began_ns`."""
         since_ns, until_ns = since_ns + self.began_ns, until_ns + self.began_ns
         for block in self.blocks:
@@ -94,11 +96,11 @@ class ActivityWriter:
 
     def __init__(self, stored_bytes_max: int = STORED_BYTES_MAX) -> None:
         self._room = stored_bytes_max
-        self._open: list[Record] = []
+        self._open: list[ActivityRecord] = []
         self._blocks: deque[_Block] = deque()
         self._dropped_ns = 0
 
-    def add(self, record: Record) -> None:
+    def add(self, record: ActivityRecord) -> None:
         self._open.append(record)
         if len(self._open) >= _BLOCK_RECORDS:
             self._close_block()

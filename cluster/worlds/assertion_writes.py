@@ -23,7 +23,7 @@ RECORD = "assertion-writes"
 """In the source folder of that disk: one line for each write."""
 
 
-class Write(NamedTuple):
+class AssertionWrite(NamedTuple):
     """What a thread wrote, at a time of CLOCK_MONOTONIC."""
 
     at_ns: int
@@ -35,22 +35,24 @@ class Write(NamedTuple):
         return b"%d %d %s\n" % (self.at_ns, self.thread, b64encode(self.data))
 
     @classmethod
-    def of(cls, line: bytes) -> Write:
+    def of(cls, line: bytes) -> AssertionWrite:
         """Return the write in a line of `RECORD`."""
         at_ns, thread, data = line.split(b" ")
         return cls(int(at_ns), int(thread), b64decode(data))
 
 
-def read_record(folder: Path) -> Iterator[Write]:
+def read_record(folder: Path) -> Iterator[AssertionWrite]:
     """Yield the writes in the `RECORD` in `folder`, which may still grow."""
     with suppress(FileNotFoundError), (folder / RECORD).open("rb") as record:
-        yield from (Write.of(line) for line in takewhile(lambda line: line.endswith(b"\n"), record))
+        yield from (
+            AssertionWrite.of(line) for line in takewhile(lambda line: line.endswith(b"\n"), record)
+        )
 
 
-def take_record(folder: Path) -> Iterator[Write]:
+def take_record(folder: Path) -> Iterator[AssertionWrite]:
     """Yield the writes in the `RECORD` in `folder`, and remove it."""
     path = folder / RECORD
     if path.exists():
         with path.open("rb") as record:
             path.unlink()
-            yield from map(Write.of, record)
+            yield from map(AssertionWrite.of, record)

@@ -12,7 +12,7 @@ import re
 from collections.abc import Sequence
 from pathlib import Path
 
-from reprise.cluster.masking.in_force import masked
+from reprise.cluster.masking.active_masks import masked
 
 WINDOW_BYTES = 4 << 20
 """How much of the end of a log is looked at."""

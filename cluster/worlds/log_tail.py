@@ -5,9 +5,9 @@ error.
 import os
 from pathlib import Path
 
-from reprise.cluster.backtraces import Crash
-from reprise.cluster.masking.in_force import masked
-from reprise.cluster.telling_line import failure_told, telling_line
+from reprise.cluster.backtraces import LoggedCrash
+from reprise.cluster.error_line import error_and_crash, error_line_of
+from reprise.cluster.masking.active_masks import masked
 
 _TAIL_BYTES = 4096
 _BACKTRACE_BYTES = 1 << 18
@@ -25,10 +25,12 @@ def log_tail(log: Path, start: int = 0, size_max: int = _TAIL_BYTES) -> str:
 
 
 def error_in(log: Path, start: int = 0) -> str:
-    """Return the telling line of a program that has failed, whose output begins at byte `start`."""
-    return telling_line(log_tail(log, start, _BACKTRACE_BYTES))
+    """Return the error line of a program that has failed, whose output begins at byte `start`."""
+    return error_line_of(log_tail(log, start, _BACKTRACE_BYTES))
 
 
-def failure_in(log: Path, start: int = 0, *, has_ended: bool = True) -> tuple[str, Crash | None]:
-    """Return the same line with its crash, see `failure_told`."""
-    return failure_told(log_tail(log, start, _BACKTRACE_BYTES), has_ended=has_ended)
+def failure_in(
+    log: Path, start: int = 0, *, has_ended: bool = True
+) -> tuple[str, LoggedCrash | None]:
+    """Return the same line with its crash, see `error_and_crash`."""
+    return error_and_crash(log_tail(log, start, _BACKTRACE_BYTES), has_ended=has_ended)

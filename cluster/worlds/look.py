@@ -16,7 +16,7 @@ NativeStack = tuple[tuple[str, int], ...]
 """See `Stack.native`; the paths are those that the process sees."""
 
 
-class Connection(msgspec.Struct, frozen=True, kw_only=True):
+class ConnectionView(msgspec.Struct, frozen=True, kw_only=True):
     """An established connection to another node. Times count from the beginning of the load."""
 
     peer: str
@@ -36,7 +36,7 @@ class NodeView(msgspec.Struct, frozen=True, kw_only=True):
 
     node: str
     pids: tuple[int, ...]
-    connections: dict[int, Connection]
+    connections: dict[int, ConnectionView]
     listeners: frozenset[int]
     native: dict[int, NativeStack] | None = None
     """By the id that a thread knows itself by. Only a simulation has its threads stopped."""

@@ -18,7 +18,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, closing, contextmanager, suppress
 from pathlib import Path
 
-from reprise.cluster.masking.in_force import lift, mask_error, put_in_force
+from reprise.cluster.masking.active_masks import lift, mask_error, put_in_force
 from reprise.cluster.masking.mask import Mask, Secrets, is_ordinary
 from reprise.cluster.python_path import module_path
 from reprise.cluster.worlds.linux.sparse_files import copy_file, data_blocks

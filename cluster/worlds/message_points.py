@@ -14,7 +14,7 @@ from zlib import crc32
 
 import msgspec
 
-from reprise.cluster.masking.in_force import masked_head
+from reprise.cluster.masking.active_masks import masked_head
 
 CLIENTS: Final = "clients"
 ANYBODY: Final = "any"
@@ -58,7 +58,7 @@ def content_of(data: bytes) -> tuple[str, ...]:
     return tuple(words)[:CONTENT_WORDS_MAX]
 
 
-class Message(NamedTuple):
+class SampledMessage(NamedTuple):
     """A message to `receiver` that begins with `words`, and has all those of `content`."""
 
     receiver: str
@@ -86,7 +86,7 @@ class MessagePoint(msgspec.Struct, frozen=True):
     members: tuple[str, ...] = ()
     """The nodes of `receiver`, if that is a service."""
 
-    def matches(self, message: Message) -> bool:
+    def matches(self, message: SampledMessage) -> bool:
         """Return whether `message` is such a message."""
         return (
             (self.receiver in (ANYBODY, message.receiver) or message.receiver in self.members)
@@ -130,7 +130,7 @@ class MessageWatch:
     """Samples the messages of some nodes, until one has sent the `number`-th of `point`."""
 
     def __init__(self, point: MessagePoint | None = None, number: int = 1) -> None:
-        self.sample: list[Message] = []
+        self.sample: list[SampledMessage] = []
         self.crashed_node = ""
         """The node that has reached the point."""
         self.lets_it_arrive = point is None or point.after
@@ -172,14 +172,14 @@ class MessageWatch:
                 self.crashed_node = node
         return bool(self.crashed_node)
 
-    def _read(self, connection: _Connection, data: bytes) -> Message:
+    def _read(self, connection: _Connection, data: bytes) -> SampledMessage:
         (_, receiver), ports = connection
         words = words_of(data)
         content = content_of(masked_head(data, CONTENT_BYTES))
         if not _is_answer(ports):
-            return Message(receiver, words, content=content, request_checksum=crc32(data))
+            return SampledMessage(receiver, words, content=content, request_checksum=crc32(data))
         request = self._requests.pop(connection, b"")
-        return Message(
+        return SampledMessage(
             receiver,
             words,
             is_answer=True,

@@ -42,7 +42,7 @@ class Backlog(Protocol):
         """Say which work was last seen undone `least_ns` or more after its acknowledgement."""
 
 
-class Memory(Protocol):
+class ClientKnowledge(Protocol):
     """What clients know to be in the store. A restore takes part of that back."""
 
     def checkpoint(self, *, is_kept: bool) -> Callable[[], None]:
@@ -68,7 +68,7 @@ class RunSignals(msgspec.Struct):
     gap_ns: int = 0
     """The time between operations while a step hurries the clients; otherwise 0."""
     backlogs: list[Backlog] = []
-    memories: list[Memory] = []
+    memories: list[ClientKnowledge] = []
     restores: int = 0
     """How many backups were restored so far."""
     spent: TimeSpent = msgspec.field(default_factory=TimeSpent)

@@ -17,8 +17,8 @@ from typing import TYPE_CHECKING, Any
 
 from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
 from reprise.cluster.worlds.hosts.ssh.agent_messages import (
-    Answer,
-    Call,
+    AgentAnswer,
+    AgentCall,
     FileChunk,
     FrameDecoder,
     ToAgent,
@@ -54,7 +54,7 @@ class _Connection:
         except ConnectionError:
             self._reader.feed_eof()
 
-    async def receive(self) -> list[Call | FileChunk] | None:
+    async def receive(self) -> list[AgentCall | FileChunk] | None:
         """Return the next messages, or None if the harness is gone."""
         data = await self._reader.read(_READ_BYTES)
         self.last_message_s = time.monotonic()
@@ -121,16 +121,16 @@ async def _serve(
             task.add_done_callback(tasks.discard)
 
 
-async def _answer(connection: _Connection, commands: _Catalogue, call: Call) -> None:
+async def _answer(connection: _Connection, commands: _Catalogue, call: AgentCall) -> None:
     try:
         value = await commands.named(call.act)(**call.arguments)
-        answer = Answer(call.number, value)
+        answer = AgentAnswer(call.number, value)
     except WorldMissing as missing:
-        answer = Answer(call.number, failed=str(missing), remedy=missing.remedy)
+        answer = AgentAnswer(call.number, failed=str(missing), remedy=missing.remedy)
     except WorldFailed as failure:
-        answer = Answer(call.number, failed=str(failure))
+        answer = AgentAnswer(call.number, failed=str(failure))
     except Exception as error:  # noqa: BLE001 - reported to the harness, which raises it
-        answer = Answer(call.number, failed=f"{call.act}: {type(error).__name__}: {error}")
+        answer = AgentAnswer(call.number, failed=f"{call.act}: {type(error).__name__}: {error}")
     await connection.send(answer)
 
 

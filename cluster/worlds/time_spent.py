@@ -58,14 +58,14 @@ class TimeSpent:
         return {activity: time_ns // 1_000_000 for activity, time_ns in totals_ns.items()}
 
 
-def longest_words(spent: Mapping[str, float]) -> str:
+def describe_longest(spent: Mapping[str, float]) -> str:
     """Say which activity took longest, and what would shorten it; ``""`` if that is not known."""
     if not any(spent.values()):
         return ""
     return _describe(spent, max(spent, key=spent.__getitem__))
 
 
-def long_wait_words(spent: Mapping[str, float]) -> str:
+def describe_long_wait(spent: Mapping[str, float]) -> str:
     """Say the same of the longest activity beside the load, if it took a quarter of the time."""
     long = [
         activity

@@ -21,7 +21,7 @@ import msgspec
 from reprise.cluster.ledger import LedgerRecord
 from reprise.cluster.requests import CrashOrder, Reply, Request
 from reprise.cluster.trace import Event
-from reprise.cluster.worlds.message_points import Message, MessagePoint
+from reprise.cluster.worlds.message_points import MessagePoint, SampledMessage
 
 __all__ = [
     "ClientFaults",
@@ -33,6 +33,7 @@ __all__ = [
     "DiskFault",
     "DiskFaults",
     "DiskOperation",
+    "FaultMoment",
     "FileDamage",
     "FileFaults",
     "FileLimits",
@@ -40,9 +41,8 @@ __all__ = [
     "LinkFault",
     "LinkFaults",
     "Mailbox",
-    "Moment",
+    "MomentAction",
     "MomentName",
-    "MomentStrike",
     "Moments",
     "Programs",
     "RealtimeFaults",
@@ -169,14 +169,14 @@ class Child(msgspec.Struct, frozen=True):
     command: str
 
 
-STRIKE_TIMEOUT_S = 10.0
+ARMED_CRASH_TIMEOUT_S = 10.0
 """How long a `DiskCrash` that has met its operation may take to end the program."""
 
 MomentName = Literal["send", "receive", "sync", "sync-begins"]
-MomentStrike = Literal["kill", "power", "hold", "cut", "stall"]
+MomentAction = Literal["kill", "power", "hold", "cut", "stall"]
 
 
-class Moment(msgspec.Struct, frozen=True):
+class FaultMoment(msgspec.Struct, frozen=True):
     """A point in a node's work at which a fault fires: the `number`-th time that it has sent to a
     peer that it reaches, has received from one, has synced or begins to. `then` is the fault; see
     `nemesis.timed`.
@@ -185,7 +185,7 @@ class Moment(msgspec.Struct, frozen=True):
     """
 
     name: MomentName
-    then: MomentStrike
+    then: MomentAction
     number: int = 1
     duration_ns: int = 0
     message: MessagePoint | None = None
@@ -450,7 +450,7 @@ class Moments(Protocol):
         messages arrive.
         """
 
-    async def strike_at(self, nodes: Sequence[str], moment: Moment, timeout_ns: int) -> str:
+    async def fire_at(self, nodes: Sequence[str], moment: FaultMoment, timeout_ns: int) -> str:
         """Fire the fault at the first of `nodes` that reaches `moment`, and return that node;
         ``""``: none did in time.
         """
@@ -461,10 +461,10 @@ class MessageCrashes(Protocol):
     if this machine cannot show messages.
     """
 
-    async def sample_messages(self, nodes: Sequence[str], time_ns: int) -> list[Message]:
+    async def sample_messages(self, nodes: Sequence[str], time_ns: int) -> list[SampledMessage]:
         """Return what `nodes` send during the next `time_ns`."""
 
-    async def strike_at(self, nodes: Sequence[str], moment: Moment, timeout_ns: int) -> str:
+    async def fire_at(self, nodes: Sequence[str], moment: FaultMoment, timeout_ns: int) -> str:
         """See `Moments`; the moment must have a `message`."""
 
 

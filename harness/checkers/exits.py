@@ -9,8 +9,8 @@ that one bug is reported once.
 from collections.abc import Collection, Sequence
 from typing import Any, Final
 
-from reprise.cluster.backtraces import Crash
-from reprise.cluster.telling_line import CAUGHT, is_error
+from reprise.cluster.backtraces import LoggedCrash
+from reprise.cluster.error_line import CAUGHT, is_error
 from reprise.cluster.trace import Backtrace, Event, ExitExcused, Started, Stopped
 from reprise.harness.checkers.signature import signed_fields
 from reprise.harness.log_gist import gist
@@ -40,7 +40,7 @@ class ExitSigner:
     def __init__(self, trace: Sequence[Event], nodes: Collection[str]) -> None:
         self._nodes = nodes
         self._crashes = {
-            (event.node, event.incarnation): Crash(event.error, event.place)
+            (event.node, event.incarnation): LoggedCrash(event.error, event.place)
             for event in trace
             if isinstance(event, Backtrace) and event.is_fatal
         }
@@ -62,7 +62,7 @@ class ExitSigner:
             # It had no time to say why. What it happened to log last differs from seed to seed.
             how = f"ended by {signal}"
             if crash and (caught := _caught_in(crash)):
-                return signed_fields(how, Crash(how + caught, crash.place), self._nodes)
+                return signed_fields(how, LoggedCrash(how + caught, crash.place), self._nodes)
             return {"message": how}
         # As processes, but not in simulation, nodes of the reference cluster say their names first.
         line = ending.message.removeprefix(f"{ending.node}: ")
@@ -70,7 +70,7 @@ class ExitSigner:
         return fields if fields["message"] else {"message": "ended without a message"}
 
 
-def _caught_in(crash: Crash | None) -> str:
+def _caught_in(crash: LoggedCrash | None) -> str:
     """Return what `crash` says about an error before the last line, if anything."""
     return "".join(crash.error.partition(CAUGHT)[1:]) if crash else ""
 

@@ -16,9 +16,9 @@ from typing import Any, Final
 
 import msgspec
 
-from reprise.cluster.backtraces import Crash
+from reprise.cluster.backtraces import LoggedCrash
 from reprise.cluster.crash_points import ALL_POINTS, point_phrase
-from reprise.cluster.telling_line import (
+from reprise.cluster.error_line import (
     rough_line,
     signed_message,
     whole_message,
@@ -105,7 +105,7 @@ def signed_error(error: str, nodes: Collection[str] = ()) -> str:
     return reason_in(whole_message(error, nodes)) if " ... " in ends else ends
 
 
-def signed_fields(line: str, crash: Crash | None, nodes: Collection[str]) -> dict[str, Any]:
+def signed_fields(line: str, crash: LoggedCrash | None, nodes: Collection[str]) -> dict[str, Any]:
     """Return the fields that sign a finding with a program's `line`, and the `crash` behind it."""
     error, location = crash or (line, "")
     fields = {"message": without_particulars(rough_line(line, crash), nodes)}

@@ -13,7 +13,7 @@ from typing import Any, Final, TypedDict
 import msgspec
 
 from reprise.cluster.decoding import prepared
-from reprise.cluster.telling_line import signed_message, without_particulars
+from reprise.cluster.error_line import signed_message, without_particulars
 from reprise.harness.checkers.checker import Verdict
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.history.operation import Operation

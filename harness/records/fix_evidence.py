@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Any, Final, Literal
 
-from reprise.cluster.telling_line import without_particulars
+from reprise.cluster.error_line import without_particulars
 from reprise.harness.checkers.checker_result import CheckerResult
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.run.assertions import Assertions

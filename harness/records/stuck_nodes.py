@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from reprise.cluster.decoding import prepared
 from reprise.cluster.trace import Event, Started, Stopped
-from reprise.cluster.worlds.look import Connection
+from reprise.cluster.worlds.look import ConnectionView
 from reprise.harness.checkers.checker import Verdict
 from reprise.harness.checkers.exits import exit_that_keeps_down
 from reprise.harness.checkers.finding import Finding
@@ -41,7 +41,7 @@ _LIBRARY: Final = re.compile(r"-packages/([^/]+)")
 class SeenThread(msgspec.Struct, frozen=True, kw_only=True):
     """The connections that a thread waits for, and its stack, innermost first."""
 
-    awaited: tuple[Connection, ...] = ()
+    awaited: tuple[ConnectionView, ...] = ()
     may_accept: bool = False
     """Whether it waits for new connections, or is running."""
     frames: tuple[Frame, ...] = ()
@@ -54,7 +54,7 @@ class SeenNode(msgspec.Struct, frozen=True, kw_only=True):
     node: str
     time_ns: int
     threads: tuple[SeenThread, ...]
-    connections: tuple[Connection, ...] = ()
+    connections: tuple[ConnectionView, ...] = ()
 
 
 class Wait(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
@@ -68,7 +68,7 @@ class Wait(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     frames: tuple[Frame, ...] = ()
     why_missing: str = ""
     threads: int = 1
-    dead: Connection | None = None
+    dead: ConnectionView | None = None
     power_lost_ns: int | None = None
     is_stuck: bool = False
 
@@ -154,11 +154,11 @@ def waits_of(seen: SeenNode, trace: Sequence[Event]) -> list[Wait]:
     return sorted(alike.values(), key=rank, reverse=True)[:WAITS_MAX]
 
 
-def _is_dead(connection: Connection, seen: SeenNode) -> bool:
+def _is_dead(connection: ConnectionView, seen: SeenNode) -> bool:
     return connection.is_dead and connection.quiet_since_ns <= seen.time_ns - _QUIET_NS
 
 
-def _holds_up(dead: Connection, thread: SeenThread, seen: SeenNode) -> bool:
+def _holds_up(dead: ConnectionView, thread: SeenThread, seen: SeenNode) -> bool:
     """Return whether the wait of `thread` on a dead connection keeps its node from working."""
     if dead.is_incoming:
         return not any(other.may_accept for other in seen.threads)
@@ -169,7 +169,7 @@ def _holds_up(dead: Connection, thread: SeenThread, seen: SeenNode) -> bool:
     return dead.is_unanswered or not (has_another or thread.may_accept)
 
 
-def _power_loss_ns(dead: Connection, trace: Sequence[Event]) -> int | None:
+def _power_loss_ns(dead: ConnectionView, trace: Sequence[Event]) -> int | None:
     ends = (event for event in trace if isinstance(event, Stopped) and event.node == dead.peer)
     first = next((stop for stop in ends if stop.at_ns >= dead.quiet_since_ns - _TICK_NS), None)
     return first.at_ns if first and first.cause == "power" else None

@@ -11,7 +11,7 @@ from collections import Counter
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from reprise.cluster.worlds.message_points import STATEMENT, WITHOUT, Message, MessagePoint
+from reprise.cluster.worlds.message_points import STATEMENT, WITHOUT, MessagePoint, SampledMessage
 
 BEGINNING_WORDS: Final = 2
 """Most messages begin with a verb and its object."""
@@ -36,7 +36,7 @@ class _Seen(NamedTuple):
     may make a group.
     """
 
-    message: Message
+    message: SampledMessage
     position: float
     telling: list[_Word]
     words: frozenset[_Word]
@@ -54,14 +54,14 @@ class Group(NamedTuple):
     """
 
     point: MessagePoint
-    messages: list[Message]
+    messages: list[SampledMessage]
     shared: tuple[str, ...]
     telling: tuple[str, ...]
     has_ceased: bool
     """They came only at the beginning of the sample, as those of a node's start do."""
 
 
-def groups_in(sample: Sequence[Message]) -> Iterator[Group]:
+def groups_in(sample: Sequence[SampledMessage]) -> Iterator[Group]:
     """Yield the groups. Their points lie before an answer, and after any other message."""
     for receiver in dict.fromkeys(message.receiver for message in sample):
         messages = [message for message in sample if message.receiver == receiver]
@@ -73,7 +73,7 @@ def groups_in(sample: Sequence[Message]) -> Iterator[Group]:
                 yield _group(part, seen)
 
 
-def _seen(message: Message, position: float) -> _Seen:
+def _seen(message: SampledMessage, position: float) -> _Seen:
     own = [_Word(text, is_in_request=False) for text in message.content]
     asked = [_Word(text, is_in_request=True) for text in message.request]
     # The words of an answer are mostly the data that was asked for.

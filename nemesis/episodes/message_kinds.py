@@ -12,7 +12,7 @@ from collections.abc import Iterable, Sequence
 from enum import IntEnum
 from typing import Final, NamedTuple
 
-from reprise.cluster.worlds.message_points import STATEMENT, Message, MessagePoint
+from reprise.cluster.worlds.message_points import STATEMENT, MessagePoint, SampledMessage
 from reprise.nemesis.episodes.message_groups import BEGINNING_WORDS, Group, groups_in
 
 SAMPLE_MIN, SAMPLE_ENOUGH = 40, 200
@@ -59,7 +59,7 @@ class Kind(NamedTuple):
     """How many kinds with the same beginning come before it."""
 
 
-def is_enough(sample: Sequence[Message], least: int = SAMPLE_MIN) -> bool:
+def is_enough(sample: Sequence[SampledMessage], least: int = SAMPLE_MIN) -> bool:
     """Return whether most kinds have come again. One that was seen once would pass for data."""
     different = {
         (message.receiver, message.is_answer, message.request[:NAME_WORDS] or message.words)
@@ -73,7 +73,7 @@ def calls_statement(point: MessagePoint) -> bool:
     return any(word.startswith(STATEMENT) for word in point.further)
 
 
-def kinds_in(sample: Sequence[Message]) -> list[Kind]:
+def kinds_in(sample: Sequence[SampledMessage]) -> list[Kind]:
     """Return the kinds, the most promising first. No message of the sample is of two kinds."""
     kinds = [*map(_kind_of, groups_in(sample))]
     # The bookkeeping of a library has many kinds about one object, such as the prefix of its keys.

@@ -14,13 +14,13 @@ from typing import Final, cast
 
 from reprise.cluster.node_names import by_service, service_of
 from reprise.cluster.worlds.errors import WorldFailed
-from reprise.cluster.worlds.message_points import Message, MessagePoint
+from reprise.cluster.worlds.message_points import MessagePoint, SampledMessage
 from reprise.cluster.worlds.run_signals import outage
 from reprise.cluster.worlds.tape import Stream
 from reprise.cluster.worlds.world import (
+    FaultMoment,
     MessageCrashes,
-    Moment,
-    MomentStrike,
+    MomentAction,
 )
 from reprise.harness.checkers.run.message_crashes import AT_MESSAGES
 from reprise.harness.generator import SECOND_NS
@@ -74,10 +74,10 @@ class MessageSteps:
         self._messages.see(kinds_in(sample))
         self._has_messages = bool(sample)
 
-    async def _sample(self, nodes: list[str], time_ns: int, least: int) -> list[Message]:
+    async def _sample(self, nodes: list[str], time_ns: int, least: int) -> list[SampledMessage]:
         """Watch for `time_ns` at a time, until the sample is enough; see `is_enough`."""
         world = cast("MessageCrashes", self._world)
-        sample: list[Message] = []
+        sample: list[SampledMessage] = []
         end_ns = self._world.now_ns() + self._work_ns
         may_prolong = True
         try:
@@ -111,7 +111,7 @@ class MessageSteps:
                 return False
         return True
 
-    async def crash_at_message(self, nodes: list[str], how: MomentStrike, seed: str) -> None:
+    async def crash_at_message(self, nodes: list[str], how: MomentAction, seed: str) -> None:
         """Crash a node at a message that was learned; the episode is repeated with that message.
 
         If none was learned, the first node crashes at once.
@@ -124,7 +124,7 @@ class MessageSteps:
             return
         await self._crash_exactly(role, nodes, how, *chosen)
 
-    async def crash_at_next_message(self, nodes: list[str], how: MomentStrike, seed: str) -> None:
+    async def crash_at_next_message(self, nodes: list[str], how: MomentAction, seed: str) -> None:
         """Crash a node at the most promising kind of message that has had no turn, if there is
         one; the episode is repeated with that message.
         """
@@ -169,7 +169,7 @@ class MessageSteps:
             self._kinds[service] = kinds_in(sample)
 
     async def _crash_exactly(
-        self, role: str, nodes: list[str], how: MomentStrike, point: MessagePoint, number: int
+        self, role: str, nodes: list[str], how: MomentAction, point: MessagePoint, number: int
     ) -> None:
         side = "after" if point.after else "before"
         members = self._members_of(point.receiver)
@@ -194,7 +194,7 @@ class MessageSteps:
             steps = [f"restore {role}", "await-writes 1", f"await-messages {role}", crash]
             self._episode.coming.extendleft(reversed(steps))
 
-    async def crash_at_send(self, nodes: list[str], how: MomentStrike, *step: str) -> None:
+    async def crash_at_send(self, nodes: list[str], how: MomentAction, *step: str) -> None:
         """Wait until one of the nodes sends such a message, and crash it there."""
         side, receiver, words, number, further, request, *_ = (*step, "", "")
         point = MessagePoint(
@@ -205,8 +205,8 @@ class MessageSteps:
             request=tuple(request.split()),
             members=self._members_of(receiver),
         )
-        moment = Moment("send", how, int(number), message=point)
-        node = await cast("MessageCrashes", self._world).strike_at(nodes, moment, self._work_ns)
+        moment = FaultMoment("send", how, int(number), message=point)
+        node = await cast("MessageCrashes", self._world).fire_at(nodes, moment, self._work_ns)
         if not node:
             self._episode.saw(f"no node came to the {point.describe()}", "messages awaited in vain")
             return

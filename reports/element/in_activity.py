@@ -3,7 +3,7 @@
 import re
 from typing import Final
 
-from reprise.cluster.worlds.activity import Activity, DiskCall, Message
+from reprise.cluster.worlds.activity import Activity, DiskCall, MessageRecord
 from reprise.reports.byte_text import inflated
 from reprise.reports.element.needle import Needle
 from reprise.reports.element.steps import BEFORE_THE_END, MESSAGE, WRITE, Mentions, Step
@@ -39,7 +39,7 @@ def search_activity(
     since_ns, until_ns = span_ns
     writes = _Fates()
     statements: dict[tuple[str, bytes], bytes] = {}
-    last: dict[str, Message] = {}
+    last: dict[str, MessageRecord] = {}
     for record in activity.between(-activity.began_ns, until_ns):
         data = needle.spelled_in(inflated(record.data)) if record.at_ns >= since_ns else b""
         if isinstance(record, DiskCall):
@@ -66,7 +66,7 @@ def last_deeds(activity: Activity, node: str, span_ns: tuple[int, int]) -> list[
     """Return the last messages and changes of files of a node in this time, whatever they carry."""
     since_ns, until_ns = span_ns
     statements: dict[tuple[str, bytes], bytes] = {}
-    last: list[Message | DiskCall] = []
+    last: list[MessageRecord | DiskCall] = []
     for record in activity.between(-activity.began_ns, until_ns):
         if record.node != node:
             continue
@@ -80,7 +80,7 @@ def last_deeds(activity: Activity, node: str, span_ns: tuple[int, int]) -> list[
             last = sorted([*last, record], key=lambda deed: deed.at_ns)[-_DEEDS_MAX:]
     return [
         _sent(f"{BEFORE_THE_END} sent", deed, deed.data, statements)
-        if isinstance(deed, Message)
+        if isinstance(deed, MessageRecord)
         else Step(deed.at_ns, node, WRITE, f"{BEFORE_THE_END} {_change(deed)}")
         for deed in last
     ]
@@ -91,7 +91,7 @@ def _change(call: DiskCall) -> str:
 
 
 def _sent(
-    verb: str, message: Message, data: bytes, statements: dict[tuple[str, bytes], bytes]
+    verb: str, message: MessageRecord, data: bytes, statements: dict[tuple[str, bytes], bytes]
 ) -> Step:
     if bind := _BIND.match(data):
         data = statements.get((message.node, bind[1]), bind[1]) + data[bind.end() :]
@@ -103,7 +103,7 @@ def _sent(
     return Step(max(0, message.at_ns), message.node, MESSAGE, text, message.receiver)
 
 
-def _text(data: bytes, record: Message | DiskCall) -> str:
+def _text(data: bytes, record: MessageRecord | DiskCall) -> str:
     if inflated(record.data) != record.data:  # no mask has seen what is inside
         return f"{record.size:,} compressed bytes"
     parts = _READABLE.findall(_LENGTHS_OF_REDIS.sub(b"", data))

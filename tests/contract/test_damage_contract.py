@@ -15,7 +15,7 @@ from reprise.cluster.reference.storage.sim_disk import SimDisk
 from reprise.cluster.worlds.damage import DamageImpossible, Damager, DamageTarget
 from reprise.cluster.worlds.disks.directory_tree import DirectoryTree, swap_directories
 from reprise.cluster.worlds.reference.simulator.files import SimTree
-from reprise.cluster.worlds.reference.simulator.node_slot import NodeSlot
+from reprise.cluster.worlds.reference.simulator.node_slot import SimSlot
 from reprise.cluster.worlds.world import FileDamage
 
 FILES = {
@@ -64,7 +64,7 @@ class Subject:
 
 
 def simulated(_: Path) -> Subject:
-    place = NodeSlot("n1", 0, SimDisk(), NodeClock(), WallClock(0))
+    place = SimSlot("n1", 0, SimDisk(), NodeClock(), WallClock(0))
     return Subject(lambda: place.disk, SimTree(place))
 
 
@@ -168,7 +168,7 @@ def test_damage_outlives_a_power_loss_of_a_simulated_disk() -> None:
     """Damage is done to the medium, even while the node's own accesses fail: nothing un-synced is
     left to be undone.
     """
-    place = NodeSlot("n1", 0, SimDisk(fsync_ns=5), NodeClock(), WallClock(0))
+    place = SimSlot("n1", 0, SimDisk(fsync_ns=5), NodeClock(), WallClock(0))
     subject = Subject(lambda: place.disk, SimTree(place))
     place.disk.faults.fail_fsync("")
     elapsed_ns = place.disk.elapsed_ns

@@ -17,9 +17,9 @@ from pathlib import Path
 
 import pytest
 
+from reprise.cluster.error_line import error_line_of, without_particulars
 from reprise.cluster.systems.redis import Redis
 from reprise.cluster.systems.system import System
-from reprise.cluster.telling_line import telling_line, without_particulars
 from reprise.cluster.trace import Logged
 from reprise.cluster.worlds.system.log_search import find_matches
 from reprise.harness.checkers.checker import Run
@@ -71,7 +71,7 @@ def logs():
 
 
 def message_of(log):
-    return without_particulars(telling_line(log.decode()), ["n1"])
+    return without_particulars(error_line_of(log.decode()), ["n1"])
 
 
 @pytest.mark.parametrize("failure", ERRORS)

@@ -91,7 +91,7 @@ class Forgetful(reprise.System):
         return {words}
 
     async def client(self, node):
-        client = redis.Client(node)
+        client = redis.RedisClient(node)
         await client.connect()
         return client
 """

@@ -22,7 +22,7 @@ from reprise.cluster.worlds.disks.crash_images.losses import CrashState, image_o
 from reprise.cluster.worlds.disks.loop_disk import LoopDisk
 from reprise.cluster.worlds.disks.mounted.backing import Backing
 from reprise.cluster.worlds.disks.mounted.device import Device
-from reprise.cluster.worlds.disks.mounted.recorder import Recorder
+from reprise.cluster.worlds.disks.mounted.recorder import LedgerRecorder
 from reprise.cluster.worlds.disks.mounted.volume import Volume
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
@@ -96,7 +96,9 @@ def left_by_volume(program, seed: int, *, zeros: bool = True) -> bytes:
     with tempfile.TemporaryDirectory() as folder:
         backing = Backing(Path(folder))
         Path(backing.at("db")).write_bytes(OLD)
-        volume = Volume(backing, Recorder(), Device(), any_sync_stores_names=True, zeros=zeros)
+        volume = Volume(
+            backing, LedgerRecorder(), Device(), any_sync_stores_names=True, zeros=zeros
+        )
         for call, name, offset, data in calls_of(program):
             if call == "create":
                 handle = volume.create(name, os.O_RDWR, 0o644, None)

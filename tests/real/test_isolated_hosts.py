@@ -355,10 +355,10 @@ def test_a_crash_that_is_disarmed_while_it_strikes_is_carried_out(tmp_path: Path
     async def run() -> None:
         async with opened(tmp_path, "n1") as hosts:
             host = hosts.hosts["n1"]
-            next_strike, arm = host.disk.next_strike, host.disk.arm
+            next_held_operation, arm = host.disk.next_held_operation, host.disk.arm
 
             def late_strike():
-                strike = next_strike()
+                strike = next_held_operation()
                 is_held.set()
                 is_disarmed.wait(60)
                 return strike
@@ -368,7 +368,7 @@ def test_a_crash_that_is_disarmed_while_it_strikes_is_carried_out(tmp_path: Path
                 is_disarmed.set()
                 return strikes
 
-            host.disk.next_strike = late_strike
+            host.disk.next_held_operation = late_strike
             host.arm(DiskCrash("fsync"))
             host.start([sys.executable, "-c", APPENDER], ended=lambda *_: None)
             assert is_held.wait(60)

@@ -9,7 +9,7 @@ import pytest
 from browser import CUT_OFF, Browser, Page
 from system_runs import MS, crash, stored_run, write_activity, write_logs
 
-from reprise.cluster.worlds.activity import DiskCall, Message
+from reprise.cluster.worlds.activity import DiskCall, MessageRecord
 from reprise.reports.loading import write_report
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
@@ -35,7 +35,7 @@ def report(tmp_path_factory: pytest.TempPathFactory) -> Path:
     run = stored_run(tmp_path_factory.mktemp("run"), events=crash(300, 310, "n1"), world="sim")
     ticks = [(ms, b"tick %d;\n" % ms) for ms in range(900)]
     write_logs(run, {"n1": [*ticks, (900, MARKUP.encode() + b"x" * 400)], "n2": ticks})
-    message = Message(102 * MS, "n3", "n1", 7001, 9, MARKUP.encode(), MS)
+    message = MessageRecord(102 * MS, "n3", "n1", 7001, 9, MARKUP.encode(), MS)
     write_activity(run, [message, DiskCall(104 * MS, "n2", "write", MARKUP)])
     write_report(run)
     return run.report

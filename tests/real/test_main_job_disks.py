@@ -31,10 +31,10 @@ when = { kind = "after", f = "register", type = "ok" }
 REFUSED_MOUNT = """
 import sys
 if "reprise.cluster.worlds.disks.mounted" in sys.orig_argv:
-    from reprise.cluster.worlds.disks.mounted.connection import Connection
+    from reprise.cluster.worlds.disks.mounted.connection import FuseConnection
     def refuse(*arguments):
         raise OSError(1, "not permitted")
-    Connection.__init__ = refuse
+    FuseConnection.__init__ = refuse
 """
 
 

@@ -14,13 +14,13 @@ HARNESS = """
 import json, sys
 from pathlib import Path
 from reprise.cluster.worlds.hosts.namespaces.opened_files import OpenedFiles
-from reprise.cluster.worlds.hosts.namespaces.orders import Surroundings, make_order
-from reprise.cluster.worlds.hosts.namespaces.process import Program
+from reprise.cluster.worlds.hosts.namespaces.orders import HostSettings, make_order
+from reprise.cluster.worlds.hosts.namespaces.process import IsolatedProgram
 
 opened = OpenedFiles()
-around = Surroundings(host="n1", data=Path("data").absolute(), names=Path("/etc/hosts"), groups=[])
+around = HostSettings(host="n1", data=Path("data").absolute(), names=Path("/etc/hosts"), groups=[])
 order = make_order(around, ["sh", "-c", sys.argv[1]], user="", environment={}, open_files=0)
-program = Program({**order, "opened": opened.file}, None, sys.stderr.buffer)
+program = IsolatedProgram({**order, "opened": opened.file}, None, sys.stderr.buffer)
 program.first_pid()
 Path("unrelated").read_text()
 code = program.wait()

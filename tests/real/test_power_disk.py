@@ -24,7 +24,7 @@ from power_lab import mounted_disk, sync_directory
 
 from reprise.cluster.worlds.disks.mounted import power_disk
 from reprise.cluster.worlds.disks.mounted.device import DeviceFault
-from reprise.cluster.worlds.disks.mounted.mount_table import FILE_SYSTEM, MountedDisk, unmount
+from reprise.cluster.worlds.disks.mounted.mount_table import FILE_SYSTEM, MountEntry, unmount
 from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
 from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
 from reprise.cluster.worlds.world import DiskCrash
@@ -653,8 +653,8 @@ def test_a_machine_without_fuse_is_told_what_to_install(tmp_path, monkeypatch):
 
 def test_a_mount_that_another_harness_has_removed_is_no_error(tmp_path: Path) -> None:
     """Several starts at the same time find the same mount of a killed daemon."""
-    unmount(MountedDisk(str(tmp_path), "none", 1, 1))
-    unmount(MountedDisk(str(tmp_path / "gone"), "none", 1, 1))
+    unmount(MountEntry(str(tmp_path), "none", 1, 1))
+    unmount(MountEntry(str(tmp_path / "gone"), "none", 1, 1))
 
 
 LATE_DISK = """import sys
@@ -694,7 +694,7 @@ def test_files_can_be_read_at_once_after_a_crash_at_a_rename(disk, after, files)
     disk.arm(DiskCrash("rename", after=after))
     with old.open("rb"), ThreadPoolExecutor() as program:
         rename = program.submit(new.rename, old)
-        disk.next_strike()
+        disk.next_held_operation()
         disk.release()
         assert rename.exception().errno == errno.EIO
     assert {path.name: path.read_bytes() for path in (old, new) if path.exists()} == files

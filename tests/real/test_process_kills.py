@@ -45,7 +45,7 @@ def test_only_the_child_of_the_program_under_its_wrappers_is_killed(world, tmp_p
     assert on_hosts(world, tmp_path, require, kill_twice) == ("python", [], True)
 
 
-async def exit_after_kill(hosts, delay_s, may_excuse=lambda *_, was_struck: was_struck):
+async def exit_after_kill(hosts, delay_s, may_excuse=lambda *_, lost_a_process: lost_a_process):
     class Follower(System):
         def command(self, node):
             code = f"import os, time; time.sleep(os.wait() and {delay_s} if os.fork() else 60)"
@@ -80,7 +80,7 @@ def test_the_main_process_may_exit_after_the_kill_however_slowly(delay_s):
 
 async def error_at_an_exit(hosts):
     with pytest.raises(ZeroDivisionError):
-        await exit_after_kill(hosts, 1, may_excuse=lambda *_, was_struck: was_struck / 0)
+        await exit_after_kill(hosts, 1, may_excuse=lambda *_, lost_a_process: lost_a_process / 0)
     return "raised"
 
 

@@ -12,7 +12,7 @@ import pytest
 from simulator_lab import ending_of, python, start
 
 import reprise
-from reprise.cluster.worlds.activity import ACTIVITY, Activity, DiskCall, Message
+from reprise.cluster.worlds.activity import ACTIVITY, Activity, DiskCall, MessageRecord
 from reprise.cluster.worlds.hosts.simulator.hosts import SUPERVISOR
 from reprise.harness.store import open_run
 from reprise.reports.loading import read_run
@@ -71,7 +71,7 @@ def test_a_simulation_records_messages_with_their_fate_and_disk_calls(talked) ->
     activity = msgspec.msgpack.decode((talked[0] / ACTIVITY).read_bytes(), type=Activity)
     records = sorted(activity.between(0, 1 << 62), key=lambda record: record.at_ns)
 
-    messages = {record.data: record for record in records if isinstance(record, Message)}
+    messages = {record.data: record for record in records if isinstance(record, MessageRecord)}
     calls = [(record.operation, record.data) for record in records if isinstance(record, DiskCall)]
     assert {
         data: (message.receiver, message.port, message.delay_ns > 0)

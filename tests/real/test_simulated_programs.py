@@ -21,7 +21,7 @@ from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN
 from reprise.cluster.worlds.hosts.simulator.hosts import SUPERVISOR
 from reprise.cluster.worlds.hosts.simulator.world import SimulatedWorld
 from reprise.cluster.worlds.system.node import Incarnation
-from reprise.cluster.worlds.world import LinkFault, Moment
+from reprise.cluster.worlds.world import FaultMoment, LinkFault
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
@@ -364,7 +364,7 @@ async def struck_at_second_send(hosts, then):
     await start(n1, python(SENDER, "abc"))
     world.slots["n1"].running = True
     world.slots["n1"].incarnations.append(Incarnation(1, 0))
-    struck = await world.strike_at(NODES, Moment("send", then, 2, 3 * 10**9), 10**9)
+    struck = await world.fire_at(NODES, FaultMoment("send", then, 2, 3 * 10**9), 10**9)
     if await n1.wait(0.001) is not None:
         await start(n1, python(SENDER, "xy"))
     logs = []

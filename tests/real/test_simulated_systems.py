@@ -236,7 +236,7 @@ def test_held_writes_wait_while_reads_go_on(require, reprise, tmp_path: Path) ->
 
 LAGGING = """
 import time
-from reprise.cluster.systems.redis import Client, Redis
+from reprise.cluster.systems.redis import Redis, RedisClient
 from reprise import Fail
 
 class Lagging(Redis):
@@ -249,7 +249,7 @@ class Lagging(Redis):
         return super().command(node)
 
     async def client(self, node):
-        client = Client(node.nodes[0])
+        client = RedisClient(node.nodes[0])
         await client.connect()
         ask = client.ask
 

@@ -19,8 +19,8 @@ from reprise import cluster
 from reprise.cluster.reference.node.config import NodeConfig
 from reprise.cluster.reference.node.process_config import ProcessConfig
 from reprise.cluster.worlds.hosts.ssh.agent_messages import (
-    Answer,
-    Call,
+    AgentAnswer,
+    AgentCall,
     FileChunk,
     FrameDecoder,
     NodeExit,
@@ -56,14 +56,14 @@ class Agent:
         self._frames = FrameDecoder(ToHarness)
         self._numbers = itertools.count()
 
-    def ask(self, act: str, **arguments: object) -> Answer:
+    def ask(self, act: str, **arguments: object) -> AgentAnswer:
         """Return the agent's answer; other messages are collected."""
         number = next(self._numbers)
-        self.process.stdin.write(message_frame(Call(number, act, arguments)))
+        self.process.stdin.write(message_frame(AgentCall(number, act, arguments)))
         self.process.stdin.flush()
         while True:
             for message in list(self._messages()):  # what came with the answer counts too
-                if isinstance(message, Answer) and message.number == number:
+                if isinstance(message, AgentAnswer) and message.number == number:
                     return message
 
     def open(self, **changes: object) -> dict:
@@ -109,7 +109,7 @@ class Agent:
         data = os.read(self.process.stdout.fileno(), 1 << 16)
         assert data, "the agent is gone"
         for message in self._frames.feed(data):
-            if not isinstance(message, Answer):
+            if not isinstance(message, AgentAnswer):
                 self.received.append(message)
             yield message
 

@@ -16,7 +16,7 @@ import pytest
 
 from reprise.cluster.worlds.disks.mounted import daemon_watch
 from reprise.cluster.worlds.disks.mounted.mount_table import (
-    MountedDisk,
+    MountEntry,
     mounted_disks,
     unmount,
     unmount_stale,
@@ -58,7 +58,7 @@ def until(condition: Callable[[], Any], limit_s: float = 90) -> Any:
     return value
 
 
-def disks_in(folder: Path) -> list[MountedDisk]:
+def disks_in(folder: Path) -> list[MountEntry]:
     return [disk for disk in mounted_disks() if disk.mount_point.startswith(f"{folder}/")]
 
 
@@ -92,7 +92,7 @@ def started(folder: Path, command: list[str]) -> Iterator[subprocess.Popen[str]]
 def stop_daemons(folder: Path) -> None:
     """Stop the daemons of a run that has begun its load."""
 
-    def under_load() -> list[MountedDisk]:
+    def under_load() -> list[MountEntry]:
         with suppress(OSError):  # a search removes its first run
             return [
                 disk
@@ -166,7 +166,7 @@ def test_a_stopped_daemon_ends_its_run_at_a_limit(tmp_path, monkeypatch):
 HARNESS = """
 import os, signal, sys
 from pathlib import Path
-from reprise.cluster.worlds.disks.mounted.messages import Record
+from reprise.cluster.worlds.disks.mounted.messages import BeginRecording
 from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
 from reprise.cluster.worlds.real_time.timeline import WallTimeline
 
@@ -180,7 +180,7 @@ async def main():
         if file:  # this call outlasts SIGKILL, like any that the daemon has read
             file.close()
         if sys.argv[2] == "deadlocked":  # the daemon opens a file on its own disk
-            disk._request(Record(str(disk.mount / "file"), [], []))
+            disk._request(BeginRecording(str(disk.mount / "file"), [], []))
         (disk.mount / "file").touch()
         sys.stdin.read()
 

@@ -2,9 +2,14 @@
 
 from __future__ import annotations
 
-from reprise.cluster.worlds.disks.crash_images.losses import CrashState, Image, image_of
+from reprise.cluster.worlds.disks.crash_images.losses import CrashImage, CrashState, image_of
 from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
-from reprise.cluster.worlds.disks.recorded_operations import ROOT, Operation, Recording, Stack
+from reprise.cluster.worlds.disks.recorded_operations import (
+    ROOT,
+    CallStack,
+    FileOperation,
+    FileRecording,
+)
 
 PAGE = 4096
 
@@ -13,7 +18,7 @@ class Script:
     """Operations on files in one folder. Each method returns the index of its operation."""
 
     def __init__(self, **durable: bytes) -> None:
-        self.operations: list[Operation] = []
+        self.operations: list[FileOperation] = []
         self.files: dict[str, int] = {}
         self._data = bytearray()
         for name, content in durable.items():
@@ -25,7 +30,7 @@ class Script:
         if data:
             more |= {"data_at": len(self._data), "length": len(data)}
             self._data += data
-        self.operations.append(Operation(kind, self.files.get(name, ROOT), name, **more))
+        self.operations.append(FileOperation(kind, self.files.get(name, ROOT), name, **more))
         return len(self.operations) - 1
 
     def create(self, name):
@@ -54,8 +59,8 @@ class Script:
         return self.add("output", data=f"{line}\n".encode())
 
     def disk(self, *, ext4=True, zeros=True) -> ReplayedDisk:
-        recording = Recording(
-            operations=self.operations, start=self._start, data="", stacks=[Stack()]
+        recording = FileRecording(
+            operations=self.operations, start=self._start, data="", stacks=[CallStack()]
         )
         return ReplayedDisk(
             recording, lambda size, at: bytes(self._data[at : at + size]), ext4=ext4, zeros=zeros
@@ -67,7 +72,7 @@ class Script:
         return files_of(image_of(self.disk(ext4=ext4), state))
 
 
-def files_of(image: Image) -> dict[str, bytes]:
+def files_of(image: CrashImage) -> dict[str, bytes]:
     """The bytes of each file."""
     return {
         path: b"".join(

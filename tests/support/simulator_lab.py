@@ -19,14 +19,14 @@ from unittest.mock import patch
 
 from reprise.cluster.python_path import IMPORT_FOLDER, ROOT
 from reprise.cluster.worlds.hosts.simulator.hosts import SUPERVISOR, SimulatedHosts
-from reprise.cluster.worlds.hosts.simulator.server import Ending, serve
+from reprise.cluster.worlds.hosts.simulator.server import SimulationEnd, serve
 from reprise.cluster.worlds.hosts.simulator.simulator import _ENVIRONMENT, simulate
 from reprise.cluster.worlds.hosts.simulator.supervisor import Simulation
 
 NODES = ("n1", "n2")
 
 
-def ending_of(function, *arguments, seed=0, **more) -> Ending:
+def ending_of(function, *arguments, seed=0, **more) -> SimulationEnd:
     """Simulate `function(hosts, *arguments)`; `more` are fields of `Simulation`."""
     file = inspect.getfile(function)
     task = pickle.dumps((file, function.__name__, arguments, seed, os.environ["PATH"]))

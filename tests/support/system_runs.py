@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 from reprise.cluster.trace import Event, Fault, Stopped, WorkLost
-from reprise.cluster.worlds.activity import ACTIVITY, ActivityWriter, Record
+from reprise.cluster.worlds.activity import ACTIVITY, ActivityRecord, ActivityWriter
 from reprise.cluster.worlds.log_times import LOG, TIMES, LogMarks
 from reprise.cluster.worlds.system.node import started
 from reprise.harness.checkers.checker import Run
@@ -84,7 +84,7 @@ def write_logs(run: RunFolder, logs: Mapping[str, Sequence[tuple[float, bytes]]]
             (run.node(node) / TIMES).write_bytes(marks.encoded(log.tell(), 0))
 
 
-def write_activity(run: RunFolder, records: Sequence[Record], **limit: int) -> None:
+def write_activity(run: RunFolder, records: Sequence[ActivityRecord], **limit: int) -> None:
     writer = ActivityWriter(**limit)
     for record in records:
         writer.add(record)

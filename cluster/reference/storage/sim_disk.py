@@ -19,7 +19,7 @@ from __future__ import annotations
 import errno
 
 from reprise.cluster.entry_writes import EntryWrites
-from reprise.cluster.power_loss import Below, Change, change_entries, left_unsynced
+from reprise.cluster.power_loss import Below, EntryChange, change_entries, left_unsynced
 from reprise.cluster.reference.storage.disk import DiskFault, DiskFull, Lines, Lock, LockHeld
 from reprise.cluster.reference.storage.sim_faults import DiskFaults
 from reprise.cluster.reference.storage.sim_tree import Directory, Inode, Node, copy_directory
@@ -346,7 +346,7 @@ class SimDisk:
 
     # -- the directory tree -----------------------------------------------------------------------
 
-    def _change(self, directory: Directory, operation: Change[Node]) -> None:
+    def _change(self, directory: Directory, operation: EntryChange[Node]) -> None:
         self.entry_writes.add()
         change_entries(directory.entries, operation)
         if not directory.operations:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from reprise.cluster.power_loss import (
     Below,
-    Change,
+    EntryChange,
     Undo,
     drawn_zeros,
     surviving_content,
@@ -85,7 +85,7 @@ class Directory(Node):
         super().__init__(parent, name)
         self.entries: dict[str, Node] = {}
         self.durable: dict[str, Node] = {}
-        self.operations: list[Change[Node]] = []
+        self.operations: list[EntryChange[Node]] = []
 
     def missing(self, path: str, only: str = "") -> list[str]:
         """Return one line for each un-synced entry, or for the name `only`."""

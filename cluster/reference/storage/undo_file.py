@@ -28,7 +28,7 @@ from pathlib import Path
 from reprise.cluster.power_loss import (
     UNDO_DIRECTORY,
     Below,
-    Change,
+    EntryChange,
     Undo,
     surviving_content,
     surviving_entries,
@@ -232,7 +232,7 @@ def _surviving_targets(changes: list[DirectoryChange], below: Below | None) -> d
             durable[change.gone] = change.inode
         if change.come and change.come not in durable:
             durable[change.come] = change.replaced
-    steps: list[Change[int]] = [(c.gone, c.come, c.inode if c.come else None) for c in changes]
+    steps: list[EntryChange[int]] = [(c.gone, c.come, c.inode if c.come else None) for c in changes]
     present = {name: inode for name, inode in durable.items() if inode}
     survived = surviving_entries(present, steps, below)
     return {name: survived.get(name, 0) for name in durable}

@@ -88,7 +88,7 @@ class Container(msgspec.Struct, frozen=True, kw_only=True):
     """Its ``x-reprise``."""
 
 
-class Taken(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+class ExternalValue(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """A variable or a secret from outside the compose file; without a file, a variable that is
     filled in from the shell or from ``.env``.
     """
@@ -125,7 +125,7 @@ class Deployment(msgspec.Struct, frozen=True, kw_only=True):
     """The compose file, and the user's files that it needs."""
     private_files: tuple[str, ...] = ()
     """Those of them that a run must not copy."""
-    taken: tuple[Taken, ...] = ()
+    taken: tuple[ExternalValue, ...] = ()
     secrets: Secrets = Secrets()
 
     def host_paths(self) -> list[str]:

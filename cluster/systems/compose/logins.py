@@ -13,13 +13,13 @@ from reprise.cluster.systems.compose.deployment import Container
 from reprise.cluster.systems.compose.surroundings import text_of
 from reprise.cluster.systems.protocols import PROTOCOLS
 from reprise.cluster.systems.protocols.protocol import LOGIN
-from reprise.cluster.systems.protocols.server import Server
+from reprise.cluster.systems.protocols.server import ServerSettings
 
 
-def server_of(container: Container) -> Server:
+def server_of(container: Container) -> ServerSettings:
     """Return what a protocol needs to know of a container."""
     writable = [mount.target for mount in container.mounts if not mount.read_only]
-    return Server(
+    return ServerSettings(
         container.command,
         container.environment,
         container.image,

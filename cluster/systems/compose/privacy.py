@@ -12,7 +12,7 @@ from pathlib import Path
 from reprise.cluster.masking.mask import Secrets, is_ordinary
 from reprise.cluster.masking.recognition import is_harmless, is_key, passwords_of, passwords_of_file
 from reprise.cluster.masking.variables import is_public
-from reprise.cluster.systems.compose.deployment import Container, Taken
+from reprise.cluster.systems.compose.deployment import Container, ExternalValue
 from reprise.cluster.systems.compose.keys import SETTINGS, Keys
 from reprise.cluster.systems.compose.logins import login_of
 from reprise.cluster.systems.compose.settings import KEEP_VARIABLES
@@ -37,7 +37,7 @@ def secret_files(project: Keys) -> dict[str, Path]:
 
 def sorted_out(
     around: Surroundings, project: Keys, containers: Mapping[str, Container]
-) -> tuple[tuple[Taken, ...], Secrets]:
+) -> tuple[tuple[ExternalValue, ...], Secrets]:
     """Return what a resolved `project` has taken from `around` it, and the secrets of its runs."""
     listed = _listed(project)
     shell = {name: os.environ[name] for name in sorted(around.names) if name in os.environ}
@@ -65,13 +65,13 @@ def sorted_out(
 
     filled = {name: value for name, value in around.dot_env.items() if name in around.names} | shell
     taken = [
-        Taken(name=name, env_file=file, value=value, is_stored=is_stored(name, value))
+        ExternalValue(name=name, env_file=file, value=value, is_stored=is_stored(name, value))
         for file, table in {"": filled, **around.env_files}.items()
         for name, value in table.items()
     ]
     for name, file in secret_files(project).items():
         if os.path.isfile(file):  # noqa: PTH113 - never raises
-            taken.append(Taken(name=name, secret_file=file.name, value=files[name]))
+            taken.append(ExternalValue(name=name, secret_file=file.name, value=files[name]))
     # Stars for the name of a node or an image would hide nothing.
     shown = {"", *containers, *(service.get("image") for service in project["services"].values())}
     shown.update(value for name, value in pairs if name in listed)
@@ -102,7 +102,7 @@ def _passwords_of_overrides(around: Surroundings) -> Iterator[str]:
             yield from [value] if is_key(name, value) else passwords_of({name: value})
 
 
-def refuse_secrets_in_settings(around: Surroundings, taken: Sequence[Taken]) -> None:
+def refuse_secrets_in_settings(around: Surroundings, taken: Sequence[ExternalValue]) -> None:
     """Raise ValueError if a value that must not be stored is in a key that a run shows."""
     hidden = {variable.label for variable in taken if not variable.is_stored}
     for key, name in around.named_in_settings():

@@ -15,7 +15,7 @@ from typing import NamedTuple
 import msgspec
 from msgspec.structs import replace
 
-from reprise.cluster.systems.compose.deployment import BUILT, Deployment, Taken
+from reprise.cluster.systems.compose.deployment import BUILT, Deployment, ExternalValue
 from reprise.cluster.systems.compose.engine import NoDocker, inspected
 from reprise.cluster.systems.compose.loading import load_deployment
 from reprise.cluster.systems.compose.privacy import sorted_out
@@ -40,7 +40,7 @@ class DeploymentRecord(msgspec.Struct, frozen=True):
     """Name -> id."""
     variables: dict[str, str | None]
     """Those of the shell that may be stored; None: it was not set."""
-    taken: list[Taken] = []
+    taken: list[ExternalValue] = []
 
 
 class Differences(NamedTuple):
@@ -158,7 +158,9 @@ def _changed_variables(record: DeploymentRecord, deployment: Deployment) -> list
     ]
 
 
-def _left_out(before: Iterable[Taken], now: Iterable[Taken], around: Surroundings) -> list[str]:
+def _left_out(
+    before: Iterable[ExternalValue], now: Iterable[ExternalValue], around: Surroundings
+) -> list[str]:
     by_label = {variable.label: variable for variable in now}
     found = []
     for was in before:
@@ -174,7 +176,7 @@ def _left_out(before: Iterable[Taken], now: Iterable[Taken], around: Surrounding
 
 
 @cache
-def _hash(taken: Taken) -> str:
+def _hash(taken: ExternalValue) -> str:
     value = taken.value.encode(errors="surrogateescape")
     return pbkdf2_hmac("sha256", value, f"reprise {taken.name}".encode(), _HASH_ROUNDS, 4).hex()
 

@@ -9,7 +9,7 @@ from collections.abc import Mapping, Sequence
 from reprise.cluster.systems.compose.deployment import Container
 from reprise.cluster.systems.compose.settings import is_reached
 
-Link = tuple[str, str]
+NodePair = tuple[str, str]
 
 
 class SharedNetworks:
@@ -31,7 +31,7 @@ class SharedNetworks:
         """Return `nodes` and those that share their networks."""
         return [*dict.fromkeys(member for node in nodes for member in self._members(node))]
 
-    def links_hit(self, links: Sequence[Link]) -> Sequence[Link]:
+    def links_hit(self, links: Sequence[NodePair]) -> Sequence[NodePair]:
         """Return the links that fail when a fault is aimed at `links`.
 
         A partition may put the nodes of one network on different sides. They then follow the one
@@ -52,7 +52,7 @@ class SharedNetworks:
             for target in self._members(link[1])
         ]
 
-    def between_owners(self, links: Sequence[Link]) -> list[Link]:
+    def between_owners(self, links: Sequence[NodePair]) -> list[NodePair]:
         """Return those of the links that were hit which exist in the network of the run."""
         return [link for link in links if self._owners.keys().isdisjoint(link)]
 

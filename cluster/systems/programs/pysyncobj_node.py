@@ -35,7 +35,7 @@ _DEFINITE = (
 """Errors of commands that no leader has put into its log."""
 
 
-class Store(SyncObjConsumer):  # type: ignore[misc]  # the library has no types
+class ReplicatedStore(SyncObjConsumer):  # type: ignore[misc]  # the library has no types
     """Keys with values or lists."""
 
     def __init__(self) -> None:
@@ -68,10 +68,10 @@ class Store(SyncObjConsumer):  # type: ignore[misc]  # the library has no types
         return done
 
 
-class Connection(StreamRequestHandler):
+class ClientHandler(StreamRequestHandler):
     """Answers the requests of one client, one after the other."""
 
-    store: Store
+    store: ReplicatedStore
     raft: SyncObj
 
     def handle(self) -> None:
@@ -102,7 +102,7 @@ class Connection(StreamRequestHandler):
         return {"txn": done}
 
 
-class Server(ThreadingTCPServer):
+class NodeServer(ThreadingTCPServer):
     """One thread for each client."""
 
     allow_reuse_address = True
@@ -123,9 +123,9 @@ def main() -> None:
         connectionRetryTime=0.5,
         dynamicMembershipChange=False,
     )
-    Connection.store = Store()
-    Connection.raft = SyncObj(f"{address}:{RAFT_PORT}", others, settings, [Connection.store])
-    Server((address, int(port)), Connection).serve_forever()
+    ClientHandler.store = ReplicatedStore()
+    ClientHandler.raft = SyncObj(f"{address}:{RAFT_PORT}", others, settings, [ClientHandler.store])
+    NodeServer((address, int(port)), ClientHandler).serve_forever()
 
 
 if __name__ == "__main__":

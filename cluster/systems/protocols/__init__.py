@@ -3,22 +3,22 @@
 from collections.abc import Mapping
 from typing import Final
 
-from reprise.cluster.systems.protocols.brokers import Nats, RabbitMQ
-from reprise.cluster.systems.protocols.coordination import Etcd, ZooKeeper
-from reprise.cluster.systems.protocols.mongodb import MongoDB
-from reprise.cluster.systems.protocols.protocol import Maelstrom, Protocol
-from reprise.cluster.systems.protocols.redis import Redis
-from reprise.cluster.systems.protocols.sql import MariaDB, MySQL, PostgreSQL
+from reprise.cluster.systems.protocols.brokers import NatsProtocol, RabbitMQProtocol
+from reprise.cluster.systems.protocols.coordination import EtcdProtocol, ZooKeeperProtocol
+from reprise.cluster.systems.protocols.mongodb import MongoDBProtocol
+from reprise.cluster.systems.protocols.protocol import MaelstromProtocol, Protocol
+from reprise.cluster.systems.protocols.redis import RedisProtocol
+from reprise.cluster.systems.protocols.sql import MariaDBProtocol, MySQLProtocol, PostgreSQLProtocol
 
 PROTOCOLS: Final[Mapping[str, type[Protocol]]] = {
-    "maelstrom": Maelstrom,
-    "redis": Redis,
-    "postgresql": PostgreSQL,
-    "etcd": Etcd,
-    "mariadb": MariaDB,
-    "mongodb": MongoDB,
-    "mysql": MySQL,
-    "nats": Nats,
-    "rabbitmq": RabbitMQ,
-    "zookeeper": ZooKeeper,
+    "maelstrom": MaelstromProtocol,
+    "redis": RedisProtocol,
+    "postgresql": PostgreSQLProtocol,
+    "etcd": EtcdProtocol,
+    "mariadb": MariaDBProtocol,
+    "mongodb": MongoDBProtocol,
+    "mysql": MySQLProtocol,
+    "nats": NatsProtocol,
+    "rabbitmq": RabbitMQProtocol,
+    "zookeeper": ZooKeeperProtocol,
 }

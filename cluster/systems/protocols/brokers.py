@@ -11,14 +11,14 @@ from typing import Final
 from reprise.cluster.systems import nats, rabbitmq
 from reprise.cluster.systems.protocols.ports import PortSettings
 from reprise.cluster.systems.protocols.protocol import Protocol
-from reprise.cluster.systems.protocols.server import Server
+from reprise.cluster.systems.protocols.server import ServerSettings
 from reprise.cluster.systems.system import Node
 
 _QUEUE_KEPT_S: Final = 2.0
 """RabbitMQ registers a new quorum queue on its disk up to a second later."""
 
 
-class Nats(Protocol):
+class NatsProtocol(Protocol):
     """A stream of JetStream. A password without a user is a token."""
 
     shipped = nats.Nats
@@ -29,7 +29,7 @@ class Nats(Protocol):
     login_keys = ("user", "password")
 
     @classmethod
-    def login_of(cls, server: Server) -> dict[str, str]:
+    def login_of(cls, server: ServerSettings) -> dict[str, str]:
         if password := server.option("--pass", "-pass", "--auth", "-auth"):
             return {"user": server.option("--user", "-user"), "password": password}
         if password := server.variable("NATS_PASSWORD"):
@@ -38,10 +38,10 @@ class Nats(Protocol):
         return {"password": server.variable("NATS_TOKEN")}
 
     def methods(self, node: Node) -> frozenset[str]:
-        return frozenset(dir(nats.Client))
+        return frozenset(dir(nats.NatsClient))
 
-    async def client(self, node: Node) -> nats.Client:
-        client = nats.Client(self.value_bytes)
+    async def client(self, node: Node) -> nats.NatsClient:
+        client = nats.NatsClient(self.value_bytes)
         client.stream_name = self.prefix + client.stream_name
         login = self.login if "user" in self.login else {"token": self.login.get("password")}
         await client.connect(node, **login)
@@ -62,7 +62,7 @@ class Nats(Protocol):
             return int(await client.leader() == client.greeting()["server_name"])
 
 
-class RabbitMQ(Protocol):
+class RabbitMQProtocol(Protocol):
     """A quorum queue with confirms. The database of the login is the virtual host."""
 
     shipped = rabbitmq.RabbitMQ
@@ -72,7 +72,7 @@ class RabbitMQ(Protocol):
     )
 
     @classmethod
-    def login_of(cls, server: Server) -> dict[str, str]:
+    def login_of(cls, server: ServerSettings) -> dict[str, str]:
         user, password = ("user", "bitnami") if server.is_bitnami else ("", "")
         names = {
             "user": ["RABBITMQ_DEFAULT_USER", "RABBITMQ_USERNAME"],
@@ -84,10 +84,10 @@ class RabbitMQ(Protocol):
         return found | {"user": found["user"] or user, "password": found["password"] or password}
 
     def methods(self, node: Node) -> frozenset[str]:
-        return frozenset(dir(rabbitmq.Client))
+        return frozenset(dir(rabbitmq.RabbitMQClient))
 
-    async def client(self, node: Node) -> rabbitmq.Client:
-        client = rabbitmq.Client()
+    async def client(self, node: Node) -> rabbitmq.RabbitMQClient:
+        client = rabbitmq.RabbitMQClient()
         await client.connect(node, confirms=True, **self.login)
         return client
 

@@ -10,13 +10,13 @@ from contextlib import aclosing, closing
 from reprise.cluster.systems import etcd, zookeeper
 from reprise.cluster.systems.protocols.ports import PortSettings
 from reprise.cluster.systems.protocols.protocol import ConnectsLater, Protocol
-from reprise.cluster.systems.protocols.server import Server
+from reprise.cluster.systems.protocols.server import ServerSettings
 from reprise.cluster.systems.system import Node
 
 _ROOT = "/reprise"
 
 
-class Etcd(ConnectsLater):
+class EtcdProtocol(ConnectsLater):
     """The JSON gateway of etcd."""
 
     shipped = etcd.Etcd
@@ -27,11 +27,13 @@ class Etcd(ConnectsLater):
     login_keys = ("user", "password")
 
     @classmethod
-    def login_of(cls, server: Server) -> dict[str, str]:
+    def login_of(cls, server: ServerSettings) -> dict[str, str]:
         return {"password": server.variable("ETCD_ROOT_PASSWORD") if server.is_bitnami else ""}
 
-    def unconnected(self, node: Node) -> etcd.Client:
-        return etcd.Client(node, value_bytes=self.value_bytes, prefix=self.prefix, login=self.login)
+    def unconnected(self, node: Node) -> etcd.EtcdClient:
+        return etcd.EtcdClient(
+            node, value_bytes=self.value_bytes, prefix=self.prefix, login=self.login
+        )
 
     async def ready(self, node: Node) -> None:
         async with aclosing(self.unconnected(node)) as client:
@@ -46,7 +48,7 @@ class Etcd(ConnectsLater):
         return int(status["raftTerm"]) if leads else 0
 
 
-class ZooKeeper(Protocol):
+class ZooKeeperProtocol(Protocol):
     """Clients do not log in, and keep their znodes below ``/reprise``."""
 
     shipped = zookeeper.ZooKeeper
@@ -55,17 +57,17 @@ class ZooKeeper(Protocol):
     login_keys = ()
 
     def methods(self, node: Node) -> frozenset[str]:
-        return frozenset(dir(zookeeper.Client))
+        return frozenset(dir(zookeeper.ZooKeeperClient))
 
-    def client(self, node: Node) -> zookeeper.Client:
-        return zookeeper.Client(node, value_bytes=self.value_bytes, root=_ROOT)
+    def client(self, node: Node) -> zookeeper.ZooKeeperClient:
+        return zookeeper.ZooKeeperClient(node, value_bytes=self.value_bytes, root=_ROOT)
 
     async def ready(self, node: Node) -> None:
         await self.shipped().ready(node)
 
     async def create(self, node: Node) -> None:
         def create_znodes() -> None:
-            with closing(zookeeper.Client(node)) as client:
+            with closing(zookeeper.ZooKeeperClient(node)) as client:
                 client.setup(_ROOT)
 
         await asyncio.to_thread(create_znodes)

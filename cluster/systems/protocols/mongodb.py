@@ -17,7 +17,7 @@ from uuid import uuid4
 from reprise.cluster.systems import mongodb
 from reprise.cluster.systems.protocols.ports import PortSettings
 from reprise.cluster.systems.protocols.protocol import Protocol
-from reprise.cluster.systems.protocols.server import Server
+from reprise.cluster.systems.protocols.server import ServerSettings
 from reprise.cluster.systems.replies import decoding
 from reprise.cluster.systems.system import Node
 
@@ -26,7 +26,7 @@ _salted = lru_cache(maxsize=16)(hashlib.pbkdf2_hmac)
 """It is slow on purpose, and the same for each connection."""
 
 
-class MongoDB(Protocol):
+class MongoDBProtocol(Protocol):
     """The user is one of the login's database, or else of ``admin``."""
 
     shipped = mongodb.MongoDB
@@ -34,7 +34,7 @@ class MongoDB(Protocol):
     port_settings = PortSettings("mongo[ds]", ("--port",), (), ("MONGODB_PORT_NUMBER",))
 
     @classmethod
-    def login_of(cls, server: Server) -> dict[str, str]:
+    def login_of(cls, server: ServerSettings) -> dict[str, str]:
         for start in ("MONGO_INITDB_ROOT", "MONGODB_INITDB_ROOT"):
             if password := server.variable(f"{start}_PASSWORD"):
                 return {"user": server.variable(f"{start}_USERNAME"), "password": password}
@@ -48,10 +48,10 @@ class MongoDB(Protocol):
             "database": server.variable("MONGODB_DATABASE"),
         }
 
-    async def client(self, node: Node) -> mongodb.Client:
+    async def client(self, node: Node) -> mongodb.MongoDBClient:
         state = await mongodb.state_of(node)
         is_single = not state.keys() & {"setName", "isreplicaset", "msg"}  # mongos has msg
-        client = _SingleServerClient() if is_single else mongodb.Client()
+        client = _SingleServerClient() if is_single else mongodb.MongoDBClient()
         client.prefix = self.prefix
         client.database = self.login.get("database", client.database)
         await client.connect(node)
@@ -98,7 +98,7 @@ class MongoDB(Protocol):
             await client.initiate(stated.get("replSet") or stated["replSetName"], nodes)
 
 
-class _SingleServerClient(mongodb.Client):
+class _SingleServerClient(mongodb.MongoDBClient):
     """Outside a replica set there are no transactions and no linearizable reads."""
 
     def __dir__(self) -> list[str]:
@@ -114,7 +114,7 @@ class _SingleServerClient(mongodb.Client):
 
 
 async def _log_in(
-    client: mongodb.Client, password: str, user: str = "root", database: str = "admin"
+    client: mongodb.MongoDBClient, password: str, user: str = "root", database: str = "admin"
 ) -> None:
     """Authenticate by SCRAM-SHA-256 (RFC 7677). Raises RuntimeError if the server refuses."""
     name = user.replace("=", "=3D").replace(",", "=2C")

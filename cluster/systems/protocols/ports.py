@@ -8,7 +8,7 @@ import re
 from itertools import takewhile
 from typing import Final, NamedTuple
 
-from reprise.cluster.systems.protocols.server import Server
+from reprise.cluster.systems.protocols.server import ServerSettings
 
 _PORT: Final = re.compile(r"(?:[^,]*:)?([1-9]\d{0,4})/?;?(?:,.*)?")
 """A number, or the end of the first address in a list."""
@@ -26,13 +26,13 @@ class PortSettings(NamedTuple):
     of_bitnami: tuple[str, ...] = ()
     """Variables that the official image ignores."""
 
-    def port_of(self, server: Server) -> int:
+    def port_of(self, server: ServerSettings) -> int:
         """Return the port that is stated for a server; 0 if none is."""
         names = (*(() if server.is_official else self.of_bitnami), *self.variables)
-        arguments = Server(self._arguments(server))
+        arguments = ServerSettings(self._arguments(server))
         return port_in(arguments.option(*self.options) or server.variable(*names))
 
-    def _arguments(self, server: Server) -> list[str]:
+    def _arguments(self, server: ServerSettings) -> list[str]:
         """A script may also call clients, whose options name the ports of other servers."""
         words = server.words
         for at, word in reversed([*enumerate(words)]):

@@ -17,7 +17,7 @@ from typing import Any, ClassVar, Final
 
 from reprise.cluster.systems import maelstrom
 from reprise.cluster.systems.protocols.ports import PortSettings
-from reprise.cluster.systems.protocols.server import Server
+from reprise.cluster.systems.protocols.server import ServerSettings
 from reprise.cluster.systems.shipped import ANSWER_S
 from reprise.cluster.systems.system import Node, System
 from reprise.cluster.weakness import Weakness
@@ -46,7 +46,7 @@ class Protocol(ABC):
     login_keys: ClassVar[Sequence[str]] = LOGIN
     port_settings: ClassVar[PortSettings] = PortSettings()
 
-    server: Server
+    server: ServerSettings
     nodes: int = 1
     login: Mapping[str, str] = field(default_factory=dict)
     own_logins: Mapping[str, Mapping[str, str]] = field(default_factory=dict)
@@ -58,12 +58,12 @@ class Protocol(ABC):
     slow: bool = False
 
     @classmethod
-    def login_of(cls, server: Server) -> dict[str, str]:  # noqa: ARG003 - for subclasses
+    def login_of(cls, server: ServerSettings) -> dict[str, str]:  # noqa: ARG003 - for subclasses
         """Return the login that the official or the Bitnami image sets up. Parts may be empty."""
         return {}
 
     @classmethod
-    def port_of(cls, server: Server) -> int:
+    def port_of(cls, server: ServerSettings) -> int:
         """Return the port that the settings of a server state, or else the usual one."""
         return cls.port_settings.port_of(server) or cls.shipped.port
 
@@ -182,7 +182,7 @@ class ConnectsLater(Protocol):
             await client.setup()
 
 
-class Maelstrom(ConnectsLater):
+class MaelstromProtocol(ConnectsLater):
     """Messages on standard input and output, behind a relay."""
 
     shipped = maelstrom.Maelstrom

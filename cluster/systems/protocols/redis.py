@@ -13,8 +13,8 @@ from typing import Final
 from reprise.cluster.systems import redis
 from reprise.cluster.systems.protocols.ports import PortSettings, port_in
 from reprise.cluster.systems.protocols.protocol import ConnectsLater, Protocol
-from reprise.cluster.systems.protocols.server import Server, split
-from reprise.cluster.systems.redis_client import KeyValueClient
+from reprise.cluster.systems.protocols.server import ServerSettings, split
+from reprise.cluster.systems.redis_client import RespClient
 from reprise.cluster.systems.redis_commands import KEY, redis_client_with
 from reprise.cluster.systems.system import Node
 from reprise.cluster.weakness import Weakness
@@ -28,7 +28,7 @@ sh -c '{redis.REPAIR}' "$(command -v valkey-check-aof || echo redis-check-aof)" 
 
 
 @dataclass(frozen=True)
-class Redis(ConnectsLater):
+class RedisProtocol(ConnectsLater):
     """Another program than Redis or Valkey needs only ``PING``, ``GET`` and ``SET``."""
 
     shipped = redis.Redis
@@ -37,11 +37,11 @@ class Redis(ConnectsLater):
         _PROGRAM, ("--port",), (), ("REDIS_PORT_NUMBER", "VALKEY_PORT_NUMBER")
     )
 
-    named_client: type[KeyValueClient] | None = None
+    named_client: type[RespClient] | None = None
     """The client for the commands that the file names, if it names any."""
 
     @classmethod
-    def login_of(cls, server: Server) -> dict[str, str]:
+    def login_of(cls, server: ServerSettings) -> dict[str, str]:
         of_bitnami = server.variable("REDIS_PASSWORD", "VALKEY_PASSWORD")
         stated = _setting(server, "requirepass")
         if stated and _starts_plainly(server):
@@ -50,7 +50,7 @@ class Redis(ConnectsLater):
         return {"password": server.option("--requirepass") or of_bitnami or stated}
 
     @classmethod
-    def port_of(cls, server: Server) -> int:
+    def port_of(cls, server: ServerSettings) -> int:
         return port_in(_setting(server, "port")) or super().port_of(server)
 
     @property
@@ -60,8 +60,8 @@ class Redis(ConnectsLater):
         is_usual = _starts_plainly(server) and re.search(_PROGRAM, " ".join(server.image_command))
         return super().is_original or bool(is_usual)
 
-    def unconnected(self, node: Node) -> KeyValueClient:
-        kind = self.named_client or (redis.Client if self.is_original else KeyValueClient)
+    def unconnected(self, node: Node) -> RespClient:
+        kind = self.named_client or (redis.RedisClient if self.is_original else RespClient)
         client = kind(node, value_bytes=self.value_bytes, login=self.login_at(node))
         client.name_prefix = self.prefix
         return client
@@ -119,15 +119,15 @@ def with_commands(protocol: Protocol | None, commands: Sequence[str]) -> Protoco
     """Return `protocol` for a server with these further `commands`. Raises ValueError."""
     if not commands:
         return protocol
-    if not isinstance(protocol, Redis):
+    if not isinstance(protocol, RedisProtocol):
         raise ValueError(f"{KEY}: this key needs the protocol redis; remove it")  # noqa: TRY004 - the user's mistake
     kind = redis_client_with(commands)
     if protocol.is_original:  # it keeps its maintenance
-        kind = type("Client", (kind,), {"rewrite_log": redis.Client.rewrite_log})
+        kind = type("Client", (kind,), {"rewrite_log": redis.RedisClient.rewrite_log})
     return replace(protocol, named_client=kind)
 
 
-def _arguments(server: Server) -> list[str] | None:
+def _arguments(server: ServerSettings) -> list[str] | None:
     """Return the arguments of the server; None if a script starts it."""
     words = server.words
     for at in reversed(range(len(words))):
@@ -137,13 +137,13 @@ def _arguments(server: Server) -> list[str] | None:
     return words[1:] if words[1:] and re.fullmatch(r"--.+|.*\.conf", words[1]) else None
 
 
-def _starts_plainly(server: Server) -> bool:
+def _starts_plainly(server: ServerSettings) -> bool:
     """Return whether no script but the official entrypoint runs, so no variable is a setting."""
     is_known = re.search(rf"^docker-entrypoint\.sh$|{_PROGRAM}$", "".join(server.command[:1]))
     return bool(is_known) and server.words == [*server.command] and _arguments(server) is not None
 
 
-def _configuration(server: Server) -> str | None:
+def _configuration(server: ServerSettings) -> str | None:
     """Return the text of the configuration file: empty without one, None if it is not known."""
     arguments = _arguments(server)
     if arguments is None:
@@ -151,15 +151,15 @@ def _configuration(server: Server) -> str | None:
     return server.read(arguments[0]) if arguments and not arguments[0].startswith("--") else ""
 
 
-def _shows_all_settings(server: Server) -> bool:
+def _shows_all_settings(server: ServerSettings) -> bool:
     if _configuration(server) is None or _setting(server, "include"):
         return False
     return not any("$" in word for word in _arguments(server) or ())
 
 
-def _setting(server: Server, name: str) -> str:
+def _setting(server: ServerSettings, name: str) -> str:
     """Return what the command, a variable with flags or the configuration file states."""
-    flags = Server([] if _starts_plainly(server) else split(server.variable(*_FLAGS)))
+    flags = ServerSettings([] if _starts_plainly(server) else split(server.variable(*_FLAGS)))
     lines = re.findall(rf"(?im)^[ \t]*{name}[ \t]+(\S.*)", _configuration(server) or "")
     in_file = split(lines[-1])[0] if lines else ""
     return server.option(f"--{name}") or flags.option(f"--{name}") or in_file

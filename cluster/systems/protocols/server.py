@@ -1,5 +1,5 @@
-"""`Server` holds how the user's TOML or compose file starts a database: its command, variables and
-image. The built-in clients read their port and their login from it. Pure.
+"""`ServerSettings` holds how the user's TOML or compose file starts a database: its command,
+variables and image. The built-in clients read their port and their login from it. Pure.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ _OFFICIAL_VARIABLES = frozenset(
 
 
 @dataclass(frozen=True)
-class Server:
+class ServerSettings:
     """How a server is started."""
 
     command: Sequence[str]

@@ -11,7 +11,7 @@ from typing import Any, Final
 from reprise.cluster.systems import mariadb, mysql, postgresql
 from reprise.cluster.systems.protocols.ports import PortSettings
 from reprise.cluster.systems.protocols.protocol import ConnectsLater, Protocol
-from reprise.cluster.systems.protocols.server import Server
+from reprise.cluster.systems.protocols.server import ServerSettings
 from reprise.cluster.systems.system import Node
 
 _REMOVE_BLANK_LOCKS: Final = """
@@ -31,7 +31,7 @@ _SESSION: Final = (
 """The shipped servers have these as their defaults."""
 
 
-class PostgreSQL(ConnectsLater):
+class PostgreSQLProtocol(ConnectsLater):
     """Transactions are serializable."""
 
     shipped = postgresql.PostgreSQL
@@ -41,7 +41,7 @@ class PostgreSQL(ConnectsLater):
     )
 
     @classmethod
-    def login_of(cls, server: Server) -> dict[str, str]:
+    def login_of(cls, server: ServerSettings) -> dict[str, str]:
         def variable(*ends: str) -> str:
             starts = ("POSTGRESQL", "POSTGRES")
             return server.variable(*(f"{start}_{end}" for start in starts for end in ends))
@@ -59,8 +59,10 @@ class PostgreSQL(ConnectsLater):
         password = server.variable("POSTGRES_PASSWORD", "POSTGRESQL_PASSWORD")
         return {"user": server.variable("POSTGRES_USER"), "password": password}
 
-    def unconnected(self, node: Node) -> postgresql.Client:
-        client = postgresql.Client(node, slow=self.slow and self.is_original, **self.login_at(node))
+    def unconnected(self, node: Node) -> postgresql.PostgreSQLClient:
+        client = postgresql.PostgreSQLClient(
+            node, slow=self.slow and self.is_original, **self.login_at(node)
+        )
         client.name_prefix = self.prefix
         return client
 
@@ -79,13 +81,13 @@ class PostgreSQL(ConnectsLater):
         self._repair_folders(node, _REMOVE_BLANK_LOCKS, stated, *_FOLDERS, "/data", "/tmp")  # noqa: S108 - of the container
 
 
-def _has_plain_user(server: Server) -> bool:
+def _has_plain_user(server: ServerSettings) -> bool:
     """Bitnami's user owns one database, while that of the official image is a superuser."""
     names = ("POSTGRESQL_USERNAME", "POSTGRESQL_USER")
     return server.is_bitnami or (bool(server.variable(*names)) and not server.is_official)
 
 
-class MariaDB(Protocol):
+class MariaDBProtocol(Protocol):
     """The tables are in a new database ``reprise``, unless the login names another."""
 
     shipped = mariadb.MariaDB
@@ -98,7 +100,7 @@ class MariaDB(Protocol):
     )
 
     @classmethod
-    def login_of(cls, server: Server) -> dict[str, str]:
+    def login_of(cls, server: ServerSettings) -> dict[str, str]:
         def variable(end: str) -> str:
             if "MYSQL_MAJOR" in server.environment:  # MariaDB reads both, but MySQL only its own
                 return server.variable(f"MYSQL_{end}")
@@ -114,9 +116,9 @@ class MariaDB(Protocol):
         return plain if all(plain.values()) else root
 
     def methods(self, node: Node) -> frozenset[str]:
-        return frozenset(dir(mariadb.Client))
+        return frozenset(dir(mariadb.MySQLClient))
 
-    def client(self, node: Node) -> mariadb.Client:
+    def client(self, node: Node) -> mariadb.MySQLClient:
         client = self._connected(node, database="reprise")
         for statement in _SESSION if self.is_original else ():
             client.ask(statement)
@@ -132,19 +134,19 @@ class MariaDB(Protocol):
 
         await asyncio.to_thread(create_tables)
 
-    def _connected(self, node: Node, **usual: Any) -> mariadb.Client:
+    def _connected(self, node: Node, **usual: Any) -> mariadb.MySQLClient:
         arguments = {"user": "root", "database": None, **usual, **self.login_at(node)}
         # PyMySQL would encode it as Latin-1.
         arguments["password"] = self.login_at(node).get("password", "").encode()
         try:
-            client = mariadb.Client(node, **arguments)
+            client = mariadb.MySQLClient(node, **arguments)
         except RuntimeError:  # MySQL wants the password encrypted, and PyMySQL has no RSA library
-            client = mariadb.Client(node, **arguments, ssl_disabled=False)
+            client = mariadb.MySQLClient(node, **arguments, ssl_disabled=False)
         client.name_prefix = self.prefix
         return client
 
 
-class MySQL(MariaDB):
+class MySQLProtocol(MariaDBProtocol):
     """The node that takes writes leads."""
 
     shipped = mysql.MySQL

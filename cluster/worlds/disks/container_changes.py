@@ -10,20 +10,20 @@ from __future__ import annotations
 
 import msgspec
 
-from reprise.cluster.worlds.disks.crash_images.losses import Image
+from reprise.cluster.worlds.disks.crash_images.losses import CrashImage
 from reprise.cluster.worlds.disks.file_roles import SAMPLE_BYTES, is_diagnostic, is_named_as_scratch
 
 
-class Changes(msgspec.Struct, frozen=True):
+class ContainerChanges(msgspec.Struct, frozen=True):
     """The changed and the removed files. Each path is that in the container, without the leading
     slash.
     """
 
-    files: Image
+    files: CrashImage
     removed: list[str]
 
 
-def not_rebuilt(first: Changes, last: Changes) -> list[str]:
+def not_rebuilt(first: ContainerChanges, last: ContainerChanges) -> list[str]:
     """Return the paths at which a container with the `first` changes may differ from the real one,
     which has ended with the `last`.
     """
@@ -34,11 +34,11 @@ def not_rebuilt(first: Changes, last: Changes) -> list[str]:
     return sorted(f"/{path}" for path in paths if not is_named_as_scratch(f"/{path}"))
 
 
-def _entries(image: Image) -> dict[str, object]:
+def _entries(image: CrashImage) -> dict[str, object]:
     return {**image.links, **{path: file[2].digest for path, file in image.files.items()}}
 
 
-def _holds_messages(path: str, *images: Image) -> bool:
+def _holds_messages(path: str, *images: CrashImage) -> bool:
     content = next((image.files[path][2] for image in images if path in image.files), None)
     if content is None:
         return False

@@ -14,7 +14,7 @@ from reprise.cluster.ledger import legible
 from reprise.cluster.power_loss import PAGE_BYTES
 from reprise.cluster.worlds.disks.extended_attributes import Extended
 
-Kind = Literal[
+FileOperationKind = Literal[
     "create",
     "tmpfile",
     "mkdir",
@@ -47,11 +47,11 @@ ROOT: Final = 1
 HOLE: Final = -1
 """In place of the position of data: zeros, without blocks."""
 
-Place = tuple[int, str]
+FolderEntry = tuple[int, str]
 """A folder, and a name in it."""
 
 
-class Stack(msgspec.Struct, frozen=True):
+class CallStack(msgspec.Struct, frozen=True):
     """The stack of the code that has made a call; the innermost call comes first."""
 
     native: tuple[tuple[str, int], ...] = ()
@@ -62,26 +62,26 @@ class Stack(msgspec.Struct, frozen=True):
     """Its name, and its command if it has one: ``git commit``."""
 
 
-class Operation(msgspec.Struct, frozen=True, gc=False):
+class FileOperation(msgspec.Struct, frozen=True, gc=False):
     """One operation on `file`, a number that a file or folder keeps through renames.
 
     `offset` and `length` are the bytes of a write or of a sync (length 0: the whole file); a
     truncate sets the size to `offset`.
     """
 
-    kind: Kind
+    kind: FileOperationKind
     file: int = 0
     path: str = ""
     """The name at that moment; of a rename the new one."""
     source: str = ""
     """The old name of a rename, or where a symbolic link leads."""
-    entry: Place = (0, "")
+    entry: FolderEntry = (0, "")
     """The name that comes or goes."""
-    old_entry: Place = (0, "")
+    old_entry: FolderEntry = (0, "")
     offset: int = 0
     length: int = 0
     data_at: int = HOLE
-    """Where the bytes of a write or an output are in `Recording.data`."""
+    """Where the bytes of a write or an output are in `FileRecording.data`."""
     mode: int = 0
     owner: tuple[int, int] | None = None
     """The user and the group that it gives to `file`; None: unknown, or none."""
@@ -101,7 +101,7 @@ class Operation(msgspec.Struct, frozen=True, gc=False):
     exclusive: bool = False
     """Whether a file was created with O_EXCL, as those with a random name are."""
     stack: int = 0
-    """An index of `Recording.stacks`."""
+    """An index of `FileRecording.stacks`."""
     at_ns: int = 0
     """CLOCK_MONOTONIC before its caller went on."""
     modified_ns: int = 0
@@ -137,7 +137,7 @@ class Operation(msgspec.Struct, frozen=True, gc=False):
         return self.kind if self.kind in ("sync", "output") else f"{self.kind} {path}"
 
 
-class Fault(msgspec.Struct, frozen=True):
+class WriteFault(msgspec.Struct, frozen=True):
     """The `number`-th write or sync fails with `error`. Or it writes `only` so many bytes, and an
     `error` is that of the next write to its file.
     """
@@ -147,25 +147,25 @@ class Fault(msgspec.Struct, frozen=True):
     only: int = 0
 
 
-NO_FAULT: Final = Fault()
+NO_FAULT: Final = WriteFault()
 
 
-class Recording(msgspec.Struct, kw_only=True):
+class FileRecording(msgspec.Struct, kw_only=True):
     """The file operations of one run. Those before `start` make the files that it found, which are
     durable.
     """
 
-    operations: list[Operation]
+    operations: list[FileOperation]
     start: int
     data: str
     """The path of the file with all bytes that were written or printed."""
-    stacks: list[Stack]
+    stacks: list[CallStack]
     """The first one is empty."""
     resumed_at: int = 0
     """If the run follows a kill: where its operations begin, after those of the killed one."""
     may_fail: list[int] = []
     """The writes and syncs that can be made to fail, in the order in which they are counted."""
-    short_writes: list[Fault] = []
+    short_writes: list[WriteFault] = []
     """Those of them that can stop in their middle."""
     refused: list[str] = []
     """What was refused because it cannot be recorded: keys of `calls.CURES`."""

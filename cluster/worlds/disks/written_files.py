@@ -16,7 +16,7 @@ from pathlib import Path
 from zlib import crc32
 
 from reprise.cluster.ledger import legible
-from reprise.cluster.masking.in_force import masked
+from reprise.cluster.masking.active_masks import masked
 from reprise.cluster.worlds.disks.file_roles import (
     SAMPLE_BYTES,
     is_diagnostic,

@@ -2,7 +2,7 @@
 image id are exported from Docker once::
 
     CACHE/images/<id>/root/        the files, with their owners
-                      image.json   an `Image`, written last; locked by those who use the image
+                      image.json   an `CachedImage`, written last; locked by those who use the image
 
 Only their owner may enter: images have programs that set the user id.
 """
@@ -36,7 +36,7 @@ BYTES_MAX = 10_000_000_000
 _ABOUT = "image.json"
 
 
-class Image(msgspec.Struct, frozen=True):
+class CachedImage(msgspec.Struct, frozen=True):
     """An image in the cache."""
 
     root: str
@@ -45,11 +45,11 @@ class Image(msgspec.Struct, frozen=True):
     size_bytes: int
 
 
-_in_use: dict[Path, Image] = {}
+_in_use: dict[Path, CachedImage] = {}
 """Those that this process has locked until its end."""
 
 
-def images_for(containers: Mapping[str, Container]) -> dict[str, Image]:
+def images_for(containers: Mapping[str, Container]) -> dict[str, CachedImage]:
     """Return the image of each node. Raises WorldFailed."""
     images = {}
     for node, container in containers.items():
@@ -61,7 +61,7 @@ def images_for(containers: Mapping[str, Container]) -> dict[str, Image]:
     return images
 
 
-def _image(image_id: str) -> Image:
+def _image(image_id: str) -> CachedImage:
     cache = cache_folder() / "images"
     folder = cache / image_id.rpartition(":")[2]
     if folder not in _in_use:
@@ -79,8 +79,8 @@ def _image(image_id: str) -> Image:
     return _in_use[folder]
 
 
-def _read(about: Path) -> Image:
-    image = msgspec.json.decode(about.read_bytes(), type=prepared(Image))
+def _read(about: Path) -> CachedImage:
+    image = msgspec.json.decode(about.read_bytes(), type=prepared(CachedImage))
     return msgspec.structs.replace(image, root=str(about.with_name("root")))  # it may have moved
 
 
@@ -99,7 +99,7 @@ def _export(image_id: str, folder: Path) -> None:
             raise ValueError(f"docker export has ended with exit code {export.returncode}")
     finally:
         _remove_container(folder)
-    image = Image("", installed_parts(members), sum(member.size for member in members))
+    image = CachedImage("", installed_parts(members), sum(member.size for member in members))
     (new := folder / "new.json").write_bytes(msgspec.json.encode(image))
     new.rename(folder / _ABOUT)
 

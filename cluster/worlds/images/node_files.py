@@ -26,7 +26,7 @@ from reprise.cluster.systems.compose.host_files import is_stored
 from reprise.cluster.worlds.assertion_writes import MOUNTED_FILE
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.file_tree import entries_below, files_below
-from reprise.cluster.worlds.images.cache import Image
+from reprise.cluster.worlds.images.cache import CachedImage
 from reprise.cluster.worlds.images.resolver import RESOLV_CONF
 from reprise.cluster.worlds.linux.entering import below, without_links
 
@@ -39,11 +39,11 @@ with, so what is newer is the node's own.
 """
 
 
-class Site(msgspec.Struct, frozen=True):
+class ContainerLayout(msgspec.Struct, frozen=True):
     """What the nodes of a run share; each table is by node."""
 
     containers: Mapping[str, Container]
-    images: Mapping[str, Image]
+    images: Mapping[str, CachedImage]
     addresses: Mapping[str, str]
     data_of: Callable[[str], str]
     """Returns where the disk of a node is mounted."""
@@ -57,7 +57,13 @@ class NodeFiles:
     """The files of one node."""
 
     def __init__(
-        self, node: str, site: Site, *, disk: str, beside: str, assertions: str = f"/{MOUNTED_FILE}"
+        self,
+        node: str,
+        site: ContainerLayout,
+        *,
+        disk: str,
+        beside: str,
+        assertions: str = f"/{MOUNTED_FILE}",
     ) -> None:
         """`disk` has the real files of its disk. `beside` gets what no power loss reaches: changes
         of installed programs, and copies that are read-only. Programs report to `assertions`.
@@ -227,7 +233,7 @@ class NodeFiles:
 
 
 def filled(
-    node: str, site: Site, source: Path, disk: Path, *, only_mounts: bool = False
+    node: str, site: ContainerLayout, source: Path, disk: Path, *, only_mounts: bool = False
 ) -> NodeFiles:
     """Fill the `disk` that has this `source` folder. Raises WorldFailed."""
     try:

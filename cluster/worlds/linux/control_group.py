@@ -11,8 +11,8 @@ from pathlib import Path
 
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.linux.limits import group_files
-from reprise.cluster.worlds.linux.programs import LocalRunner, Runner
-from reprise.cluster.worlds.linux.repair_journal import Change, ChangeLog
+from reprise.cluster.worlds.linux.programs import CommandRunner, LocalRunner
+from reprise.cluster.worlds.linux.repair_journal import ChangeLog, HostChange
 from reprise.cluster.worlds.world import Limits
 
 _ROOT = Path("/sys/fs/cgroup")
@@ -22,7 +22,7 @@ class ControlGroup:
     """The control group `name`."""
 
     def __init__(
-        self, name: str, changes: ChangeLog, *, root: Path = _ROOT, run: Runner | None = None
+        self, name: str, changes: ChangeLog, *, root: Path = _ROOT, run: CommandRunner | None = None
     ) -> None:
         """`root` is where the hierarchies are mounted, `run` runs programs on that host."""
         self._name = name
@@ -69,9 +69,9 @@ class ControlGroup:
             self.remove()
         return ""
 
-    def _changes_of(self, files: dict[str, str]) -> list[Change]:
+    def _changes_of(self, files: dict[str, str]) -> list[HostChange]:
         folders = dict.fromkeys(map(self._folder, files))
-        return [Change("control-group", str(folder)) for folder in folders]
+        return [HostChange("control-group", str(folder)) for folder in folders]
 
     def _folder(self, file: str) -> Path:
         """Return the folder of the group in the hierarchy that has `file`."""

@@ -11,7 +11,7 @@ import subprocess
 from pathlib import Path
 
 from reprise.cluster.worlds.errors import WorldFailed
-from reprise.cluster.worlds.linux.repair_journal import Change, ChangeLog
+from reprise.cluster.worlds.linux.repair_journal import ChangeLog, HostChange
 from reprise.cluster.worlds.waits import TOOL_S, run_within
 from reprise.cluster.worlds.world import Limits
 
@@ -105,7 +105,7 @@ class GroupLimits:
         self._version = 2 if (root / "cgroup.controllers").exists() else 1
         self._root = root
         self._group = group
-        self._made: dict[Path, Change] = {}
+        self._made: dict[Path, HostChange] = {}
 
     def apply(self, limits: Limits) -> None:
         """Set `cpu_percent` (of one processor) and `memory_bytes` of `limits`. Raises WorldFailed.
@@ -121,7 +121,7 @@ class GroupLimits:
                     self._changes.undo(change)
                 continue
             try:
-                change = self._made.get(path) or Change(
+                change = self._made.get(path) or HostChange(
                     "kernel-file", str(path), before=path.read_text().strip()
                 )
                 self._changes.open(change)

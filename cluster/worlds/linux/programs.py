@@ -1,7 +1,7 @@
 """Runs programs such as ``nft``, ``tc`` and ``ip`` on this host.
 
-The other modules take a `Runner`, so that tests can replace it. Users other than root run the
-programs with ``sudo -n`` where that needs no password (`elevation`).
+The other modules take a `CommandRunner`, so that tests can replace it. Users other than root run
+the programs with ``sudo -n`` where that needs no password (`elevation`).
 """
 
 from __future__ import annotations
@@ -35,7 +35,7 @@ def search_path() -> str:
     return os.pathsep.join([os.environ.get("PATH", os.defpath), *_SYSTEM_FOLDERS])
 
 
-class Runner(Protocol):
+class CommandRunner(Protocol):
     """Runs one program on some machine and waits for its end."""
 
     def __call__(self, arguments: Sequence[str], text: str = "") -> str:
@@ -43,7 +43,7 @@ class Runner(Protocol):
 
 
 class LocalRunner:
-    """A `Runner` on this machine.
+    """A `CommandRunner` on this machine.
 
     `namespace` is a network namespace (``/run/netns/x``; ``""``: our own).
     """

@@ -33,7 +33,7 @@ left alone.
 _OF_A_NETWORK = ("ip6tables-chain", "iptables-chain", "nft-table", "queue")
 
 
-class Change(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class HostChange(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """One change of the host.
 
     `kind` is a key of `_UNDO`; `name` is what was changed (a table such as ``ip reprise_1a2b``,
@@ -50,7 +50,7 @@ class Change(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
 class _Run(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     pid: int
     started: int
-    changes: list[Change]
+    changes: list[HostChange]
     network: int
     """The run's own network namespace."""
 
@@ -64,16 +64,16 @@ class ChangeLog:
     def __init__(self, directory: Path, run: str) -> None:
         """`run` is the name of the file in `directory`; it must be unique."""
         self._path = directory / f"{run}.json"
-        self._changes: list[Change] = []
+        self._changes: list[HostChange] = []
         self._writing = threading.Lock()
 
-    def open(self, change: Change) -> None:
+    def open(self, change: HostChange) -> None:
         """Record `change`; call this before making it. A second call does nothing."""
         if change not in self._changes:
             self._changes.append(change)
             self._write()
 
-    def undo(self, change: Change) -> None:
+    def undo(self, change: HostChange) -> None:
         """Undo `change` and remove it from the journal, if it is open.
 
         If that raises WorldFailed, it stays recorded.
@@ -163,14 +163,14 @@ def _own_network() -> int:
     return Path("/proc/thread-self/ns/net").stat().st_ino
 
 
-def undo(change: Change) -> None:
+def undo(change: HostChange) -> None:
     """Undo one change if it is in force. Raises WorldFailed."""
     here = LocalRunner(change.namespace)
     if here.exists():
         _UNDO[change.kind](change, here)
 
 
-def _remove_table(change: Change, here: LocalRunner) -> None:
+def _remove_table(change: HostChange, here: LocalRunner) -> None:
     """Remove a table of nft. A kernel that cannot make tables of its family has none to remove."""
     command, script = ["nft", "-f", "-"], f"table {change.name}\ndelete table {change.name}\n"
     try:
@@ -181,7 +181,7 @@ def _remove_table(change: Change, here: LocalRunner) -> None:
             raise
 
 
-def _remove_chain(change: Change, here: LocalRunner) -> None:
+def _remove_chain(change: HostChange, here: LocalRunner) -> None:
     """Remove the jump to a chain of iptables' mangle table, and the chain, if they are there."""
     program = change.kind.removesuffix("-chain")
     rules = here([f"{program}-save", "-t", "mangle"]).splitlines()
@@ -193,14 +193,14 @@ def _remove_chain(change: Change, here: LocalRunner) -> None:
         here([program, "-w", "-t", "mangle", "-X", change.name])
 
 
-def _remove_queue(change: Change, here: LocalRunner) -> None:
+def _remove_queue(change: HostChange, here: LocalRunner) -> None:
     """Remove our root queue from a device, if it is there."""
     shown = here(["tc", "qdisc", "show"])
     if any(f" {ROOT_QDISC} dev {change.name} " in f"{line} " for line in shown.splitlines()):
         here(["tc", "qdisc", "del", "dev", change.name, "root"])
 
 
-def _restore_file(change: Change, here: LocalRunner) -> None:  # noqa: ARG001 - as `_UNDO` needs it
+def _restore_file(change: HostChange, here: LocalRunner) -> None:  # noqa: ARG001 - as `_UNDO` needs it
     """Restore the content of a kernel file, unless the file went with its control group."""
     path = Path(change.name)
     if path.exists():
@@ -210,29 +210,29 @@ def _restore_file(change: Change, here: LocalRunner) -> None:  # noqa: ARG001 - 
             raise WorldFailed(f"cannot write {change.before!r} back to {path}: {error}") from error
 
 
-def _remove_folder(change: Change, _here: LocalRunner) -> None:
+def _remove_folder(change: HostChange, _here: LocalRunner) -> None:
     """Remove a temporary folder."""
     shutil.rmtree(change.name, ignore_errors=True)
 
 
-def _remove_file(change: Change, here: LocalRunner) -> None:
+def _remove_file(change: HostChange, here: LocalRunner) -> None:
     """Remove a file that did not exist before."""
     here(["rm", "-f", change.name])
 
 
-def _remove_packages(change: Change, here: LocalRunner) -> None:
+def _remove_packages(change: HostChange, here: LocalRunner) -> None:
     """Remove packages of Debian, but not their data and settings, which may be older."""
     with suppress(WorldFailed):  # it leaves those that another package has come to need
         here(["dpkg", "--remove", *change.name.split()])
 
 
-def _unmount(change: Change, here: LocalRunner) -> None:
+def _unmount(change: HostChange, here: LocalRunner) -> None:
     """Unmount a file system if it is mounted, even if it is in use."""
     if os.path.ismount(change.name):
         here(["umount", "--lazy", change.name])
 
 
-def _remove_bind_mount(change: Change, here: LocalRunner) -> None:
+def _remove_bind_mount(change: HostChange, here: LocalRunner) -> None:
     """Unmount a second mount of a file or folder, and remove the empty place that it was on."""
     # `ismount` does not see a mount from the same file system.
     if os.fsencode(f" {change.name} ") in Path("/proc/self/mountinfo").read_bytes():
@@ -240,7 +240,7 @@ def _remove_bind_mount(change: Change, here: LocalRunner) -> None:
     here(["rm", "-f", "--dir", change.name])
 
 
-def _remove_group(change: Change, here: LocalRunner) -> None:
+def _remove_group(change: HostChange, here: LocalRunner) -> None:
     """Remove a control group; move its processes to the parent group."""
     group = Path(change.name)
     if not group.exists():
@@ -255,7 +255,7 @@ def _remove_group(change: Change, here: LocalRunner) -> None:
     here(["rmdir", str(group)])
 
 
-_UNDO: dict[str, Callable[[Change, LocalRunner], None]] = {
+_UNDO: dict[str, Callable[[HostChange, LocalRunner], None]] = {
     "bind-mount": _remove_bind_mount,
     "control-group": _remove_group,
     "file": _remove_file,

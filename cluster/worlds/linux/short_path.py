@@ -15,7 +15,7 @@ from pathlib import Path
 
 from reprise.cluster.worlds.linux import entering
 from reprise.cluster.worlds.linux.cleanup import outer_user
-from reprise.cluster.worlds.linux.repair_journal import Change, ChangeLog
+from reprise.cluster.worlds.linux.repair_journal import ChangeLog, HostChange
 
 _TEMPORARY = Path("/tmp")  # noqa: S108 - TMPDIR may be as deep as the store
 _NEW_MOUNTS, _NEW_FOLDERS, _RECURSIVE_SLAVE = 0x20000, 0x200, 0x84000
@@ -33,7 +33,7 @@ def short_path(folder: Path, changes: ChangeLog) -> Path:
         found = links.lstat()
         if found.st_uid != os.getuid() or not stat.S_ISDIR(found.st_mode):
             return folder
-        changes.open(Change("file", str(link)))
+        changes.open(HostChange("file", str(link)))
         link.symlink_to(folder)
     except OSError:
         return folder

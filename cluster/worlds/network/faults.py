@@ -14,14 +14,14 @@ import msgspec
 
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.linux.programs import LocalRunner, missing_programs
-from reprise.cluster.worlds.linux.repair_journal import Change, ChangeLog
+from reprise.cluster.worlds.linux.repair_journal import ChangeLog, HostChange
 from reprise.cluster.worlds.network.link_plan import Equipment, LinkPlan
 from reprise.cluster.worlds.network.links import Drops
 from reprise.cluster.worlds.network.links_rates import has_netem, queue_drops, shape
 from reprise.cluster.worlds.network.node_queues import NodeQueues
 from reprise.cluster.worlds.network.node_tables import NodeTables
-from reprise.cluster.worlds.network.packet_queue_daemon import Counts
-from reprise.cluster.worlds.network.silence import Silence
+from reprise.cluster.worlds.network.packet_queue_daemon import PacketCounts
+from reprise.cluster.worlds.network.silence import NodeSilence
 from reprise.cluster.worlds.world import LinkFault
 
 __all__ = [
@@ -72,7 +72,7 @@ class HostNetwork:
         self._cut: tuple[Link, ...] = ()
         self._shut: tuple[str, ...] = ()
         self._faults: dict[Link, LinkFault] = {}
-        self._shaped: dict[str, Change] = {}
+        self._shaped: dict[str, HostChange] = {}
         self._reported: dict[str, int] = {}
         """Packets that `swallowed` has already returned."""
         self._queue_drops: dict[str, int] = {}
@@ -98,11 +98,11 @@ class HostNetwork:
         self._apply_queues()
         self._apply_rates()
 
-    def silence_of(self, node: str) -> Silence:
+    def silence_of(self, node: str) -> NodeSilence:
         """Return what keeps `node` silent while it has no power; there must be other nodes."""
         peers = [interface for name, interface in self._nodes.items() if name != node]
         macs = [interface.mac_address for interface in peers if interface.mac_address]
-        return Silence(
+        return NodeSilence(
             self._nodes[node].namespace, [interface.address for interface in peers], macs
         )
 
@@ -144,7 +144,7 @@ class HostNetwork:
                     ]
         return found
 
-    def packets(self) -> Counts:
+    def packets(self) -> PacketCounts:
         return self._queues.counts()
 
     def swallowed(self) -> dict[str, int]:
@@ -225,7 +225,7 @@ class HostNetwork:
         run = LocalRunner(interface.namespace)
         if not run.is_elsewhere():
             return
-        change = Change("queue", interface.device, interface.namespace)
+        change = HostChange("queue", interface.device, interface.namespace)
         self._changes.open(change)
         try:
             shape(run, interface.device, faults, netem=netem, active=node in self._shaped)

@@ -17,7 +17,7 @@ from collections.abc import Mapping
 import msgspec
 
 from reprise.cluster.worlds.errors import WorldFailed
-from reprise.cluster.worlds.linux.programs import Runner
+from reprise.cluster.worlds.linux.programs import CommandRunner
 from reprise.cluster.worlds.linux.repair_journal import ROOT_QDISC
 from reprise.cluster.worlds.network.packet_queue_fates import QUEUE_PACKETS
 from reprise.cluster.worlds.world import LinkFault
@@ -34,7 +34,7 @@ _OVERTAKEN_NS = 10_000_000
 """Delay of packets that others shall overtake, if the fault names none."""
 
 
-def has_netem(run: Runner) -> bool:
+def has_netem(run: CommandRunner) -> bool:
     """Return whether this kernel has netem, tried in a temporary network namespace."""
     try:
         run(
@@ -79,7 +79,7 @@ def _classes(faults: Mapping[str, LinkFault]) -> list[tuple[LinkFault, list[str]
 
 
 def shape(
-    run: Runner, device: str, faults: Mapping[str, LinkFault], *, netem: bool, active: bool
+    run: CommandRunner, device: str, faults: Mapping[str, LinkFault], *, netem: bool, active: bool
 ) -> None:
     """Apply `faults` (peer address -> fault) to what `device` sends.
 
@@ -117,7 +117,7 @@ def render_tree(device: str, faults: Mapping[str, LinkFault], *, netem: bool) ->
     return "\n".join([*lines, ""])
 
 
-def queue_drops(run: Runner, device: str, *, with_held: bool = False) -> int:
+def queue_drops(run: CommandRunner, device: str, *, with_held: bool = False) -> int:
     """Return how many packets our queues at `device` have dropped, by chance or for lack of room.
 
     `with_held` adds those that they hold, which are lost when the queues are removed.

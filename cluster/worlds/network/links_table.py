@@ -7,27 +7,27 @@ and replacing are not counted.
 
 from __future__ import annotations
 
-from reprise.cluster.worlds.linux.programs import Runner
-from reprise.cluster.worlds.linux.repair_journal import Change
+from reprise.cluster.worlds.linux.programs import CommandRunner
+from reprise.cluster.worlds.linux.repair_journal import HostChange
 from reprise.cluster.worlds.network.links import Drops, Family, Matrix, read_drops, render
 
 
 class LinksTable:
     """The nft table `name` (letters, digits and ``_``) on the host where `run` runs programs."""
 
-    def __init__(self, name: str, run: Runner, *, family: Family = "bridge") -> None:
+    def __init__(self, name: str, run: CommandRunner, *, family: Family = "bridge") -> None:
         self._name = name
         self._family: Family = family
         self._run = run
         self._matrix: Matrix | None = None
         self._earlier = Drops()
 
-    def change(self, namespace: str = "") -> Change:
+    def change(self, namespace: str = "") -> HostChange:
         """Return the change to record before the first `apply`.
 
         `namespace` is the table's network namespace.
         """
-        return Change("nft-table", f"{self._family} {self._name}", namespace)
+        return HostChange("nft-table", f"{self._family} {self._name}", namespace)
 
     def apply(self, matrix: Matrix) -> None:
         """Replace the table by the rules of `matrix`. Raises WorldFailed; then nothing

@@ -17,7 +17,7 @@ from reprise.cluster.worlds.linux.repair_journal import ChangeLog
 from reprise.cluster.worlds.network.link_plan import LinkPlan
 from reprise.cluster.worlds.network.node_tables import in_parallel
 from reprise.cluster.worlds.network.packet_queue import PacketQueue, report_gap
-from reprise.cluster.worlds.network.packet_queue_daemon import Counts
+from reprise.cluster.worlds.network.packet_queue_daemon import PacketCounts
 
 
 class NodeQueues:
@@ -27,7 +27,7 @@ class NodeQueues:
         self._label, self._changes, self._seed = label, changes, seed
         self._queues: dict[str, PacketQueue] = {}
         """By namespace."""
-        self._of_closed: list[Counts] = []
+        self._of_closed: list[PacketCounts] = []
 
     def apply(self, plan: LinkPlan, nodes: Mapping[str, str]) -> None:
         """Carry out `plan` in the namespaces of `nodes` (namespace -> node). Raises WorldFailed."""
@@ -45,9 +45,13 @@ class NodeQueues:
         for gap in in_parallel(apply_in, nodes):
             report_gap(gap)
 
-    def counts(self) -> Counts:
-        counts = [Counts(), *self._of_closed, *(queue.counts() for queue in self._queues.values())]
-        return Counts(*map(sum, zip(*map(astuple, counts), strict=True)))
+    def counts(self) -> PacketCounts:
+        counts = [
+            PacketCounts(),
+            *self._of_closed,
+            *(queue.counts() for queue in self._queues.values()),
+        ]
+        return PacketCounts(*map(sum, zip(*map(astuple, counts), strict=True)))
 
     def close(self) -> None:
         in_parallel(self._close, [*self._queues])

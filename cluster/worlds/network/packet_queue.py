@@ -22,8 +22,8 @@ from reprise.cluster.decoding import prepared
 from reprise.cluster.python_path import module_path
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.linux.programs import LocalRunner, elevation, in_namespace
-from reprise.cluster.worlds.linux.repair_journal import Change, ChangeLog
-from reprise.cluster.worlds.network.packet_queue_daemon import Counts, Order
+from reprise.cluster.worlds.linux.repair_journal import ChangeLog, HostChange
+from reprise.cluster.worlds.network.packet_queue_daemon import PacketCounts, QueueOrder
 from reprise.cluster.worlds.network.packet_queue_duplicates import DOUBLE_MARK
 from reprise.cluster.worlds.network.packet_queue_fates import OTHER_ADDRESSES, AddressLink, Receiver
 from reprise.cluster.worlds.waits import TOOL_S
@@ -65,14 +65,14 @@ class PacketQueue:
         self._number = 1024 + crc32(f"{os.getpid()}/{label}".encode()) % 60_000
         """The queue's number, one of 65,536. The daemon fails if another process has bound it."""
         self._daemon: subprocess.Popen[bytes] | None = None
-        self._counts = Counts()
+        self._counts = PacketCounts()
         self.gap = ""
         """Which packets this host cannot queue, and why."""
 
     def apply(
         self, faults: Mapping[AddressLink, LinkFault], receiver: Receiver | None = None
     ) -> None:
-        """Apply `faults`; see `Order`. Raises WorldFailed.
+        """Apply `faults`; see `QueueOrder`. Raises WorldFailed.
 
         Most programs send nothing to other addresses. If only these are asked for and the host
         cannot do it, that is a `gap`.
@@ -94,7 +94,7 @@ class PacketQueue:
             self.gap = f"multicasts, broadcasts and packets to added addresses: {failure}"
 
     def _give(self, faults: Mapping[AddressLink, LinkFault], receiver: Receiver | None) -> None:
-        order = Order([(*link, fault) for link, fault in faults.items()], receiver)
+        order = QueueOrder([(*link, fault) for link, fault in faults.items()], receiver)
         self._counts = self._send_order(order)
         self._order = order
         for program, present in self._rules.items():
@@ -104,7 +104,7 @@ class PacketQueue:
                 self._here([f"{program}-restore", "--noflush"], rules)
                 self._rules[program] = rules
 
-    def counts(self) -> Counts:
+    def counts(self) -> PacketCounts:
         """Return the counts of the daemon. Raises WorldFailed if it has exited."""
         if self._daemon is not None:
             self._counts = self._send_order(self._order)
@@ -152,7 +152,7 @@ class PacketQueue:
             stdout=subprocess.PIPE,
             process_group=0,
         )
-        self._order = Order([])
+        self._order = QueueOrder([])
         self._send_order(self._order)
 
     def _add_chain(self, program: str) -> None:
@@ -162,10 +162,10 @@ class PacketQueue:
         script = f"*mangle\n:{self._chain} - [0:0]\n-I {self._hook} -j {self._chain}\nCOMMIT\n"
         self._here([f"{program}-restore", "--noflush"], script)
 
-    def _change(self, program: str) -> Change:
-        return Change(f"{program}-chain", self._chain, self._here.namespace)
+    def _change(self, program: str) -> HostChange:
+        return HostChange(f"{program}-chain", self._chain, self._here.namespace)
 
-    def _send_order(self, order: Order) -> Counts:
+    def _send_order(self, order: QueueOrder) -> PacketCounts:
         daemon = self._daemon
         assert daemon is not None
         assert daemon.stdin is not None
@@ -183,7 +183,7 @@ class PacketQueue:
             raise WorldFailed(
                 f"the packet queue daemon exited with {daemon.wait(_END_S)}; see its standard error"
             )
-        return msgspec.json.decode(answer, type=prepared(Counts))
+        return msgspec.json.decode(answer, type=prepared(PacketCounts))
 
 
 def _end(daemon: subprocess.Popen[bytes]) -> None:

@@ -37,7 +37,7 @@ from reprise.cluster.worlds.network.packet_queue_netlink import (
 )
 from reprise.cluster.worlds.world import LinkFault
 
-__all__ = ["RECEIVE_BYTES", "Counts", "Order", "main", "open_queue"]
+__all__ = ["RECEIVE_BYTES", "PacketCounts", "QueueOrder", "main", "open_queue"]
 
 RECEIVE_BYTES = 1 << 17
 _SOCKET_BYTES = 8 << 20
@@ -48,7 +48,7 @@ _WAIT_MAX_S = 3600.0
 """epoll refuses a timeout of some weeks."""
 
 
-class Order(msgspec.Struct, frozen=True):
+class QueueOrder(msgspec.Struct, frozen=True):
     """The faults from now on: (source address, target address, fault). Other packets pass."""
 
     faults: list[tuple[str, str, LinkFault]]
@@ -56,7 +56,7 @@ class Order(msgspec.Struct, frozen=True):
     """Without it, only packets between exactly these addresses belong to a link."""
 
 
-class Counts(msgspec.Struct):
+class PacketCounts(msgspec.Struct):
     """Packets so far: read, delayed, lost, duplicated, and sent ahead of delayed ones.
 
     `gone` counts packets that could not be released or sent because their link had been taken down.
@@ -83,7 +83,7 @@ class _Daemon:
         self._receiver: Receiver | None = None
         self._numbers: dict[AddressLink, int] = {}
         self._wires: dict[AddressLink, Wire] = {}
-        self._counts = Counts()
+        self._counts = PacketCounts()
         self._held: DelayQueue[int | _Duplicate] = DelayQueue()
         self._queue_socket = open_queue(queue)
         self._input = b""
@@ -110,7 +110,7 @@ class _Daemon:
         data = os.read(sys.stdin.fileno(), RECEIVE_BYTES)
         *lines, self._input = (self._input + data).split(b"\n")
         for line in lines:
-            order = msgspec.json.decode(line, type=prepared(Order))
+            order = msgspec.json.decode(line, type=prepared(QueueOrder))
             self._faults = {(source, target): fault for source, target, fault in order.faults}
             self._receiver = order.receiver
             self._wires = {link: wire for link, wire in self._wires.items() if link in self._faults}

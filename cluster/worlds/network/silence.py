@@ -51,8 +51,8 @@ KEEPALIVE_S, KEEPALIVE_PROBES = 1, 60
 
 @cache
 def why_not_silent() -> str:
-    """Return a line about what this machine lacks for a `Silence`; ``""`` if nothing. It is tried
-    in temporary network namespaces.
+    """Return a line about what this machine lacks for a `NodeSilence`; ``""`` if nothing. It is
+    tried in temporary network namespaces.
     """
     if missing := missing_programs(["nft", "ss", "unshare"]):
         return f"{_NOT_SILENT}: {not_installed(missing[0])}"
@@ -68,7 +68,7 @@ def _rules(peers: Sequence[str], mac_addresses: Sequence[str]) -> str:
     return _RULES.format(table=_TABLE, peers=", ".join(peers), frames=frames)
 
 
-class Silence:
+class NodeSilence:
     """The silence of the node in `namespace` towards the addresses `peers`. Methods block for some
     ms.
     """

@@ -12,9 +12,9 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from typing import Any
 
-from reprise.cluster.masking.in_force import masked, masked_head
+from reprise.cluster.masking.active_masks import masked, masked_head
 from reprise.cluster.trace import Asserted, AssertionsUnread
-from reprise.cluster.worlds.assertion_writes import Write
+from reprise.cluster.worlds.assertion_writes import AssertionWrite
 
 _SHOWN_MAX = 300
 _KEY = "antithesis_assert"
@@ -22,7 +22,7 @@ _UNREADABLE = (ValueError, LookupError, TypeError, RecursionError)
 
 
 def events_of(
-    writes: Iterable[Write], node: str, incarnation: int, start_ns: int
+    writes: Iterable[AssertionWrite], node: str, incarnation: int, start_ns: int
 ) -> Iterator[Asserted | AssertionsUnread]:
     """Yield each outcome of each assertion once, and then what could not be read.
 
@@ -50,7 +50,7 @@ def events_of(
         yield AssertionsUnread(**first[is_torn], count=count, torn=is_torn)
 
 
-def complete_setup(writes: Iterable[Write]) -> bool:
+def complete_setup(writes: Iterable[AssertionWrite]) -> bool:
     """Return whether `writes` say that the system is ready for test commands."""
     for _, line, _ in _lines(writes):
         with suppress(*_UNREADABLE):
@@ -59,7 +59,7 @@ def complete_setup(writes: Iterable[Write]) -> bool:
     return False
 
 
-def _lines(writes: Iterable[Write]) -> Iterator[tuple[int, bytes, bool]]:
+def _lines(writes: Iterable[AssertionWrite]) -> Iterator[tuple[int, bytes, bool]]:
     """Yield the time at which each line began, the line, and whether it lacks its end.
 
     Some SDKs write a line in many pieces, so those of each thread are put together apart.

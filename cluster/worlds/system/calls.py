@@ -11,7 +11,7 @@ from queue import SimpleQueue
 from threading import Thread
 from typing import Any
 
-from reprise.cluster.masking.in_force import mask_error
+from reprise.cluster.masking.active_masks import mask_error
 from reprise.cluster.systems.missing_library import with_remedy
 
 

@@ -9,7 +9,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
-from reprise.cluster.worlds.assertion_writes import MOUNTED_FILE, Write, take_record
+from reprise.cluster.worlds.assertion_writes import MOUNTED_FILE, AssertionWrite, take_record
 from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
 from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
 
@@ -40,13 +40,13 @@ class ClientAssertions:
         self._plain.append(self._folder / f"{len(self._plain)}.jsonl")
         return self._plain[-1]
 
-    def writes(self) -> Iterator[Write]:
+    def writes(self) -> Iterator[AssertionWrite]:
         """Yield what the programs wrote; they must have ended."""
         if self._disk is not None:
             yield from take_record(self._disk.source)
         for number, path in enumerate(self._plain):
             if path.exists():
-                yield Write(time.monotonic_ns(), number, path.read_bytes())
+                yield AssertionWrite(time.monotonic_ns(), number, path.read_bytes())
 
     def close(self) -> None:
         """Unmount the disk and remove the files."""

@@ -31,7 +31,7 @@ from pathlib import Path
 from typing import Any
 from weakref import WeakKeyDictionary
 
-from reprise.cluster.masking.in_force import masked_head
+from reprise.cluster.masking.active_masks import masked_head
 from reprise.cluster.systems.client_errors import BrokenClientProgram
 from reprise.cluster.systems.replies import BadReply
 from reprise.cluster.systems.system import Fail, Node, Service, System

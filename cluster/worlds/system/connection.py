@@ -17,7 +17,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 from typing import Any
 
-from reprise.cluster.masking.in_force import masked
+from reprise.cluster.masking.active_masks import masked
 from reprise.cluster.requests import (
     BAD_REPLY,
     FAILED_ASSERT,

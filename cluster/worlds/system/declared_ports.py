@@ -16,7 +16,7 @@ from typing import Final
 from reprise.cluster.systems.compose.programs import is_database
 from reprise.cluster.systems.services import has_client
 from reprise.cluster.worlds.system.node import NodeSlot
-from reprise.cluster.worlds.system.port_history import Answer
+from reprise.cluster.worlds.system.port_history import PortAnswer
 
 NO_REPLY: Final = "accepts connections, but no longer replies"
 _LEARN_S, _CHECK_S = 2.0, 4.0
@@ -30,30 +30,32 @@ _SERVER_ERROR: Final = re.compile(rb"HTTP/\S+ 5")
 _READ_BYTES: Final = 1 << 16
 
 
-async def answer_of(address: str, port: int, wanted: Answer, timeout_s: float) -> Answer:
+async def answer_of(address: str, port: int, wanted: PortAnswer, timeout_s: float) -> PortAnswer:
     """Return how well a port answers, up to `wanted`. It gets a request only if that needs one."""
-    answer = Answer.UNREACHABLE
+    answer = PortAnswer.UNREACHABLE
     try:
         async with asyncio.timeout(timeout_s):
             reader, writer = await asyncio.open_connection(address, port)
-            answer = Answer.ACCEPTS
+            answer = PortAnswer.ACCEPTS
             with closing(writer):
-                if wanted == Answer.ACCEPTS:
+                if wanted == PortAnswer.ACCEPTS:
                     return answer
-                if wanted == Answer.HANGS_UP:
+                if wanted == PortAnswer.HANGS_UP:
                     writer.write_eof()
                 else:
                     writer.write(_REQUEST)
                 if not (reply := await reader.read(_READ_BYTES)):
-                    return Answer.HANGS_UP
-                answer = Answer.SERVER_ERROR if _SERVER_ERROR.match(reply) else Answer.REPLIES
+                    return PortAnswer.HANGS_UP
+                answer = (
+                    PortAnswer.SERVER_ERROR if _SERVER_ERROR.match(reply) else PortAnswer.REPLIES
+                )
                 async with asyncio.timeout(_REST_OF_REPLY_S):  # or it would log a broken pipe
                     while await reader.read(_READ_BYTES):
                         pass
     except ConnectionRefusedError:
-        return Answer.CLOSED
+        return PortAnswer.CLOSED
     except ConnectionError:
-        answer = max(answer, Answer.HANGS_UP)
+        answer = max(answer, PortAnswer.HANGS_UP)
     except OSError:
         pass
     return min(answer, wanted)
@@ -96,7 +98,7 @@ class PortWatch:
     async def _look(self) -> None:
         slot, process = self._slot, len(self._slot.incarnations)
         if slot.running and not slot.paused:
-            seen = {port: await self._answer(port, Answer.ACCEPTS) for port in _ports_of(slot)}
+            seen = {port: await self._answer(port, PortAnswer.ACCEPTS) for port in _ports_of(slot)}
             if self._still_runs(process):
                 slot.ports.note(seen, process, self._faults())
 
@@ -105,7 +107,7 @@ class PortWatch:
         assert container is not None
         # A database may take the bytes of a request for a message from its peers.
         gets_request = not (is_database(container) or container.settings.get("ready"))
-        best = Answer.REPLIES if gets_request else Answer.HANGS_UP
+        best = PortAnswer.REPLIES if gets_request else PortAnswer.HANGS_UP
         asked = [
             (port, demand)
             for port, demand in slot.ports.demanded.items()
@@ -114,8 +116,8 @@ class PortWatch:
         for port, demand in asked:
             process = len(slot.incarnations)
             answer = await self._answer(port, best)
-            if gets_request and answer <= Answer.HANGS_UP:
-                answer = await self._answer(port, Answer.HANGS_UP)
+            if gets_request and answer <= PortAnswer.HANGS_UP:
+                answer = await self._answer(port, PortAnswer.HANGS_UP)
             if self._still_runs(process):  # a kill hangs up too
                 demand.answer, demand.requests = max(demand.answer, answer), demand.requests + 1
         return bool(asked)
@@ -125,7 +127,7 @@ class PortWatch:
         is_ending = slot.intent or slot.host.killed_by
         return slot.running and process == len(slot.incarnations) and not is_ending
 
-    async def _answer(self, port: int, wanted: Answer) -> Answer:
+    async def _answer(self, port: int, wanted: PortAnswer) -> PortAnswer:
         return await answer_of(self._slot.node.address, port, wanted, _LEARN_S)
 
 
@@ -136,9 +138,9 @@ async def why_silent(slot: NodeSlot) -> str:
         answer = await answer_of(slot.node.address, port, wanted, _CHECK_S)
         if answer == wanted:
             continue
-        if answer == Answer.SERVER_ERROR:
+        if answer == PortAnswer.SERVER_ERROR:
             return f"its port {port} now answers `GET /` with a server error"
-        if answer >= Answer.ACCEPTS:
+        if answer >= PortAnswer.ACCEPTS:
             return f"its port {port} {NO_REPLY}"
         return f"its port {port} no longer answers{_hint_for_setup(slot, port)}"
     return ""

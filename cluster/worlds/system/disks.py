@@ -16,7 +16,7 @@ from reprise.cluster.worlds.system.hosts import SystemHosts
 from reprise.cluster.worlds.system.node_slots import NodeSlots
 from reprise.cluster.worlds.system.repairs import Repairs
 from reprise.cluster.worlds.system.trace_recorder import TraceRecorder
-from reprise.cluster.worlds.world import STRIKE_TIMEOUT_S, DiskCrash, DiskFault
+from reprise.cluster.worlds.world import ARMED_CRASH_TIMEOUT_S, DiskCrash, DiskFault
 
 
 class NodeDisks:
@@ -78,7 +78,7 @@ class NodeDisks:
             if (
                 crash is None and slot.running and slot.host.killed_by
             ):  # it fired in the last moment
-                await slot.host.wait(STRIKE_TIMEOUT_S)
+                await slot.host.wait(ARMED_CRASH_TIMEOUT_S)
 
     def crashed_at(self, node: str) -> str:
         """See `DiskCrashes`."""

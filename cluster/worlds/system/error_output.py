@@ -9,7 +9,7 @@ from pathlib import Path
 from threading import Lock, Thread
 from typing import IO
 
-from reprise.cluster.masking.in_force import masked
+from reprise.cluster.masking.active_masks import masked
 
 _BLOCK_BYTES = 1 << 16
 """How much is collected before it is written, so that programs do not mix their stack traces; and

@@ -11,8 +11,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from typing import Final, NamedTuple
 
-from reprise.cluster.systems.last_words import is_about_outage, uncaught_in
-from reprise.cluster.telling_line import telling_line
+from reprise.cluster.error_line import error_line_of
+from reprise.cluster.systems.exit_errors import is_about_outage, uncaught_in
 
 REACTION_NS: Final = 1_000_000_000
 """How long a program may take to notice that a process is dead. A shorter stall breaks no
@@ -47,5 +47,5 @@ def still_excuse(
     if any(served_ns <= outage.noticed_ns for outage in outages):
         return True
     errors = [error for uncaught in uncaught_in(last_output) for error in uncaught.errors]
-    tells_of_outage = is_about_outage(errors or [telling_line(last_output)], of_child=of_child)
+    tells_of_outage = is_about_outage(errors or [error_line_of(last_output)], of_child=of_child)
     return tells_of_outage and any(outage.leaves_traces for outage in outages)

@@ -10,7 +10,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from typing import Protocol, runtime_checkable
 
-from reprise.cluster.backtraces import Crash
+from reprise.cluster.backtraces import LoggedCrash
 from reprise.cluster.trace import Stopped
 from reprise.cluster.worlds.errors import UNKNOWN_EXIT, unknown_exit
 from reprise.cluster.worlds.linux.left_running import LEFT_RUNNING
@@ -30,7 +30,7 @@ _AFTER_SETUP_NS = 1_000_000_000
 
 
 @runtime_checkable
-class TellsExitsLate(Protocol):
+class ReportsExitsLate(Protocol):
     """A host that needs some tenths of a second to learn an exit code."""
 
     async def await_past_exit(self) -> None:
@@ -39,7 +39,7 @@ class TellsExitsLate(Protocol):
 
 async def notice_exit(slot: NodeSlot) -> None:
     """Call this before a node is stopped, or an exit of its own would be put down to that."""
-    if isinstance(slot.host, TellsExitsLate):
+    if isinstance(slot.host, ReportsExitsLate):
         await slot.host.await_past_exit()
 
 
@@ -128,7 +128,7 @@ class Exits:
         ):
             self._timeline.spawn(self._restart(slot, incarnation.number))
 
-    def _reason(self, slot: NodeSlot, exit_code: int) -> tuple[str, Crash | None]:
+    def _reason(self, slot: NodeSlot, exit_code: int) -> tuple[str, LoggedCrash | None]:
         """Return the message of the process that has just ended, and its backtrace."""
         if slot.intent:
             return slot.crash_point(), None

@@ -11,7 +11,7 @@ from pathlib import Path
 from typing import Any, Protocol, runtime_checkable
 
 from reprise.cluster.node_names import OWN
-from reprise.cluster.worlds.assertion_writes import Write
+from reprise.cluster.worlds.assertion_writes import AssertionWrite
 from reprise.cluster.worlds.disks.control_copies import Copies
 from reprise.cluster.worlds.disks.mounted.messages import LostWork
 from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
@@ -39,10 +39,10 @@ class SystemHost(Protocol):
     def expect_assertions(self) -> Path:
         """Return the file for the assertions of the next program, as that sees it."""
 
-    def assertion_writes(self) -> Iterable[Write]:
+    def assertion_writes(self) -> Iterable[AssertionWrite]:
         """Return what was written there, with times of our clock; once, after the program's end."""
 
-    def assertions_so_far(self) -> Iterable[Write]:
+    def assertions_so_far(self) -> Iterable[AssertionWrite]:
         """Return the same while a container runs, and keep it."""
 
     def run(

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from reprise.cluster.backtraces import Crash
+from reprise.cluster.backtraces import LoggedCrash
 from reprise.cluster.systems.caught_at_top import mark_caught
 from reprise.cluster.systems.compose.deployment import Container
-from reprise.cluster.systems.last_words import failure_after_outage
+from reprise.cluster.systems.exit_errors import failure_after_outage
 from reprise.cluster.worlds.images.cache import images_for
 from reprise.cluster.worlds.log_tail import failure_in, log_tail
 from reprise.cluster.worlds.system.node import NodeSlot
@@ -35,7 +35,7 @@ class LastOutput:
 
     def failure(
         self, slot: NodeSlot, exit_code: int, missed: Sequence[str]
-    ) -> tuple[str, Crash | None]:
+    ) -> tuple[str, LoggedCrash | None]:
         """Return the error message and the crash of a process that has just ended by itself.
 
         `missed` are the nodes whose outage may be the reason.

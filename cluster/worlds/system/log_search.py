@@ -9,10 +9,10 @@ from collections.abc import Iterator, Sequence
 from itertools import islice
 from typing import BinaryIO, NamedTuple
 
-from reprise.cluster.backtraces import UNCAUGHT, Crash, announces_uncaught, crashes_by_row
-from reprise.cluster.masking.in_force import masked
+from reprise.cluster.backtraces import UNCAUGHT, LoggedCrash, announces_uncaught, crashes_by_row
+from reprise.cluster.error_line import announced_error
+from reprise.cluster.masking.active_masks import masked
 from reprise.cluster.systems.log_errors import LOG_ERRORS
-from reprise.cluster.telling_line import announced_error
 
 BLOCK_BYTES = 1 << 20
 _OVERLAP_BYTES = 2048
@@ -47,7 +47,7 @@ class Match(NamedTuple):
 
     line: str
     error: str
-    crash: Crash | None = None
+    crash: LoggedCrash | None = None
 
 
 def first_of_each_error(matches: Iterator[Match], limit: int) -> Iterator[Match]:
@@ -89,7 +89,7 @@ def find_matches(log: BinaryIO, end: int, patterns: Sequence[str]) -> Iterator[M
             following = masked("\n".join(lines[number + 1 : number + _FOLLOWING])).split("\n")
             error = announced_error([whole, *following]) or whole
             if crash := crashes.get(number):
-                crash = Crash(masked(crash.error), masked(crash.place))
+                crash = LoggedCrash(masked(crash.error), masked(crash.place))
             yield Match(found[number], "" if error == found[number] else error, crash)
 
 

@@ -10,13 +10,13 @@ from collections.abc import Sequence
 from functools import partial
 from typing import Any, cast
 
-from reprise.cluster.worlds.message_points import Message, MessageWatch
+from reprise.cluster.worlds.message_points import MessageWatch, SampledMessage
 from reprise.cluster.worlds.real_time.event_loop import is_set_within
 from reprise.cluster.worlds.real_time.timeline import WallTimeline
 from reprise.cluster.worlds.system.hosts import SystemHosts
 from reprise.cluster.worlds.system.node_slots import NodeSlots
 from reprise.cluster.worlds.system.processes import NodeProcesses
-from reprise.cluster.worlds.world import Moment
+from reprise.cluster.worlds.world import FaultMoment
 
 
 class CrashesAtMessages:
@@ -30,7 +30,7 @@ class CrashesAtMessages:
         self._timeline = timeline
         self._processes = processes
 
-    async def sample_messages(self, nodes: Sequence[str], time_ns: int) -> list[Message]:
+    async def sample_messages(self, nodes: Sequence[str], time_ns: int) -> list[SampledMessage]:
         """See `MessageCrashes`."""
         gate = cast("Any", self._hosts).gate
         await asyncio.to_thread(gate.prepare, nodes)
@@ -39,7 +39,7 @@ class CrashesAtMessages:
             await self._timeline.sleep(time_ns)
         return watch.sample
 
-    async def strike_at(self, nodes: Sequence[str], moment: Moment, timeout_ns: int) -> str:
+    async def fire_at(self, nodes: Sequence[str], moment: FaultMoment, timeout_ns: int) -> str:
         """See `MessageCrashes`."""
         gate = cast("Any", self._hosts).gate
         await asyncio.to_thread(gate.prepare, nodes)
@@ -56,7 +56,7 @@ class CrashesAtMessages:
             await self.crash_at(watch.crashed_node, moment)
         return watch.crashed_node
 
-    async def crash_at(self, node: str, moment: Moment) -> None:
+    async def crash_at(self, node: str, moment: FaultMoment) -> None:
         """Crash a node that has reached its `moment`."""
         self._slots[node].incarnations[-1].crashed_at = moment.message
         crash = self._processes.power_loss if moment.then == "power" else self._processes.kill

@@ -15,11 +15,11 @@ from typing import BinaryIO
 
 import msgspec
 
-from reprise.cluster.backtraces import Crash, counted_crashes
+from reprise.cluster.backtraces import LoggedCrash, counted_crashes
 from reprise.cluster.ledger import legible
-from reprise.cluster.masking.in_force import masked
+from reprise.cluster.masking.active_masks import masked
 from reprise.cluster.systems.compose.deployment import Container
-from reprise.cluster.systems.last_words import is_about_outage
+from reprise.cluster.systems.exit_errors import is_about_outage
 from reprise.cluster.systems.services import has_client
 from reprise.cluster.systems.system import Node, Service
 from reprise.cluster.trace import Asserted, Backtrace, Event, Logged, RoleChanged, Started, Stopped
@@ -296,7 +296,7 @@ def matches(
                 skip_to(log, end)
 
 
-def backtrace_of(event: Logged | Stopped, crash: Crash) -> Backtrace:
+def backtrace_of(event: Logged | Stopped, crash: LoggedCrash) -> Backtrace:
     """Return the event that comes before a line or an exit that belongs to `crash`."""
     return Backtrace(
         at_ns=event.at_ns,

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.linux.programs import LocalRunner
-from reprise.cluster.worlds.look import Connection, NodeView
+from reprise.cluster.worlds.look import ConnectionView, NodeView
 
 _SOCKET = re.compile(r"^(\S+) +\d+ +\d+ +(\S+):(\d+) +(\S+):(\S+)(.*(?:\n\s.*)?)", re.MULTILINE)
 _MS_NS = 1_000_000
@@ -77,7 +77,7 @@ def view_of(
             sent_ms, received_ms = row.numbers.get("lastsnd", 0), row.numbers.get("lastrcv", 0)
             # The kernel counts in ticks, so equal times do not tell what came last.
             has_only_sent = "bytes_sent" in row.numbers and "bytes_received" not in row.numbers
-            connections[row.numbers.get("ino", 0)] = Connection(
+            connections[row.numbers.get("ino", 0)] = ConnectionView(
                 peer=peers[row.far[0]],
                 port=row.near[1] if row.near[1] in ports else row.far[1],
                 is_incoming=row.near[1] in ports,

@@ -95,8 +95,8 @@ class Outages:
         output = self._output.read(slot)
         if self._has_got_over(slot, ending, output):
             return False
-        was_struck = ending.node in missed
-        if not rules.may_excuse(ending, output, self._trace.events, was_struck=was_struck):
+        lost_a_process = ending.node in missed
+        if not rules.may_excuse(ending, output, self._trace.events, lost_a_process=lost_a_process):
             return False
         self._trace.record(
             ExitExcused(node=ending.node, incarnation=ending.incarnation, needed=missed[0])

@@ -12,7 +12,7 @@ from enum import IntEnum, auto
 import msgspec
 
 
-class Answer(IntEnum):
+class PortAnswer(IntEnum):
     """What a port does with a connection, the worst first."""
 
     CLOSED = auto()
@@ -29,7 +29,7 @@ class OpenPort(msgspec.Struct):
 
     process: int
     faults: int
-    answer: Answer = Answer.ACCEPTS
+    answer: PortAnswer = PortAnswer.ACCEPTS
     requests: int = 0
     may_be_of_setup: bool = False
 
@@ -44,19 +44,19 @@ class PortHistory:
         """Port -> the newest process that had it open."""
         self._given_up: set[int] = set()
 
-    def note(self, seen: Mapping[int, Answer], process: int, faults: int) -> None:
+    def note(self, seen: Mapping[int, PortAnswer], process: int, faults: int) -> None:
         """Take one look at a running `process`, after so many `faults` and exits in the run.
 
         A port may belong to the setup if the process closes it without a fault, or goes on to one
         that was never open. So may a further port that only a restart opens. But a node that
         closes its last port has stopped serving, until it opens another.
         """
-        opened = [port for port in seen if seen[port] >= Answer.ACCEPTS]
+        opened = [port for port in seen if seen[port] >= PortAnswer.ACCEPTS]
         goes_on = any(port not in self.last_open for port in opened)
         for port, demand in self.demanded.items():
             if port in opened:
                 demand.may_be_of_setup = False
-            elif seen.get(port) == Answer.CLOSED and self.last_open[port] == process:
+            elif seen.get(port) == PortAnswer.CLOSED and self.last_open[port] == process:
                 demand.may_be_of_setup |= goes_on or demand.faults == faults
         of_setup = [
             port for port, demand in self.demanded.items() if opened and demand.may_be_of_setup

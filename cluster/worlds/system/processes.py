@@ -8,7 +8,7 @@ import time
 from textwrap import shorten
 from typing import cast
 
-from reprise.cluster.masking.in_force import masked
+from reprise.cluster.masking.active_masks import masked
 from reprise.cluster.systems.system import System
 from reprise.cluster.worlds.linux.process_tree import ProcessFacts, renumbered, without_folders
 from reprise.cluster.worlds.real_time.event_loop import ending_nodes

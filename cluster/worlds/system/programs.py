@@ -84,7 +84,7 @@ def missing_program(name: str) -> str:
     return f"{reason}: {other} is a link to {Path(other).resolve().name}" if other else reason
 
 
-class Start(NamedTuple):
+class StartCommand(NamedTuple):
     """How a node is started."""
 
     command: list[str]
@@ -92,12 +92,12 @@ class Start(NamedTuple):
     has_launcher: bool
 
 
-def start_of(system: System, service: Service, node: Node) -> Start:
+def start_of(system: System, service: Service, node: Node) -> StartCommand:
     """Ask the hooks of `service` how to start `node`. Raises what `command_of` does."""
     command = _own_command(service, node, plain_hook(system, "command", service.command, node))
     launcher = [*map(str, plain_hook(system, "launcher", service.launcher, node))]
     environment = dict(plain_hook(system, "environment", service.environment, node))
-    return Start([*launcher, *command], environment, bool(launcher))
+    return StartCommand([*launcher, *command], environment, bool(launcher))
 
 
 def command_of(system: Service, node: Node) -> list[str]:

@@ -24,11 +24,11 @@ class ExitRules(Protocol):
         """Return whether a fault is in force that may keep others from using `node`."""
 
     def may_excuse(
-        self, ending: Stopped, output: str, trace: Sequence[Event], *, was_struck: bool = False
+        self, ending: Stopped, output: str, trace: Sequence[Event], *, lost_a_process: bool = False
     ) -> bool:
         """Return whether a program with this `output` has chosen to end, and would be started
-        again outside of a test. `trace` includes its `ending`. One that `was_struck` by the kill of
-        a process is started again in any case, as after the kill of all.
+        again outside of a test. `trace` includes its `ending`. One that has `lost_a_process` by a
+        kill is started again in any case, as after the kill of all.
         """
 
     def may_repair(self, ending: Stopped, trace: Sequence[Event]) -> bool:

@@ -20,14 +20,14 @@ import msgspec
 from msgspec.structs import replace
 
 from reprise.cluster.ledger import legible
-from reprise.cluster.masking.in_force import masked
+from reprise.cluster.masking.active_masks import masked
 from reprise.cluster.systems.system import System
-from reprise.cluster.worlds.disks.container_changes import Changes, not_rebuilt
+from reprise.cluster.worlds.disks.container_changes import ContainerChanges, not_rebuilt
 from reprise.cluster.worlds.disks.crash_images.image_files import differences, read_image
-from reprise.cluster.worlds.disks.crash_images.losses import CrashState, Image, image_of
+from reprise.cluster.worlds.disks.crash_images.losses import CrashImage, CrashState, image_of
 from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
-from reprise.cluster.worlds.disks.mounted.stream import Cut, Streamed, read_stream
+from reprise.cluster.worlds.disks.mounted.stream import Streamed, StreamEnd, read_stream
 from reprise.cluster.worlds.disks.mounted.writeback import Writeback
 from reprise.cluster.worlds.disks.written_files import IN_FOLDER, WrittenFiles
 from reprise.cluster.worlds.system.node import NodeSlot
@@ -38,8 +38,8 @@ class Setup(msgspec.Struct, frozen=True):
     """What a start of the nodes needs beside the recordings, from `at_ns` (CLOCK_MONOTONIC) on."""
 
     at_ns: int
-    folders: dict[str, Image]
-    """The `Changes` of each container, which has no folder."""
+    folders: dict[str, CrashImage]
+    """The `ContainerChanges` of each container, which has no folder."""
     attributes: dict[str, Any]
     """What the hooks of the system have noted in it, such as the key that `setup` got."""
     addresses: dict[str, str] = {}
@@ -67,8 +67,8 @@ class RecordedWorld(SystemWorld):
         self._first_attributes = _plain_attributes(self.system)
         self._filled: dict[str, dict[str, object]] = {}
         """Of each container: the digests of the files on its disk before its first start."""
-        self._changes: dict[str, Changes] = {}
-        self._cuts: dict[str, Cut] = {}
+        self._changes: dict[str, ContainerChanges] = {}
+        self._cuts: dict[str, StreamEnd] = {}
         self._outside: dict[str, WrittenFiles] = {}
         """Not in the world ``docker``, where all but the disk is new at each start."""
 
@@ -101,7 +101,7 @@ class RecordedWorld(SystemWorld):
     async def remove_member(self, node: str, timeout_ns: int) -> bool:
         host = self._hosts.hosts[node]
         if host.files and node not in self._cuts:  # its wiped disk is filled behind the mount
-            self._cuts[node] = Cut(
+            self._cuts[node] = StreamEnd(
                 time.monotonic_ns(), "got a new container, which is not recorded"
             )
             await asyncio.to_thread(host.disk.end_recording)
@@ -171,7 +171,7 @@ class RecordedWorld(SystemWorld):
             self.folders[node] = folder = read_stream(self._streams[host.recorded_folder.disk])
             wrong += _wrong_files(folder, host.folder, is_pruned=True)
             if folder.cut.reason and folder.cut.at_ns < cut.at_ns:
-                cut = Cut(folder.cut.at_ns, f"{folder.cut.reason} in its folder")
+                cut = StreamEnd(folder.cut.at_ns, f"{folder.cut.reason} in its folder")
             if (written := _first_write(folder)) and not _first_write(disk):
                 self.obstacle = (
                     f"{node} writes {IN_FOLDER}{written}, which is not on its disk, "

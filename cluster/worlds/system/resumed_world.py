@@ -22,7 +22,7 @@ from msgspec.structs import replace
 from reprise.cluster.masking.mask import Secrets
 from reprise.cluster.trace import Backtrace, Event, Logged, Started
 from reprise.cluster.worlds.disks.crash_images.image_files import write_image
-from reprise.cluster.worlds.disks.crash_images.losses import Image
+from reprise.cluster.worlds.disks.crash_images.losses import CrashImage
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.file_tree import entries_below
 from reprise.cluster.worlds.images.node_files import FILLED, NodeFiles
@@ -42,8 +42,8 @@ _TICK_S = 0.02
 class CrashedNode(msgspec.Struct, frozen=True, kw_only=True):
     """One node after the crash."""
 
-    disk: Image
-    folder: Image
+    disk: CrashImage
+    folder: CrashImage
     """Of a container: its `Changes`."""
     given: dict[str, int] = {}
     """The files, with their modes, that are on the disk as a container has got them from its image

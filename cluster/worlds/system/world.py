@@ -17,7 +17,7 @@ from pathlib import Path
 from typing import Any, BinaryIO
 
 from reprise.cluster.ledger import LedgerRecord
-from reprise.cluster.masking.in_force import mask_error, masked
+from reprise.cluster.masking.active_masks import mask_error, masked
 from reprise.cluster.masking.mask import Secrets
 from reprise.cluster.node_names import OWN, by_service, first_service, service_of
 from reprise.cluster.requests import CrashOrder
@@ -31,13 +31,13 @@ from reprise.cluster.systems.system import (
     has_backups,
 )
 from reprise.cluster.trace import Event, Fault, Stopped
-from reprise.cluster.worlds.assertion_writes import Write
+from reprise.cluster.worlds.assertion_writes import AssertionWrite
 from reprise.cluster.worlds.damage import require_stopped
 from reprise.cluster.worlds.errors import WorldFailed, unknown_exit
 from reprise.cluster.worlds.linux.machine_speed import load_per_core, processor_slowness
 from reprise.cluster.worlds.look import Look
 from reprise.cluster.worlds.masked_folder import RunSecrets
-from reprise.cluster.worlds.message_points import Message
+from reprise.cluster.worlds.message_points import SampledMessage
 from reprise.cluster.worlds.real_time.event_loop import RunLoop
 from reprise.cluster.worlds.real_time.timeline import RealMailbox
 from reprise.cluster.worlds.run_settings import RunSettings
@@ -86,10 +86,10 @@ from reprise.cluster.worlds.world import (
     Child,
     DiskCrash,
     DiskFault,
+    FaultMoment,
     FileDamage,
     Limits,
     LinkFault,
-    Moment,
 )
 
 
@@ -342,7 +342,7 @@ class SystemWorld:
         """Return the file for the assertions of a client program."""
         return self._client_assertions.file()
 
-    def _writes_of_clients(self) -> Iterable[Write]:
+    def _writes_of_clients(self) -> Iterable[AssertionWrite]:
         return self._client_assertions.writes()
 
     def _open_log(self, slot: NodeSlot) -> BinaryIO:
@@ -431,11 +431,11 @@ class SystemWorld:
     def note_empty_cut(self) -> None:
         self._trace.record_fault("cut", "")
 
-    async def sample_messages(self, nodes: Sequence[str], time_ns: int) -> list[Message]:
+    async def sample_messages(self, nodes: Sequence[str], time_ns: int) -> list[SampledMessage]:
         return await self._messages.sample_messages(nodes, time_ns)
 
-    async def strike_at(self, nodes: Sequence[str], moment: Moment, timeout_ns: int) -> str:
-        return await self._messages.strike_at(nodes, moment, timeout_ns)
+    async def fire_at(self, nodes: Sequence[str], moment: FaultMoment, timeout_ns: int) -> str:
+        return await self._messages.fire_at(nodes, moment, timeout_ns)
 
     # -- disks -------------------------------------------------------------------------------------
 

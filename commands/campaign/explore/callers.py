@@ -9,7 +9,7 @@ from functools import cached_property
 
 import msgspec
 
-from reprise.cluster.worlds.disks.recorded_operations import SYNCS, Recording, Stack
+from reprise.cluster.worlds.disks.recorded_operations import SYNCS, CallStack, FileRecording
 
 _IO_VERB = re.compile(
     r"[fpx]?(writev?|(data)?sync|flush|truncate|allocate|open)|resize|len|rename|remove|unlink"
@@ -34,7 +34,9 @@ class _Function(msgspec.Struct):
 class Callers:
     """The functions of a recording; `source_of` returns the lines of a stack."""
 
-    def __init__(self, recording: Recording, source_of: Callable[[Stack], list[str]]) -> None:
+    def __init__(
+        self, recording: FileRecording, source_of: Callable[[CallStack], list[str]]
+    ) -> None:
         self._recording, self.source_of = recording, source_of
 
     def named(self, source: list[str]) -> int:

@@ -7,11 +7,11 @@ import re
 from collections.abc import Hashable, Sequence
 
 from reprise.cluster.ledger import legible
-from reprise.cluster.masking.in_force import masked
+from reprise.cluster.masking.active_masks import masked
 from reprise.cluster.worlds.disks.crash_images.losses import CrashState, image_of, needs_zeros
 from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from reprise.cluster.worlds.disks.file_kinds import file_kind
-from reprise.cluster.worlds.disks.recorded_operations import SHIFTS, SYNCS, UNSEEN, Operation
+from reprise.cluster.worlds.disks.recorded_operations import SHIFTS, SYNCS, UNSEEN, FileOperation
 from reprise.commands.campaign.explore.callers import Callers, function_of
 from reprise.commands.campaign.explore.causes import Reduced
 from reprise.commands.campaign.explore.symptom import Symptom
@@ -272,7 +272,7 @@ class Stories:
         )
 
 
-def _to_sync(operation: Operation) -> str:
+def _to_sync(operation: FileOperation) -> str:
     """Return the file or folder whose sync would have stored `operation`."""
     if operation.kind in ("write", "truncate", *SHIFTS):
         return legible(operation.path)

@@ -30,7 +30,7 @@ from reprise.cluster.worlds.disks.crash_images.image_files import opened_disk, w
 from reprise.cluster.worlds.disks.crash_images.losses import CrashState, image_of
 from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from reprise.cluster.worlds.disks.mounted.power_disk import NameRule
-from reprise.cluster.worlds.disks.recorded_operations import UNSEEN, Recording
+from reprise.cluster.worlds.disks.recorded_operations import UNSEEN, FileRecording
 from reprise.cluster.worlds.disks.recording.source_lines import SourceLines
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.hosts.namespaces.hosts import IsolatedHosts
@@ -114,7 +114,7 @@ class Bounds(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def crashes_of(
-    recording: Recording, since_ns: int, *, power: bool
+    recording: FileRecording, since_ns: int, *, power: bool
 ) -> dict[int, tuple[DiskCrash, str]]:
     """Return the points of crashes from a time on, each named by the next operation and its path.
 

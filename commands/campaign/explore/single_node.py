@@ -12,14 +12,14 @@ from typing import Any
 
 import msgspec
 
-from reprise.cluster.backtraces import Crash
+from reprise.cluster.backtraces import LoggedCrash
+from reprise.cluster.error_line import is_error, rough_line, without_particulars
 from reprise.cluster.systems.secrets_around import secrets_of_start
 from reprise.cluster.systems.services import variables_for_commands
 from reprise.cluster.systems.system import Node, System
-from reprise.cluster.telling_line import is_error, rough_line, without_particulars
 from reprise.cluster.worlds.disks.crash_images.image_files import write_image
-from reprise.cluster.worlds.disks.crash_images.losses import Image
-from reprise.cluster.worlds.disks.recorded_operations import Recording
+from reprise.cluster.worlds.disks.crash_images.losses import CrashImage
+from reprise.cluster.worlds.disks.recorded_operations import FileRecording
 from reprise.cluster.worlds.disks.recording.outside import OutsideRecorder, with_outputs
 from reprise.cluster.worlds.disks.recording.stacks import python_environment
 from reprise.cluster.worlds.errors import WorldFailed, WorldMissing, how_to_wait_longer
@@ -55,7 +55,7 @@ TRACED = 3
 class Recorded(msgspec.Struct, frozen=True):
     """A run without crashes. Each acknowledged write is a line of output with its number."""
 
-    recording: Recording
+    recording: FileRecording
     ready_ns: int
     """When the node first served, by CLOCK_MONOTONIC."""
     start_s: float
@@ -123,7 +123,7 @@ class SingleNode:
         outputs = [(at_ns, f"acknowledged {number}") for at_ns, number in self._acknowledged]
         return Recorded(with_outputs(recording, outputs), ready_ns, start_s)
 
-    async def check(self, image: Image, output: bytes) -> Symptom | None:
+    async def check(self, image: CrashImage, output: bytes) -> Symptom | None:
         """Start the node on `image`, and return what is wrong with it, if anything."""
         await self._host.replace_disk(lambda folder: write_image(image, folder))
         self._start()
@@ -154,7 +154,7 @@ class SingleNode:
     def _symptom(self, message: str, error: str) -> Symptom:
         return Symptom(message, error, log=log_tail(self._host.log, self._log_start))
 
-    def _failure(self) -> tuple[str, Crash | None]:
+    def _failure(self) -> tuple[str, LoggedCrash | None]:
         has_ended = not self._host.is_running
         line, crash = failure_in(self._host.log, self._log_start, has_ended=has_ended)
         return (line, crash) if is_error(line) or has_ended else ("", None)

@@ -12,7 +12,7 @@ LINE_MAX = 300
 
 class Symptom(msgspec.Struct, frozen=True):
     """`words` are for the user. Two states fail alike if they have one `message`, which has no
-    particulars (`cluster.telling_line`).
+    particulars (`cluster.error_line`).
     """
 
     words: str

@@ -12,7 +12,7 @@ from typing import Any, Final
 
 import msgspec
 
-from reprise.cluster.worlds.time_spent import SPENT, long_wait_words
+from reprise.cluster.worlds.time_spent import SPENT, describe_long_wait
 from reprise.commands.campaign.judge.fact_sums import summed_facts
 from reprise.commands.campaign.judge.fixes import lack_of_passed_run
 from reprise.commands.campaign.judge.goals import Goals
@@ -231,7 +231,7 @@ def _thin(
     thin = {
         "crash_states": any(goal.kind != SEED for goal in left),
         "untried": [goal.name for goal in left if goal.kind == SEED],
-        "time": long_wait_words(facts.get(SPENT, {})),
+        "time": describe_long_wait(facts.get(SPENT, {})),
     }
     return {"missing": missing, "budget": _minutes(budget_s)} | {
         name: value for name, value in thin.items() if value

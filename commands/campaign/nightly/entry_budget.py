@@ -8,7 +8,7 @@ from contextlib import closing
 from pathlib import Path
 from typing import Final
 
-from reprise.cluster.masking.in_force import masked
+from reprise.cluster.masking.active_masks import masked
 from reprise.commands.campaign.nightly.entry import ERROR_FILE, EntryOutput, run_entry
 from reprise.commands.campaign.nightly.processes import (
     ENDING_GRACE_S,

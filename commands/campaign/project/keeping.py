@@ -225,7 +225,9 @@ def _words(value: object) -> list[str]:
 
 
 def _first_named(arguments: Sequence[str]) -> Path | None:
-    """Return the first file of the user among `arguments`, such as the program of a Maelstrom node."""
+    """Return the first file of the user among `arguments`, such as the program of a
+    Maelstrom node.
+    """
     found = References(Path.cwd(), ())
     found.add_command(arguments)
     return next(iter(found.files), None)

@@ -9,7 +9,7 @@ from contextlib import contextmanager
 from types import FrameType
 from typing import Any
 
-from reprise.cluster.worlds.reference.simulator.node_slot import NodeSlot
+from reprise.cluster.worlds.reference.simulator.node_slot import SimSlot
 from reprise.commands.campaign.project.commits import text_at
 from reprise.commands.campaign.reference.step_watch import NODE_CODE
 from reprise.harness.records.changes import Hunk, lines_today
@@ -56,6 +56,6 @@ def _node_of(frame: FrameType) -> str:
     """A node does not know its name everywhere, but the simulator that has called it does."""
     for caller, _ in traceback.walk_stack(frame):
         for value in caller.f_locals.values():
-            if type(value) is NodeSlot:
+            if type(value) is SimSlot:
                 return value.name
     return ""

@@ -8,7 +8,7 @@ from typing import Any
 
 import msgspec
 
-from reprise.cluster.worlds.hosts.simulator.server import Ending
+from reprise.cluster.worlds.hosts.simulator.server import SimulationEnd
 from reprise.commands.campaign.project.moves import moves_since
 from reprise.commands.campaign.repeating.debuggers import debugger_lines, stopped_processes
 from reprise.commands.campaign.repeating.exact_repeats import stored_scenario
@@ -104,7 +104,7 @@ def _check(run: RunFolder, look: Look) -> None:
         raise UserMistake(f"--debug needs --until, the time to stop at; the run lasts {duration}")
 
 
-def _why_not_stopped(node: str, ending: Ending, crashes: Sequence[ArmedCrash]) -> str:
+def _why_not_stopped(node: str, ending: SimulationEnd, crashes: Sequence[ArmedCrash]) -> str:
     now = f"{ending.load_ns / 1e9:.3f} s"
     if ending.obstacle:
         return f"the replay has ended at {now}, because {ending.obstacle}; give an earlier --until"

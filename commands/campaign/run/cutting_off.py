@@ -16,7 +16,7 @@ from typing import Final, TypeVar
 
 import msgspec
 
-from reprise.cluster.worlds.time_spent import longest_words
+from reprise.cluster.worlds.time_spent import describe_longest
 from reprise.commands.campaign.run.shared_plan import Planned
 from reprise.commands.campaign.run.stages import StageTimes, listening
 from reprise.harness.checkers.run.cut_off import Unfinished, Wait
@@ -126,7 +126,7 @@ def for_safety(
         cut.times.words(now_s),
         budget=budget_for_a_run(sum(cut.times.seconds(now_s).values()), rest_s),
         is_first=cut.is_first and now_s >= cut.end_s,
-        longest=longest_words(spent or cut.times.seconds(now_s)),
+        longest=describe_longest(spent or cut.times.seconds(now_s)),
     )
     kept = safety_checkers(plan.test.checkers)
     test = msgspec.structs.replace(

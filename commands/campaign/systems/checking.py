@@ -19,12 +19,12 @@ from reprise.commands.campaign.project.keeping import Used
 from reprise.commands.campaign.project.systems import changed_options, name_of
 from reprise.commands.campaign.run.cutting_off import for_safety
 from reprise.commands.campaign.run.outcome import Finished, judge_run
+from reprise.commands.campaign.systems.compose_notes import how_to_separate, limits_of
 from reprise.commands.campaign.systems.exit_rules import acceptance_of
 from reprise.commands.campaign.systems.observation import Observed
 from reprise.commands.campaign.systems.options import name_rule
 from reprise.commands.campaign.systems.plan import SystemPlan
 from reprise.commands.campaign.systems.resolved_run import ResolvedRun
-from reprise.commands.campaign.systems.stack_notes import how_to_separate, limits_of
 from reprise.commands.campaign.systems.versions import running_versions
 from reprise.harness.checkers.run.cut_off import WAITED, longest_wait
 from reprise.harness.checkers.run.waits_sat_out import WAITED_OUT, waits_sat_out

@@ -11,7 +11,7 @@ from reprise.cluster.node_names import OWN, service_of
 from reprise.cluster.systems.compose.deployment import Container, containers_of
 from reprise.cluster.systems.compose.programs import is_database
 from reprise.cluster.systems.dependency import Dependency
-from reprise.cluster.systems.last_words import is_about_outage, reports_corruption, uncaught_in
+from reprise.cluster.systems.exit_errors import is_about_outage, reports_corruption, uncaught_in
 from reprise.cluster.systems.services import is_worker, kind_of, services_of, stores_of
 from reprise.cluster.systems.system import System
 from reprise.cluster.trace import Event, Stopped
@@ -25,21 +25,21 @@ _TRAPS: Final = (-5, 133, -31, 159)
 """The exit codes of SIGTRAP and SIGSYS, directly and through a shell."""
 
 
-def gives_up(ending: Stopped, output: str, *, was_struck: bool) -> bool:
+def gives_up(ending: Stopped, output: str, *, lost_a_process: bool) -> bool:
     """Return whether a process has chosen to end, or has ended at an error of an outage.
 
-    If it `was_struck` by the kill of one of its processes, that may be the error, and a wrapper
+    If it has `lost_a_process` by a kill, that may be the error, and a wrapper
     passes on its signal.
     """
     signal = signal_of(ending)
     if signal == "SIGKILL":
-        return was_struck
+        return lost_a_process
     if ending.exit_code in _TRAPS:
         return False
     uncaught = uncaught_in(output) if ending.exit_code else []
     if signal and not any(exception.may_abort for exception in uncaught):
         return False
-    return all(is_about_outage(exception.errors, of_child=was_struck) for exception in uncaught)
+    return all(is_about_outage(exception.errors, of_child=lost_a_process) for exception in uncaught)
 
 
 def acceptance_of(run: ResolvedRun) -> Acceptance:
@@ -77,14 +77,14 @@ class RulesOfRun:
         )
 
     def may_excuse(
-        self, ending: Stopped, output: str, trace: Sequence[Event], *, was_struck: bool = False
+        self, ending: Stopped, output: str, trace: Sequence[Event], *, lost_a_process: bool = False
     ) -> bool:
         """See `ExitRules`."""
         if signal_of(ending) in CRASH_SIGNALS or reports_corruption(output):
             return False
-        if not gives_up(ending, output, was_struck=was_struck):
+        if not gives_up(ending, output, lost_a_process=lost_a_process):
             return False
-        return was_struck or self._is_started_again(ending, trace)
+        return lost_a_process or self._is_started_again(ending, trace)
 
     def _is_started_again(self, ending: Stopped, trace: Sequence[Event]) -> bool:
         if not self._containers:

@@ -18,7 +18,7 @@ from reprise.cluster.systems.services import services_of
 from reprise.cluster.systems.system import Service
 from reprise.cluster.worlds.hosts.simulator.moved_folders import Move
 from reprise.cluster.worlds.hosts.simulator.prepared import Archive
-from reprise.cluster.worlds.hosts.simulator.server import Ending
+from reprise.cluster.worlds.hosts.simulator.server import SimulationEnd
 from reprise.commands.campaign.systems.options import system_with_options
 from reprise.commands.campaign.systems.resolved_run import ResolvedRun, resolve
 from reprise.commands.campaign.systems.versions import FIRST_VERSIONS, VERSIONS
@@ -33,7 +33,7 @@ _lock = threading.Lock()
 class Preparation:
     """What the commands of `System.prepare` have left, in a file without a name."""
 
-    def __init__(self, run: ResolvedRun, simulate: Callable[..., Ending]) -> None:
+    def __init__(self, run: ResolvedRun, simulate: Callable[..., SimulationEnd]) -> None:
         descriptor, name = tempfile.mkstemp()
         os.unlink(name)  # noqa: PTH108 - it is a string
         weakref.finalize(self, os.close, descriptor)
@@ -48,7 +48,7 @@ class Preparation:
         """Return whether the files that it has used are unchanged."""
         return _versions_of(self._used) == self._versions
 
-    def add_to(self, ending: Ending) -> None:
+    def add_to(self, ending: SimulationEnd) -> None:
         """Let a run name the programs that made its files; the first one gets their time too."""
         ending.executed = [*dict.fromkeys([*self._ending.executed, *ending.executed])]
         ending.opened = [*dict.fromkeys([*self._ending.opened, *ending.opened])]
@@ -57,7 +57,7 @@ class Preparation:
 
 
 def preparation_of(
-    run: ResolvedRun, simulate: Callable[..., Ending], moves: tuple[Move, ...]
+    run: ResolvedRun, simulate: Callable[..., SimulationEnd], moves: tuple[Move, ...]
 ) -> Preparation | None:
     """Return the preparation for `run`; None if its system has none. `simulate` gets a
     run and fields of `Simulation`.

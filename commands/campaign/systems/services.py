@@ -11,7 +11,7 @@ import msgspec
 
 from reprise.cluster.node_names import OWN, service_of
 from reprise.cluster.systems.compose.deployment import containers_of
-from reprise.cluster.systems.last_words import tells_of_bug
+from reprise.cluster.systems.exit_errors import tells_of_bug
 from reprise.cluster.systems.services import (
     all_nodes,
     has_client,

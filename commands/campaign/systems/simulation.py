@@ -29,7 +29,7 @@ from reprise.cluster.worlds.hosts.simulator.clock_page import why_runs_may_diffe
 from reprise.cluster.worlds.hosts.simulator.departures import blame
 from reprise.cluster.worlds.hosts.simulator.hosts import PASSED_ON
 from reprise.cluster.worlds.hosts.simulator.moved_folders import Move, renamed
-from reprise.cluster.worlds.hosts.simulator.server import Ending
+from reprise.cluster.worlds.hosts.simulator.server import SimulationEnd
 from reprise.cluster.worlds.hosts.simulator.simulator import simulate
 from reprise.cluster.worlds.hosts.simulator.supervisor import Simulation
 from reprise.cluster.worlds.images.cache import images_for
@@ -87,7 +87,7 @@ class _Obstacle:
     name = "simulation"
     traits = Traits(promise="none", time_may_settle=False, explains_unknown=True)
 
-    def __init__(self, ending: Ending) -> None:
+    def __init__(self, ending: SimulationEnd) -> None:
         self._ending = ending
 
     def check(self, run: Run) -> Verdict:
@@ -113,7 +113,7 @@ def run_simulator(
     load: bool = True,
     moves: tuple[Move, ...] = (),
     **wanted: Any,
-) -> Ending:
+) -> SimulationEnd:
     """Simulate `run`; `wanted` are fields of `Simulation`, or viewers of `simulate`.
     Raises UserMistake and RunFailed.
     """
@@ -159,7 +159,7 @@ def _simulate(
     at_crash: Callable[[ArmedCall], None] | None = None,
     at_look: Callable[[Look], None] | None = None,
     **wanted: Any,
-) -> Ending:
+) -> SimulationEnd:
     versions: dict[str, str] = {}
 
     def ask(command: Sequence[str]) -> str:
@@ -311,7 +311,7 @@ def simulate_system(
     return msgspec.structs.replace(finished, results=results, cpu_parts=ending.cpu_parts, used=used)
 
 
-def _with_opened(used: Used, ending: Ending, moves: tuple[Move, ...], began_ns: int) -> Used:
+def _with_opened(used: Used, ending: SimulationEnd, moves: tuple[Move, ...], began_ns: int) -> Used:
     opened = [path for path in (*ending.executed, *ending.opened) if path.startswith("/")]
     commands = [as_now(command, moves) for command in used.commands]
     return msgspec.structs.replace(
@@ -323,7 +323,7 @@ def _with_opened(used: Used, ending: Ending, moves: tuple[Move, ...], began_ns: 
     )
 
 
-def _left_by(ending: Ending, folder: RunFolder | None) -> Observed:
+def _left_by(ending: SimulationEnd, folder: RunFolder | None) -> Observed:
     """Return what is known of a run whose runner has returned nothing: its history so far."""
     journal, wait = Journal(), None
     if folder is not None and folder.history.exists():
@@ -385,7 +385,7 @@ def _version(command: tuple[str, ...], _path: str | None) -> str:
     return version_of(command)
 
 
-def _environment(scenario: Scenario, ending: Ending) -> dict[str, str]:
+def _environment(scenario: Scenario, ending: SimulationEnd) -> dict[str, str]:
     """Return what a run depends on besides Reprise: kernel, processor, and the hashes of the
     programs.
     """

@@ -8,7 +8,7 @@ What must happen in some run, not in each, is only counted; `never_met` words it
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from reprise.cluster.telling_line import without_particulars
+from reprise.cluster.error_line import without_particulars
 from reprise.cluster.trace import Asserted, AssertionsUnread, Event, Fault, Started
 from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.evidence import EVIDENCE_MAX, concluded, finding

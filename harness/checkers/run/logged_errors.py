@@ -8,8 +8,8 @@ which a node ends while another that it needs is away.
 from collections.abc import Collection, Iterator, Sequence
 from typing import Any
 
-from reprise.cluster.backtraces import Crash
-from reprise.cluster.telling_line import follows_from, is_error
+from reprise.cluster.backtraces import LoggedCrash
+from reprise.cluster.error_line import follows_from, is_error
 from reprise.cluster.trace import Backtrace, Event, Logged, Stopped
 from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.evidence import capped, finding
@@ -75,11 +75,11 @@ def logged_words(event: Logged) -> str:
     return gist(event.error if is_whole_line else event.line)
 
 
-def _with_crashes(trace: Sequence[Event]) -> Iterator[tuple[Logged, Crash | None]]:
-    waiting: dict[_Process, Crash] = {}
+def _with_crashes(trace: Sequence[Event]) -> Iterator[tuple[Logged, LoggedCrash | None]]:
+    waiting: dict[_Process, LoggedCrash] = {}
     for event in trace:
         if isinstance(event, Backtrace) and not (event.is_fatal or event.repeats):
-            waiting[event.node, event.incarnation] = Crash(event.error, event.place)
+            waiting[event.node, event.incarnation] = LoggedCrash(event.error, event.place)
         elif isinstance(event, Logged):
             yield event, waiting.pop((event.node, event.incarnation), None)
 

@@ -9,7 +9,7 @@ from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence
 from typing import Any, Final
 
-from reprise.cluster.telling_line import is_error, signed_message
+from reprise.cluster.error_line import is_error, signed_message
 
 AFTERWARDS: Final = "afterwards"
 """The field of a failed comparison that says what was seen next, with writes still held:

@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 
 from reprise.cluster.worlds.disks.mounted.backing import Backing
 from reprise.cluster.worlds.disks.mounted.device import Device, DeviceFault
-from reprise.cluster.worlds.disks.mounted.recorder import Recorder
+from reprise.cluster.worlds.disks.mounted.recorder import LedgerRecorder
 from reprise.cluster.worlds.disks.mounted.volume import Volume
 from reprise.cluster.worlds.reference.processes.ledgers import image_of
 from reprise.harness.checkers.reference.durability.expected_image import LedgerImage, compare
@@ -94,7 +94,7 @@ def failing(volume: Volume, sync) -> None:
 def test_the_oracle_and_the_disk_agree_on_every_image(operations) -> None:
     """Whatever programs did, a power loss leaves what the ledger says, byte for byte."""
     with tempfile.TemporaryDirectory() as folder:
-        volume = Volume(Backing(Path(folder)), Recorder(), Device())
+        volume = Volume(Backing(Path(folder)), LedgerRecorder(), Device())
         oracle = LedgerImage()
         seen = 0
         for operation in [*operations, ("power_loss",)]:

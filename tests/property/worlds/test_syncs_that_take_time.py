@@ -10,10 +10,10 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from reprise.cluster.worlds.disks.mounted import timeline
+from reprise.cluster.worlds.disks.mounted import sync_order
 from reprise.cluster.worlds.disks.mounted.backing import Backing
 from reprise.cluster.worlds.disks.mounted.device import Device
-from reprise.cluster.worlds.disks.mounted.recorder import Recorder
+from reprise.cluster.worlds.disks.mounted.recorder import LedgerRecorder
 from reprise.cluster.worlds.disks.mounted.volume import Volume
 
 pytestmark = pytest.mark.slow
@@ -35,7 +35,9 @@ STEPS = st.lists(
 def left_by(steps: list[tuple], *, takes_time: bool, ext4: bool) -> dict[str, bytes]:
     """Carry out the steps and cut the power. Under `ext4` a sync waits for the one before it."""
     with tempfile.TemporaryDirectory() as folder:
-        volume = Volume(Backing(Path(folder)), Recorder(), Device(), any_sync_stores_names=ext4)
+        volume = Volume(
+            Backing(Path(folder)), LedgerRecorder(), Device(), any_sync_stores_names=ext4
+        )
         handles = {name: volume.create(name, os.O_RDWR, 0o644, None) for name in "ab"}
         volume.settle()
         ends: list[tuple] = []
@@ -78,7 +80,7 @@ def test_a_sync_stores_what_was_there_when_it_began(steps: list[tuple], ext4: bo
 
 def test_a_sync_that_waits_through_too_many_steps_counts_as_written_back(monkeypatch) -> None:
     """The steps of a file are bounded; what came after its beginning is still lost."""
-    monkeypatch.setattr(timeline, "_STEPS_MAX", 2)
+    monkeypatch.setattr(sync_order, "_STEPS_MAX", 2)
     steps = [("write", "a", 0), ("sync", "a", None, 5, True), *3 * [("write", "a", 2000)]]
 
     assert left_by(steps, takes_time=True, ext4=True)["a"] == b"\1" * 1500

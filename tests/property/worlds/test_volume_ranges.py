@@ -15,7 +15,7 @@ from hypothesis import strategies as st
 
 from reprise.cluster.worlds.disks.mounted.backing import Backing
 from reprise.cluster.worlds.disks.mounted.device import Device
-from reprise.cluster.worlds.disks.mounted.recorder import Recorder
+from reprise.cluster.worlds.disks.mounted.recorder import LedgerRecorder
 from reprise.cluster.worlds.disks.mounted.volume import Volume
 
 PAGE, SECTOR = 4096, 512
@@ -75,7 +75,11 @@ class Model:
 def after_power_loss(steps, seed: int | None, *, zeros: bool = True) -> tuple[Model, bytes]:
     with tempfile.TemporaryDirectory() as folder:
         volume = Volume(
-            Backing(Path(folder)), Recorder(), Device(), any_sync_stores_names=True, zeros=zeros
+            Backing(Path(folder)),
+            LedgerRecorder(),
+            Device(),
+            any_sync_stores_names=True,
+            zeros=zeros,
         )
         handle, model = volume.create("f", os.O_RDWR, 0o644, None), Model()
         volume.fsync_directory("")

@@ -2,8 +2,8 @@
 
 import pytest
 
+from reprise.cluster.error_line import signed_message
 from reprise.cluster.masking.mask import Mask
-from reprise.cluster.telling_line import signed_message
 from reprise.harness.checkers.entries import is_covered
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.signature import Cause

@@ -8,9 +8,9 @@ import msgspec
 import pytest
 from msgspec.structs import asdict, replace
 
-from reprise.cluster.backtraces import Crash, crash_behind
+from reprise.cluster.backtraces import LoggedCrash, crash_behind
+from reprise.cluster.error_line import CAUGHT, error_line_of, signed_message
 from reprise.cluster.systems.system import System
-from reprise.cluster.telling_line import CAUGHT, signed_message, telling_line
 from reprise.cluster.trace import Backtrace, ExitExcused, Logged, Repaired, Stopped
 from reprise.cluster.worlds.system.log_search import find_matches
 from reprise.cluster.worlds.system.node import backtrace_of
@@ -37,7 +37,7 @@ IN_PAY, IN_SHIP = (f"{ROUGH[:-1]}, in main.{name})" for name in ("pay", "ship"))
 def exit_in(place, incarnation=1):
     at = {"at_ns": incarnation, "node": "n1", "incarnation": incarnation}
     ending = Stopped(**at, cause="error", exit_code=2, message="panic: no row")
-    return [backtrace_of(ending, Crash(ending.message, f"main.{place}")), ending]
+    return [backtrace_of(ending, LoggedCrash(ending.message, f"main.{place}")), ending]
 
 
 def judged(trace, entries=(), down=()):
@@ -86,7 +86,7 @@ def test_a_panic_that_was_survived_does_not_hide_behind_the_fatal_one():
 def test_a_survived_error_with_another_root_does_not_hide_behind_the_fatal_one():
     """Both have the same line and the same place."""
     logged = Logged(at_ns=1, node="n1", incarnation=1, line="panic: no row")
-    trace = [*exit_in("pay"), backtrace_of(logged, Crash("bad index", "main.pay")), logged]
+    trace = [*exit_in("pay"), backtrace_of(logged, LoggedCrash("bad index", "main.pay")), logged]
 
     assert signatures_of(judged(trace, [IN_PAY])) == [
         "log: no-unexpected-failure (bad index, in main.pay)"
@@ -97,7 +97,7 @@ def test_a_survived_error_with_another_root_does_not_hide_behind_the_fatal_one()
 def test_a_panic_that_a_kill_cuts_short_is_no_further_cause(line, causes):
     """One with other words is."""
     whole = Logged(at_ns=1, node="n1", incarnation=1, line="panic: no row")
-    trace = [*exit_in("pay"), backtrace_of(whole, Crash(whole.line, "main.pay")), whole]
+    trace = [*exit_in("pay"), backtrace_of(whole, LoggedCrash(whole.line, "main.pay")), whole]
     trace.append(replace(whole, incarnation=2, line=line))
 
     assert sum(not sighting.is_accepted for sighting in judged(trace, [IN_PAY]).sightings) == causes
@@ -156,7 +156,7 @@ def test_the_root_is_the_error_that_was_passed_on(program, place):
     """An accident in a handler is a bug of its own."""
     log = log_of(program)
 
-    assert crash_behind(telling_line(log), log).place == place
+    assert crash_behind(error_line_of(log), log).place == place
 
 
 @pytest.mark.parametrize("token", ["BvZZzQ_x7kPq-yHNbdgw", "qzkxvbnwjhgt", "aGVs+G8/d29ybGQxMg=="])
@@ -270,7 +270,7 @@ def test_an_allowed_exit_does_not_hide_the_thread_that_had_died_before_it():
     at = {"at_ns": 1, "node": "n1", "incarnation": 1}
     logged = Logged(**at, line="Exception in thread relay: KeyError: 1", error="KeyError: 1")
     ending = Stopped(**at, cause="error", exit_code=1, message="INFO lease lost")
-    crash = Crash(f"lease lost{CAUGHT}KeyError: 1", "relay")
+    crash = LoggedCrash(f"lease lost{CAUGHT}KeyError: 1", "relay")
     trace = [logged, backtrace_of(ending, crash), ending, ExitExcused(**at, needed="db")]
 
     assert signatures_of(judged(trace)) == ["log: no-unexpected-failure (KeyError: N)"]

@@ -4,7 +4,7 @@ import pytest
 from msgspec.structs import replace
 
 from reprise.cluster.trace import Stopped
-from reprise.cluster.worlds.look import Connection
+from reprise.cluster.worlds.look import ConnectionView
 from reprise.cluster.worlds.system.node import started
 from reprise.cluster.worlds.system.open_connections import rows_in, view_of
 from reprise.harness.checkers.acceptance import Acceptance
@@ -15,7 +15,7 @@ from reprise.harness.records.explanation import Frame
 from reprise.harness.records.stuck_nodes import SeenNode, SeenThread, telling, waits_of, with_waits
 
 S = 1_000_000_000
-LIVE = Connection(peer="db-1", port=6379, quiet_since_ns=2 * S)
+LIVE = ConnectionView(peer="db-1", port=6379, quiet_since_ns=2 * S)
 IDLE = replace(LIVE, is_dead=True)
 ASKED = replace(IDLE, is_unanswered=True)
 INCOMING = replace(IDLE, is_incoming=True)

@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from reprise.cluster.reference.node import recovery
-from reprise.cluster.worlds.reference.simulator.network import Network
+from reprise.cluster.worlds.reference.simulator.network import SimNetwork
 from reprise.commands.cli import main
 from reprise.harness.records.explanation import EXPLANATION_FILE
 from reprise.harness.store import open_run
@@ -97,7 +97,7 @@ def test_an_exception_in_a_node_is_a_stored_failure(tmp_path, monkeypatch, capsy
 
 def test_an_exception_in_the_simulator_is_no_failure_of_the_cluster(tmp_path, monkeypatch):
     """That holds although a node has called it."""
-    monkeypatch.setattr(Network, "arrivals", lambda: None)
+    monkeypatch.setattr(SimNetwork, "arrivals", lambda: None)
 
     assert run_in(tmp_path) == 255
 

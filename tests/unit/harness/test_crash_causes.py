@@ -11,7 +11,7 @@ from reprise.cluster.worlds.disks.crash_images.crash_states import (
     further_states,
 )
 from reprise.cluster.worlds.disks.crash_images.losses import CrashState, image_of
-from reprise.cluster.worlds.disks.recorded_operations import Operation, Recording, Stack
+from reprise.cluster.worlds.disks.recorded_operations import CallStack, FileOperation, FileRecording
 from reprise.commands.campaign.explore.callers import Callers
 from reprise.commands.campaign.explore.cause_stories import Stories
 from reprise.commands.campaign.explore.causes import find_causes
@@ -388,9 +388,11 @@ def test_the_first_caller_that_is_no_wrapper_is_named(writes, synced_by, named):
         frames = [frame.split(":") for frame in stack.traceback.split()]
         return [*(f"db:{number} in {name}" for name, number in frames), "load:1 in main"]
 
-    stacks = [Stack(traceback=traceback) for traceback in (*writes, synced_by, "")]
+    stacks = [CallStack(traceback=traceback) for traceback in (*writes, synced_by, "")]
     kinds = [*("write" for _ in writes), "fsync", "output"]
-    operations = [Operation(kind, stack=at) for at, kind in enumerate(kinds)]
-    callers = Callers(Recording(operations=operations, start=0, data="", stacks=stacks), source_of)
+    operations = [FileOperation(kind, stack=at) for at, kind in enumerate(kinds)]
+    callers = Callers(
+        FileRecording(operations=operations, start=0, data="", stacks=stacks), source_of
+    )
 
     assert writes[0].split()[callers.named(source_of(stacks[0]))] == named

@@ -4,8 +4,8 @@ import json
 
 import pytest
 
-from reprise.cluster.backtraces import Crash
-from reprise.cluster.telling_line import signed_message
+from reprise.cluster.backtraces import LoggedCrash
+from reprise.cluster.error_line import signed_message
 from reprise.commands.campaign.explore.program.accepted import Accepted, complete_entries
 from reprise.commands.campaign.explore.program.stored_causes import fails_alike
 from reprise.commands.campaign.explore.program.workplace import Ending
@@ -95,7 +95,7 @@ def test_any_line_has_a_short_gist(line):
 def test_a_signature_tells_the_reasons_of_two_long_errors_apart(place):
     """Their ends are the same."""
     line, other = erlang("bad_checksum"), erlang("no_space")
-    found = [exit_with(text, Crash(text, place) if place else None) for text in (line, other)]
+    found = [exit_with(text, LoggedCrash(text, place) if place else None) for text in (line, other)]
     cause = cause_in(found[0])
     verdicts = {"errors": Verdict(valid=False, facts={}, evidence=found)}
 

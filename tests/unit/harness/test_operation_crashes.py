@@ -8,8 +8,8 @@ import threading
 import pytest
 
 from reprise.cluster.worlds.disks.mounted.crash_gate import CrashGate
-from reprise.cluster.worlds.disks.mounted.messages import Strike
-from reprise.cluster.worlds.disks.recorded_operations import Operation, Recording
+from reprise.cluster.worlds.disks.mounted.messages import HeldOperation
+from reprise.cluster.worlds.disks.recorded_operations import FileOperation, FileRecording
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.world import DiskCrash
 from reprise.commands.campaign.explore.operation_crashes import crashes_of
@@ -20,8 +20,8 @@ from reprise.harness.errors import UserMistake
 def test_a_crash_is_named_by_the_operation_that_follows_it() -> None:
     """Operations count by kind from the given time; outputs name nothing, the end is after one."""
     kinds = ["sync", "write", "create", "write", "output", "fsync", "write"]
-    operations = [Operation(kind, path="log", at_ns=at) for at, kind in enumerate(kinds)]
-    recording = Recording(operations=operations, start=1, data="", stacks=[])
+    operations = [FileOperation(kind, path="log", at_ns=at) for at, kind in enumerate(kinds)]
+    recording = FileRecording(operations=operations, start=1, data="", stacks=[])
 
     found = crashes_of(recording, 2, power=True)
 
@@ -40,7 +40,7 @@ def test_a_crash_is_named_by_the_operation_that_follows_it() -> None:
 
 def test_the_gate_counts_only_what_matches_and_strikes_once() -> None:
     """The second fsync of a log is held until it is released, and then fails; later ones pass."""
-    strikes: list[Strike] = []
+    strikes: list[HeldOperation] = []
     gate = CrashGate(strikes.append)
     gate.arm(DiskCrash("fsync", "*/log.?", number=2))
     met = [
@@ -58,7 +58,7 @@ def test_the_gate_counts_only_what_matches_and_strikes_once() -> None:
         gate.hold("fsync", "a/b/log.2")
 
     assert met == [False, False, False, True, False]
-    assert strikes == [Strike("fsync", "a/b/log.2")]
+    assert strikes == [HeldOperation("fsync", "a/b/log.2")]
     assert raised.value.errno == errno.EIO
 
 

@@ -11,7 +11,7 @@ from typing import Any
 
 import pytest
 
-from reprise.cluster.worlds.reference.simulator.network import Network
+from reprise.cluster.worlds.reference.simulator.network import SimNetwork
 from reprise.commands.campaign.reference.first_difference import first_difference, watched
 from reprise.commands.campaign.search.attempt import Attempt, finish
 from reprise.commands.campaign.search.determinism_check import (
@@ -32,14 +32,14 @@ def chance(monkeypatch: pytest.MonkeyPatch) -> None:
     a run goes.
     """
     sent = count()
-    plain: Callable[..., Iterable[int]] = Network.arrivals
+    plain: Callable[..., Iterable[int]] = SimNetwork.arrivals
 
     def draws_more(self: Any, source: str, target: str, leaves_ns: int) -> Iterable[int]:
         if next(sent) > 150:
             self.extra = self._tape.stream(f"network.delay/{source}>{target}").below(2)
         return plain(self, source, target, leaves_ns)
 
-    monkeypatch.setattr(Network, "arrivals", draws_more)
+    monkeypatch.setattr(SimNetwork, "arrivals", draws_more)
 
 
 @pytest.mark.slow

@@ -4,7 +4,12 @@ from collections import Counter
 
 import pytest
 
-from reprise.cluster.worlds.message_points import Message, MessagePoint, MessageWatch, words_of
+from reprise.cluster.worlds.message_points import (
+    MessagePoint,
+    MessageWatch,
+    SampledMessage,
+    words_of,
+)
 from reprise.cluster.worlds.tape import Stream
 from reprise.harness.errors import UserMistake
 from reprise.nemesis.episodes.message_kinds import is_enough, kinds_in
@@ -13,7 +18,7 @@ from reprise.nemesis.episodes.steps import check_steps
 
 
 def sent(text, *, is_answer=False):
-    return Message("n2", tuple(text.split()), is_answer, content=tuple(text.split()))
+    return SampledMessage("n2", tuple(text.split()), is_answer, content=tuple(text.split()))
 
 
 def chosen(sample, count):

@@ -9,7 +9,7 @@ import pytest
 from cheating_store import Store, run_store
 from system_runs import MS, crash, stored_run, write_activity, write_logs
 
-from reprise.cluster.worlds.activity import DiskCall, Message
+from reprise.cluster.worlds.activity import DiskCall, MessageRecord
 from reprise.cluster.worlds.log_times import TIMES
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.records.explanation import EXPLANATION_FILE, CrashStack, Explanation, Frame
@@ -52,7 +52,7 @@ def test_a_doubled_job_has_its_request_its_lines_its_crash_and_a_short_answer(tm
     run = stored_run(tmp_path, [], [*crash(201, 300, "n2"), *crash(5000, 5100, "n3", "power")])
     billed = b"order 700134 billed\n"
     write_logs(run, {"n2": [(200, billed), (350, b"order 7001345 billed\n"), (400, billed)]})
-    write_activity(run, [Message(102 * MS, "n1", "n2", 1, 11, b"bill 700134", MS)])
+    write_activity(run, [MessageRecord(102 * MS, "n1", "n2", 1, 11, b"bill 700134", MS)])
 
     card = card_of_job(run, TWICE | {"unsynced": ["log"], "zeros": ["log"]}, [*range(99), JOB, JOB])
 
@@ -123,7 +123,7 @@ def test_a_write_says_whether_it_was_synced(tmp_path, calls, fate):
 def test_compressed_data_is_searched_but_not_quoted(tmp_path):
     """A secret in it has passed the mask."""
     run, data = stored_run(tmp_path, LOSS), zlib.compress(b"hunter2 700134")
-    write_activity(run, [Message(102 * MS, "n1", "n2", 1, len(data), data, MS)])
+    write_activity(run, [MessageRecord(102 * MS, "n1", "n2", 1, len(data), data, MS)])
 
     assert f"sent to n2: {len(data)} compressed bytes" in texts(card_of(run))
 

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 from system_runs import MS, NODES, crash, stored_run, write_activity
 
-from reprise.cluster.worlds.activity import ACTIVITY, DiskCall, Message, Record
+from reprise.cluster.worlds.activity import ACTIVITY, ActivityRecord, DiskCall, MessageRecord
 from reprise.reports.byte_text import data_text
 from reprise.reports.findings import cards
 from reprise.reports.loading import read_run
@@ -19,7 +19,7 @@ from reprise.reports.sequence_diagram import Diagram, diagram
 from reprise.reports.sequence_records import RECORDS_MAX
 
 
-def diagram_of(path: Path, records: Sequence[Record], **limit: int) -> Diagram:
+def diagram_of(path: Path, records: Sequence[ActivityRecord], **limit: int) -> Diagram:
     """The add is open from 100 to 110 ms, n1 loses its power at 300, and the finding is at 510."""
     run = stored_run(path, events=crash(300, 310, "n1", "power"), world="sim")
     write_activity(run, records, **limit)
@@ -34,12 +34,12 @@ def call(ms: int, operation: str, path: str = "log", source: str = "") -> DiskCa
 def test_messages_and_disk_calls_stand_between_the_lines_of_the_finding(tmp_path: Path) -> None:
     """Clients are drawn only during its operations, and nothing after it."""
     records = [
-        Message(101 * MS, "clients", "n1", 7000, 5, b"add 7", MS),
+        MessageRecord(101 * MS, "clients", "n1", 7000, 5, b"add 7", MS),
         call(103, "write"),
         call(104, "sync_begins"),
         call(106, "fsync"),
-        Message(107 * MS, "n1", "n2", 7001, 6, b"copy 7"),
-        Message(150 * MS, "clients", "n2", 7000, 5, b"add 8", MS),
+        MessageRecord(107 * MS, "n1", "n2", 7001, 6, b"copy 7"),
+        MessageRecord(150 * MS, "clients", "n2", 7000, 5, b"add 8", MS),
         call(600, "write"),
     ]
 
@@ -99,7 +99,7 @@ def test_a_write_is_marked_if_no_sync_covered_it_before_the_power_loss(
 def test_of_many_records_few_are_drawn_and_the_rest_is_counted(tmp_path: Path) -> None:
     """The one message that names the element is among those that are drawn."""
     times_ns = range(101 * MS, 501 * MS, 40_000)
-    records = [Message(at_ns, "n1", "n2", 7001, 4, b"ping", MS) for at_ns in times_ns]
+    records = [MessageRecord(at_ns, "n1", "n2", 7001, 4, b"ping", MS) for at_ns in times_ns]
     records[1000].data = b"copy 7"
 
     rows = diagram_of(tmp_path, records).rows
@@ -117,7 +117,7 @@ def test_of_many_records_few_are_drawn_and_the_rest_is_counted(tmp_path: Path) -
 def test_a_long_run_keeps_its_newest_records_and_the_diagram_says_so(tmp_path: Path) -> None:
     """The file stays within its limit."""
     times_ns = range(101 * MS, 501 * MS, 40_000)
-    records = [Message(at_ns, "n1", "n2", 7001, 4, b"ping", MS) for at_ns in times_ns]
+    records = [MessageRecord(at_ns, "n1", "n2", 7001, 4, b"ping", MS) for at_ns in times_ns]
 
     found = diagram_of(tmp_path, records, stored_bytes_max=20_000)
 

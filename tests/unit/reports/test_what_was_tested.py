@@ -72,7 +72,7 @@ def test_the_short_form_says_how_much_is_done_and_what_is_not():
 
 
 @pytest.mark.parametrize("verbose", [False, True])
-def test_the_pass_of_a_stack_of_five_takes_few_lines_and_counts_what_it_leaves_out(verbose, capsys):
+def test_the_pass_of_five_services_takes_few_lines_and_counts_what_it_leaves_out(verbose, capsys):
     """Only --verbose prints every gap."""
     gaps = [f"gap {number} {'with many words ' * 9}" for number in range(7)]
     cut = {"why": "cut off", "outcome": "cut_off", "what": "", "cause": "", "runs": 1, "run": "a"}

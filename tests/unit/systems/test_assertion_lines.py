@@ -8,7 +8,7 @@ import pytest
 from msgspec.structs import replace
 
 from reprise.cluster.trace import Event, Fault
-from reprise.cluster.worlds.assertion_writes import Write
+from reprise.cluster.worlds.assertion_writes import AssertionWrite
 from reprise.cluster.worlds.system.assertions import events_of
 from reprise.cluster.worlds.system.node import started
 from reprise.commands.campaign.judge.fact_sums import sum_facts
@@ -28,7 +28,7 @@ def judged(*lines: bytes, faults: tuple[Fault, ...] = ()) -> Verdict:
 
 def written(*writes: tuple[int, bytes], at_ns: int = 5, incarnation: int = 1) -> list[Event]:
     """Return the events of `writes`, each a thread and its bytes."""
-    return [*events_of([Write(at_ns, *write) for write in writes], "n1", incarnation, 0)]
+    return [*events_of([AssertionWrite(at_ns, *write) for write in writes], "n1", incarnation, 0)]
 
 
 def verdict_of(*trace: Event) -> Verdict:

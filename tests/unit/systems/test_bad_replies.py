@@ -112,11 +112,11 @@ def bson(**fields: Any) -> bytes:
 ENCODED = b64encode(JUNK.encode()).decode()
 PAIR = {"key": b64encode(b"e/x7#").decode(), "value": ENCODED, "mod_revision": "2"}
 CLIENTS = {
-    "redis": connecting(redis.Client),
-    "etcd": etcd.Client,
-    "maelstrom": connecting(maelstrom.SetClient, "g-set"),
-    "mongodb": connecting(mongodb.Client),
-    "pysyncobj": connecting(pysyncobj.Client),
+    "redis": connecting(redis.RedisClient),
+    "etcd": etcd.EtcdClient,
+    "maelstrom": connecting(maelstrom.MaelstromSetClient, "g-set"),
+    "mongodb": connecting(mongodb.MongoDBClient),
+    "pysyncobj": connecting(pysyncobj.PySyncObjClient),
     "template": runpy.run_path(str(ROOT / "commands/templates/system.py"))["Client"],
 }
 
@@ -198,7 +198,7 @@ def test_a_row_that_asyncpg_cannot_decode_is_a_bad_reply(cell, code) -> None:
     column = b"\0\1v\0" + pack(">ihihih", 0, 0, 23, 4, -1, 0)
     described = frame(b"1") + frame(b"t", bytes(2)) + frame(b"T", column)
     rows = frame(b"2") + frame(b"D", pack(">hi", 1, len(cell)) + cell) + frame(b"C", b"SELECT 1\0")
-    make = connecting(postgresql.Client, ssl=False)
+    make = connecting(postgresql.PostgreSQLClient, ssl=False)
 
     assert called(make, ELEMENTS, login, described, rows + ready).code == code
 
@@ -216,7 +216,7 @@ def test_a_row_of_mysql_that_holds_no_number_is_a_bad_reply(column_type, call) -
     before = [packets(2, done), *[packets(1, done)] * (3 if call == TXN else 2)]
     rows = packets(1, b"\1", column, end, b"\3x7#", end)
 
-    found = called(mariadb.Client, call, *before, rows, greeting=greeting)
+    found = called(mariadb.MySQLClient, call, *before, rows, greeting=greeting)
 
     assert (found.code, JUNK in found.message) == (BAD_REPLY, True), found
 
@@ -232,16 +232,20 @@ OWN_NODE = Mock(call=AsyncMock(return_value=ok({"value": [JUNK]})))
 @pytest.mark.parametrize(
     ("kind", "call", "fields"),
     [
-        (zookeeper.Client, READ, {"_session": KAZOO, "_sync": False}),
-        (zookeeper.Client, ELEMENTS, {"_session": KAZOO, "_sync": False}),
-        (tarantool.Client, READ, {"_connection": answering("eval", body=[JUNK])}),
+        (zookeeper.ZooKeeperClient, READ, {"_session": KAZOO, "_sync": False}),
+        (zookeeper.ZooKeeperClient, ELEMENTS, {"_session": KAZOO, "_sync": False}),
+        (tarantool.TarantoolClient, READ, {"_connection": answering("eval", body=[JUNK])}),
         (
-            rabbitmq.Client,
+            rabbitmq.RabbitMQClient,
             ("dequeue",),
             {"_channel": answering("basic_get", body=b"x7#", delivery_tag=1)},
         ),
-        (nats.Client, ("newest_revision",), {"stream": answering("publish", seq=JUNK)}),
-        (postgresql.Client, ("balances",), {"_ask": AsyncMock(return_value=[("a0", JUNK)])}),
+        (nats.NatsClient, ("newest_revision",), {"stream": answering("publish", seq=JUNK)}),
+        (
+            postgresql.PostgreSQLClient,
+            ("balances",),
+            {"_ask": AsyncMock(return_value=[("a0", JUNK)])},
+        ),
         (None, READ, {"connections": {"n1": OWN_NODE}, "node": "n1", "name": "c", "sequence": 0}),
     ],
 )
@@ -258,7 +262,7 @@ def test_garbage_that_a_library_hands_over_is_a_bad_reply(kind, call, fields) ->
 def test_the_system_is_not_blamed_for_a_type_that_code_of_the_user_may_have_written() -> None:
     """That code is a workload, or a method of the client."""
 
-    class Own(redis.Client):
+    class Own(redis.RedisClient):
         async def write(self, key: str, value: Any) -> None:
             await super().write(key, str(value))
 

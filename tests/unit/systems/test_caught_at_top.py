@@ -6,9 +6,9 @@ import sys
 
 import pytest
 
+from reprise.cluster.error_line import error_and_crash
 from reprise.cluster.systems.caught_at_top import mark_caught
-from reprise.cluster.systems.last_words import uncaught_in
-from reprise.cluster.telling_line import failure_told
+from reprise.cluster.systems.exit_errors import uncaught_in
 from reprise.cluster.worlds.system.scripts import source_of_script
 
 SCRIPT = """
@@ -73,7 +73,7 @@ def test_an_error_that_a_handler_catches_is_no_crash(script, top, error):
     output = mark_caught(output_of(script, top, error), source_of_script)
 
     assert uncaught_in(output) == []
-    assert failure_told(output)[0] == "[Errno 104] Connection reset by peer"
+    assert error_and_crash(output)[0] == "[Errno 104] Connection reset by peer"
 
 
 @pytest.mark.parametrize(

@@ -12,8 +12,8 @@ from reprise.cluster.systems.etcd import Etcd
 from reprise.cluster.trace import Fault, Repaired, Stopped
 from reprise.cluster.worlds.disks import recorded_operations as disks
 from reprise.cluster.worlds.disks.crash_images.content import Content
-from reprise.cluster.worlds.disks.crash_images.losses import Image
-from reprise.cluster.worlds.disks.mounted.stream import Cut, Streamed
+from reprise.cluster.worlds.disks.crash_images.losses import CrashImage
+from reprise.cluster.worlds.disks.mounted.stream import Streamed, StreamEnd
 from reprise.cluster.worlds.system.node import started
 from reprise.cluster.worlds.system.recorded_world import Setup
 from reprise.commands.campaign.judge.goals import Goals
@@ -83,7 +83,7 @@ def disk_with(snapshots_ms, *, mapped=False, cut=""):
         operations.append(made("write", at_ms, name, at_ms + 1, length=1, data_at=0))
     operations.sort(key=lambda operation: operation.at_ns)
     recording = disks.Recording(operations=operations, start=2, data="", stacks=[])
-    return Streamed(recording, b"x", Cut(0, cut))
+    return Streamed(recording, b"x", StreamEnd(0, cut))
 
 
 def life_with(*, obstacle="", zeros=True, **of_disks):
@@ -108,7 +108,7 @@ def life_with(*, obstacle="", zeros=True, **of_disks):
             replace(started("n2", 2), at_ns=2600 * MS),
         ],
         stages=STAGES,
-        setups=[Setup(-1, dict.fromkeys(NODES, Image()), {})],
+        setups=[Setup(-1, dict.fromkeys(NODES, CrashImage()), {})],
         logs={},
         boot_ids=dict.fromkeys(NODES, "first boot"),
         home="",

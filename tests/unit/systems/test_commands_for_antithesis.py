@@ -16,7 +16,7 @@ from reprise.cluster.systems.compose.antithesis import DRIVERS, FOLDER, LAST, wi
 from reprise.cluster.systems.compose.composed import composed
 from reprise.cluster.systems.compose.deployment import Container, Deployment, Mount
 from reprise.cluster.trace import Fault
-from reprise.cluster.worlds.assertion_writes import Write
+from reprise.cluster.worlds.assertion_writes import AssertionWrite
 from reprise.cluster.worlds.images.command_files import command_files
 from reprise.cluster.worlds.system.assertions import complete_setup
 from reprise.cluster.worlds.tape import Tape
@@ -296,8 +296,8 @@ def test_only_its_own_line_completes_the_setup():
     others = [b"[1]\nnoise\n", b'{"antithesis_setup": {"status": "begun"}}\n']
     pieces = [b'{"antithesis_setup": {"sta', b'tus": "complete"}}\n']
 
-    assert not complete_setup(Write(0, 1, data) for data in others)
-    assert complete_setup(Write(0, 1, data) for data in others + pieces)
+    assert not complete_setup(AssertionWrite(0, 1, data) for data in others)
+    assert complete_setup(AssertionWrite(0, 1, data) for data in others + pieces)
 
 
 def test_without_volumes_docker_has_no_power_losses_by_default():

@@ -11,8 +11,8 @@ import reprise
 from reprise.cluster.systems.compose import engine, loading
 from reprise.cluster.systems.compose.deployment import Container, Mount
 from reprise.cluster.systems.compose.host_files import is_stored
-from reprise.cluster.worlds.images.cache import Image
-from reprise.cluster.worlds.images.node_files import NodeFiles, Site
+from reprise.cluster.worlds.images.cache import CachedImage
+from reprise.cluster.worlds.images.node_files import ContainerLayout, NodeFiles
 from reprise.harness.errors import UserMistake
 from reprise.harness.store import Store
 from reprise.reports.index_page import write_index
@@ -110,7 +110,9 @@ def test_only_what_reprise_has_stored_is_left_out(tmp_path, tmp_path_factory, im
     write(tmp_path / store, "check-set/20261129T220159Z-2/results.json")
     mount = Mount(kind="bind", target="/app", source=str(tmp_path))
     db = Container(image="", image_id="", command=(), names=("db",), mounts=(mount,))
-    site = Site({"db": db}, {"db": Image(str(tmp_path_factory.mktemp("image")), [], 0)}, {}, str)
+    site = ContainerLayout(
+        {"db": db}, {"db": CachedImage(str(tmp_path_factory.mktemp("image")), [], 0)}, {}, str
+    )
     disk = run.node("db")
 
     NodeFiles("db", site, disk=str(disk), beside=str(run.path / "beside")).fill(only_mounts=True)
@@ -140,7 +142,7 @@ def test_a_kept_disk_has_only_those_mounted_files_whose_content_has_changed(tmp_
     originals = [write(tmp_path, f"host/{name}", "old") for name in ("touched", "edited")]
     mount = Mount(kind="bind", target="/app", source=str(tmp_path / "host"))
     db = Container(image="", image_id="", command=(), names=("db",), mounts=(mount,))
-    site = Site({"db": db}, {"db": Image(str(tmp_path / "image"), [], 0)}, {}, str)
+    site = ContainerLayout({"db": db}, {"db": CachedImage(str(tmp_path / "image"), [], 0)}, {}, str)
     files = NodeFiles("db", site, disk=str(tmp_path / "disk"), beside=str(tmp_path / "beside"))
     write(tmp_path, "disk/app/touched", "old")
     edited = write(tmp_path, "disk/app/edited", "new")

@@ -17,9 +17,9 @@ from reprise.cluster.systems.compose.shared_networks import SharedNetworks
 from reprise.cluster.systems.services import client_nodes, named_groups
 from reprise.cluster.worlds.disks.directory_tree import DirectoryTree
 from reprise.cluster.worlds.errors import WorldFailed
-from reprise.cluster.worlds.images.cache import Image, make_room
+from reprise.cluster.worlds.images.cache import CachedImage, make_room
 from reprise.cluster.worlds.images.installed import installed_parts
-from reprise.cluster.worlds.images.node_files import FILLED, NodeFiles, Site
+from reprise.cluster.worlds.images.node_files import FILLED, ContainerLayout, NodeFiles
 from reprise.cluster.worlds.linux.archives import unpack
 
 REDIS = {"x-reprise": {"protocol": "redis"}}
@@ -189,7 +189,9 @@ def test_a_disk_is_filled_within_itself_and_damaged_only_where_the_node_wrote(tm
         folder.mkdir()
     (image / "etc").symlink_to(outside)
     containers = read({"db": {"volumes": ["/etc/data"]}}).containers
-    site = Site(containers, {"db": Image(str(image), [], 0)}, {"db": "10.0.0.1"}, str)
+    site = ContainerLayout(
+        containers, {"db": CachedImage(str(image), [], 0)}, {"db": "10.0.0.1"}, str
+    )
 
     NodeFiles("db", site, disk=str(disk), beside=str(tmp_path / "beside")).fill()
     (disk / "log").write_text("new")
@@ -204,7 +206,9 @@ def test_the_cache_drops_the_oldest_images_that_are_not_in_use(tmp_path):
     """It stops at its bound."""
     for age, name in enumerate(("used", "old", "new")):
         (tmp_path / name).mkdir()
-        (about := tmp_path / name / "image.json").write_bytes(msgspec.json.encode(Image("", [], 5)))
+        (about := tmp_path / name / "image.json").write_bytes(
+            msgspec.json.encode(CachedImage("", [], 5))
+        )
         os.utime(about, (age, age))
 
     with (tmp_path / "used/image.json").open() as used:

@@ -11,7 +11,7 @@ import pytest
 from reprise.cluster.systems.compose.deployment import Container
 from reprise.cluster.worlds.system import declared_ports
 from reprise.cluster.worlds.system.node import NodeSlot
-from reprise.cluster.worlds.system.port_history import Answer, PortHistory
+from reprise.cluster.worlds.system.port_history import PortAnswer, PortHistory
 from reprise.harness.checkers.run.late_jobs import CLOSED_PORTS, ENDED_LATE, LateJobs
 
 OK, ERROR = b"HTTP/1.0 200 OK\r\n\r\n", b"HTTP/1.0 502 Bad Gateway\r\n\r\n"
@@ -40,7 +40,9 @@ def test_only_the_ports_of_a_setup_may_stay_closed(looks, demanded):
 def history_of(looks):
     history = PortHistory()
     for process, faults, opened in looks:
-        seen = {port: Answer.ACCEPTS if port in opened else Answer.CLOSED for port in (80, 81)}
+        seen = {
+            port: PortAnswer.ACCEPTS if port in opened else PortAnswer.CLOSED for port in (80, 81)
+        }
         history.note(seen, process, faults)
     return history
 

@@ -8,7 +8,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from reprise.cluster.systems.etcd import Client, Etcd
+from reprise.cluster.systems.etcd import Etcd, EtcdClient
 
 NODE = SimpleNamespace(address="", port=0, version="new")
 
@@ -30,7 +30,7 @@ def watching(monkeypatch, *parts):
     reader.readuntil.return_value = b"HTTP/1.0 200 OK\r\n\r\n"
     reader.read.side_effect = [*parts, b""]
     monkeypatch.setattr(asyncio, "open_connection", AsyncMock(return_value=(reader, writer)))
-    return Client(NODE), writer
+    return EtcdClient(NODE), writer
 
 
 def test_a_watch_asks_for_fragments_and_returns_only_whole_revisions(monkeypatch):
@@ -66,7 +66,7 @@ def test_binary_keys_are_read_and_stay_apart(monkeypatch):
 def test_a_leader_hands_over_to_a_voter():
     """A crash in a change of members may leave a learner, which etcd does not let lead."""
     members = [{"ID": "1", "isLearner": True}, {"ID": "2"}, {"ID": "3"}]
-    client = Client(NODE)
+    client = EtcdClient(NODE)
     client.ask = AsyncMock(return_value={"members": members, "header": {"member_id": "2"}})
 
     asyncio.run(client.hand_over())

@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from reprise.cluster.systems.mysql_group_replication import State, next_step
+from reprise.cluster.systems.mysql_group_replication import MemberState, next_step
 
 
-def server(address: str, transactions: int = 0, **members: str) -> State:
+def server(address: str, transactions: int = 0, **members: str) -> MemberState:
     """A server that sees members in these states."""
-    return State(address, {name: (state, "") for name, state in members.items()}, transactions)
+    return MemberState(
+        address, {name: (state, "") for name, state in members.items()}, transactions
+    )
 
 
 @pytest.mark.parametrize(
@@ -36,7 +38,7 @@ def server(address: str, transactions: int = 0, **members: str) -> State:
     ],
 )
 def test_a_server_joins_a_group_or_begins_one_if_nothing_can_be_lost(
-    others: list[State | None], step: str
+    others: list[MemberState | None], step: str
 ) -> None:
     """Two groups, or one without the newest transactions, would lose what was acknowledged."""
     assert next_step(server("a", 9), others) == step

@@ -8,7 +8,7 @@ from msgspec.structs import replace
 
 from reprise.cluster.worlds.disks.crash_images.complete_times import complete_times, latest_within
 from reprise.cluster.worlds.disks.mounted.held_changes import BEGINNING, HeldChanges
-from reprise.cluster.worlds.disks.recorded_operations import Operation, Recording
+from reprise.cluster.worlds.disks.recorded_operations import FileOperation, FileRecording
 from reprise.commands.campaign.search.state_turns import OnlyStates, StateTurns
 from tests.unit.systems.test_cluster_states import MS, PLAN, life_with, tried
 from tests.unit.worlds.test_recorded_volume import Disk
@@ -17,8 +17,10 @@ UNLINK, SET_ATTRIBUTES, OPEN, READ, WRITE, FSYNC = 10, 4, 14, 15, 16, 20
 
 
 def recording_of(*changes):
-    operations = [Operation(kind, file, at_ns=at * MS, mapped=True) for kind, file, at in changes]
-    return Recording(operations=operations, start=0, data="", stacks=[])
+    operations = [
+        FileOperation(kind, file, at_ns=at * MS, mapped=True) for kind, file, at in changes
+    ]
+    return FileRecording(operations=operations, start=0, data="", stacks=[])
 
 
 def known_ms(recordings, rounds_ms, among):

@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from reprise.cluster.systems.maelstrom import Client, SetClient
+from reprise.cluster.systems.maelstrom import MaelstromClient, MaelstromSetClient
 from reprise.cluster.systems.system import Fail, Node
 
 
@@ -34,7 +34,7 @@ def asked(method: str, *arguments: Any, replies: list[dict[str, Any]], messages:
     async def main() -> Any:
         place = {"address": "10.0.0.1", "port": 1, "data": Path("/d"), "folder": Path("/f")}
         node = Node("n1", number=1, runs=lambda _: None, **place)
-        client = SetClient(node, messages) if messages else Client(node)
+        client = MaelstromSetClient(node, messages) if messages else MaelstromClient(node)
         client._reader = asyncio.StreamReader()
         client._writer = writer = Writer(client._reader, replies)  # type: ignore[assignment]
         return await getattr(client, method)(*arguments), writer.sent
@@ -99,7 +99,7 @@ def test_a_late_reply_to_an_earlier_request_is_ignored() -> None:
     """The number of the request decides."""
 
     async def main() -> Any:
-        client = Client.__new__(Client)
+        client = MaelstromClient.__new__(MaelstromClient)
         client._accepted = set()
         client._reader, client._last_id, client._name = asyncio.StreamReader(), 4, "c4"
         client._node = Node(

@@ -16,7 +16,7 @@ from urllib.parse import quote, quote_plus
 
 import pytest
 
-from reprise.cluster.masking.in_force import mask_error, masked, masked_head
+from reprise.cluster.masking.active_masks import mask_error, masked, masked_head
 from reprise.cluster.masking.mask import Mask, Secrets
 from reprise.cluster.masking.recognition import is_harmless, passwords_of, passwords_of_file
 from reprise.cluster.worlds.log_excerpt import log_excerpt

@@ -9,7 +9,7 @@ import pytest
 from nats.errors import Error
 from nats.js.errors import APIError
 
-from reprise.cluster.systems.nats import Client
+from reprise.cluster.systems.nats import NatsClient
 
 
 @pytest.mark.slow
@@ -18,7 +18,7 @@ def test_a_connection_that_is_given_up_during_the_greeting_is_closed(is_cancelle
     """Otherwise a search would leave a socket open at some of its kills."""
 
     async def give_up(listener):
-        loop, client = asyncio.get_running_loop(), Client()
+        loop, client = asyncio.get_running_loop(), NatsClient()
         node = SimpleNamespace(address="127.0.0.1", port=listener.getsockname()[1])
         connecting = asyncio.create_task(client.connect(node))
         accepted, _ = await loop.sock_accept(listener)
@@ -49,7 +49,7 @@ def test_a_connection_that_is_given_up_during_the_greeting_is_closed(is_cancelle
 )
 def test_a_setup_that_times_out_gives_the_last_error(error, words):
     """A bare timeout would not tell why the server refused."""
-    client = Client.__new__(Client)
+    client = NatsClient.__new__(NatsClient)
     client.stream = SimpleNamespace(add_stream=AsyncMock(side_effect=error))
 
     with pytest.raises(TimeoutError, match=words):

@@ -6,7 +6,7 @@ from unittest.mock import AsyncMock, Mock
 
 import pytest
 
-from reprise.cluster.systems.nats import Client, Nats
+from reprise.cluster.systems.nats import Nats, NatsClient
 from reprise.cluster.weakness import known_as
 from reprise.commands.campaign.systems.options import system_with_options
 from reprise.harness.scenario import Scenario
@@ -74,7 +74,7 @@ def client_at(server, placements, copies):
         ]
         return AsyncMock(next_msg=AsyncMock(side_effect=messages))
 
-    client = Client.__new__(Client)
+    client = NatsClient.__new__(NatsClient)
     client._connection = Mock(_server_info={"server_name": server})
     client._connection.subscribe = AsyncMock(side_effect=source)
     client.stream = AsyncMock()

@@ -16,7 +16,7 @@ from reprise.cluster.systems.compose.reader import deployment_of
 from reprise.cluster.systems.described import described
 from reprise.cluster.systems.protocols import PROTOCOLS
 from reprise.cluster.systems.protocols.mongodb import scram_answer
-from reprise.cluster.systems.protocols.server import Server
+from reprise.cluster.systems.protocols.server import ServerSettings
 from reprise.cluster.systems.refused_logins import LOGIN_REFUSED
 from reprise.cluster.systems.services import tells_leader
 from reprise.cluster.systems.system import Node, Service
@@ -180,8 +180,8 @@ def test_the_newest_of_two_leaders_leads():
             return {"old": 2, "new": 3, "follower": 0}[node.name]
 
     nodes = [*map(node, ["down", "follower", "old", "new"])]
-    assert asyncio.run(Split(Server([])).leader(nodes)) == "new"
-    assert not asyncio.run(Split(Server([])).leader(nodes[:2]))
+    assert asyncio.run(Split(ServerSettings([])).leader(nodes)) == "new"
+    assert not asyncio.run(Split(ServerSettings([])).leader(nodes[:2]))
 
 
 def test_the_repair_of_postgresql_removes_only_blank_lock_files(tmp_path):
@@ -189,7 +189,7 @@ def test_the_repair_of_postgresql_removes_only_blank_lock_files(tmp_path):
     for name, content in {"empty": b"", "zeros": bytes(9), "held": b"12\n"}.items():
         (tmp_path / name).mkdir()
         (tmp_path / name / "postmaster.pid").write_bytes(content)
-    PROTOCOLS["postgresql"](Server(["postgres"])).repair(node(data=tmp_path))
+    PROTOCOLS["postgresql"](ServerSettings(["postgres"])).repair(node(data=tmp_path))
     assert [file.parent.name for file in tmp_path.glob("*/*")] == ["held"]
 
 
@@ -287,7 +287,7 @@ def test_an_etcd_that_demands_a_login_is_not_ready_without_one(monkeypatch):
         return {"leader": "1"}
 
     server = system_with_options(system("etcd"), Scenario(workload="set"))
-    monkeypatch.setattr(etcd.Client, "ask", ask)
+    monkeypatch.setattr(etcd.EtcdClient, "ask", ask)
 
     with pytest.raises(RuntimeError, match=LOGIN_REFUSED):
         asyncio.run(server.ready(node("db")))

@@ -40,7 +40,7 @@ def ask_redis(replies: bytes, method: str, *arguments: Any) -> Any:
     """Call a method of a client that gets `replies`, and check that it reads them all."""
 
     async def main() -> Any:
-        client = redis.Client(NODE)
+        client = redis.RedisClient(NODE)
         client._reader, client._writer = asyncio.StreamReader(), SimpleNamespace(write=len)
         client._reader.feed_data(replies)
         client._reader.feed_eof()
@@ -94,7 +94,7 @@ def log_in_to_redis(monkeypatch: pytest.MonkeyPatch, reply: bytes, **login: str)
     reader, writer = AsyncMock(), Mock()
     reader.readline.return_value = reply + b"\r\n"
     monkeypatch.setattr(asyncio, "open_connection", AsyncMock(return_value=(reader, writer)))
-    asyncio.run(redis.Client(NODE, login={"password": "p", **login}).connect())
+    asyncio.run(redis.RedisClient(NODE, login={"password": "p", **login}).connect())
     return writer.write.call_args.args[0].split()[2::2]
 
 
@@ -126,7 +126,7 @@ def test_a_group_of_mysql_that_does_not_form_says_why(monkeypatch: pytest.Monkey
         raise TimeoutError
 
     system = load_system("mysql-group-replication")()
-    monkeypatch.setattr(group, "Client", Mock(side_effect=RuntimeError("not configured")))
+    monkeypatch.setattr(group, "MySQLClient", Mock(side_effect=RuntimeError("not configured")))
     monkeypatch.setattr(group, "_operate", operate)
     monkeypatch.setattr(group, "_until_online", time_out)
 
@@ -149,7 +149,7 @@ def read_nats(*contents: bytes) -> list[int]:
     ]
     source = AsyncMock()
     source.next_msg.side_effect = [*messages, TimeoutError]
-    client = nats.Client.__new__(nats.Client)
+    client = nats.NatsClient.__new__(nats.NatsClient)
     client.stream = AsyncMock()
     client.stream.publish.return_value.seq = 3
     client.stream.subscribe.return_value = source
@@ -198,7 +198,7 @@ def read_mongodb(
     sent: list[bytes] = []
 
     async def main() -> list[int]:
-        client = mongodb.Client(1)
+        client = mongodb.MongoDBClient(1)
         client._reader, client._writer = asyncio.StreamReader(), SimpleNamespace(write=sent.append)
         for reply in replies:
             body = mongodb_documents.encode({"ok": 1, **reply})
@@ -237,7 +237,7 @@ def test_a_server_of_zookeeper_without_a_quorum_answers_no_read(call: tuple[Any,
     def write(*_: Any) -> None:
         raise ConnectionError("no quorum")
 
-    client = zookeeper.Client.__new__(zookeeper.Client)
+    client = zookeeper.ZooKeeperClient.__new__(zookeeper.ZooKeeperClient)
     client._sync = True
     old = (b"0", SimpleNamespace(version=0))
     client._session = SimpleNamespace(
@@ -258,7 +258,7 @@ def test_a_message_that_reaches_no_queue_of_rabbitmq_is_not_acknowledged() -> No
             returned = aiormq.spec.Basic.Return(312, "NO_ROUTE", "", "reprise")
             raise aiormq.exceptions.PublishError(SimpleNamespace(delivery=returned), returned)
 
-    client = rabbitmq.Client()
+    client = rabbitmq.RabbitMQClient()
     client._channel = SimpleNamespace(basic_publish=basic_publish)
 
     with pytest.raises(Fail, match="no such queue"):
@@ -279,7 +279,7 @@ def test_a_connection_to_mysql_loads_no_certificates(monkeypatch: pytest.MonkeyP
         monkeypatch.setattr(NODE, "port", closed.getsockname()[1])
 
         with pytest.raises(pymysql.OperationalError, match="refused"):
-            mariadb.Client(NODE)
+            mariadb.MySQLClient(NODE)
 
 
 @pytest.mark.parametrize(

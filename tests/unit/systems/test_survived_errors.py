@@ -4,10 +4,10 @@ import io
 
 import pytest
 
+from reprise.cluster.error_line import CAUGHT, error_and_crash
 from reprise.cluster.log_record import read_record
-from reprise.cluster.systems.last_words import uncaught_in
+from reprise.cluster.systems.exit_errors import uncaught_in
 from reprise.cluster.systems.log_errors import LOG_ERRORS
-from reprise.cluster.telling_line import CAUGHT, failure_told
 from reprise.cluster.trace import Stopped
 from reprise.cluster.worlds.system.log_search import find_matches
 from reprise.cluster.worlds.system.node import backtrace_of
@@ -34,7 +34,7 @@ def traceback(outermost, error, statement="work()"):
 
 
 def cause_of(log):
-    line, crash = failure_told(log)
+    line, crash = error_and_crash(log)
     return crash.error if crash else line
 
 
@@ -78,7 +78,7 @@ SURVIVED = {
 )
 def test_an_exit_is_explained_by_what_was_said_at_the_end(survived, end, cause):
     """Otherwise to accept one of these exits would accept them all."""
-    line, crash = failure_told(SURVIVED[survived] + end)
+    line, crash = error_and_crash(SURVIVED[survived] + end)
 
     assert line == cause
     assert not crash or crash.error.partition(CAUGHT)[0] == read_record(cause).message
@@ -88,7 +88,7 @@ def test_a_margin_before_each_line_does_not_hide_that_an_error_was_survived():
     """Foreman and its kind put the name of the process there."""
     rows = (traceback("handle", RESET) + "lease lost\n").splitlines()
 
-    assert failure_told("".join(f"web.1 | {row}\n" for row in rows))[0] == "web.1 | lease lost"
+    assert error_and_crash("".join(f"web.1 | {row}\n" for row in rows))[0] == "web.1 | lease lost"
 
 
 def test_an_error_is_not_lost_behind_a_warning_of_the_cleanup():
@@ -103,7 +103,7 @@ def uncaught(log):
 
 
 def signer_of(log, exit_code=1):
-    line, crash = failure_told(log)
+    line, crash = error_and_crash(log)
     fields = {"node": "n1", "incarnation": 1, "at_ns": 0, "cause": "error"}
     ending = Stopped(exit_code=exit_code, message=line, **fields)
     trace = [backtrace_of(ending, crash), ending] if crash else [ending]
@@ -181,7 +181,7 @@ def test_a_check_that_has_caught_an_error_does_not_share_the_rough_signature_of_
 )
 def test_what_python_prints_after_many_an_error_is_not_the_cause(log, end):
     """It is the same for every bug."""
-    assert failure_told(log + end) == failure_told(log)
+    assert error_and_crash(log + end) == error_and_crash(log)
 
 
 def test_the_summary_of_unittest_is_no_reason_to_fail():
@@ -206,7 +206,7 @@ def test_a_caught_error_neither_signs_nor_excuses_a_later_crash():
     panic = "thread 'main' panicked at src/a.rs:1:1:\nbad offset\n"
     log = traceback("handle", RESET) + panic
 
-    assert failure_told(log) == failure_told(panic)
+    assert error_and_crash(log) == error_and_crash(panic)
     assert uncaught(log) == uncaught(panic) != []
 
 
@@ -214,7 +214,7 @@ def test_a_program_that_still_runs_is_signed_with_its_error():
     """What it has logged last is chance."""
     log = traceback("load", DIED) + "INFO still waiting for data\n"
 
-    assert failure_told(log, has_ended=False) == (DIED, (DIED, "load"))
+    assert error_and_crash(log, has_ended=False) == (DIED, (DIED, "load"))
 
 
 def test_an_error_that_was_caught_long_before_the_exit_is_no_part_of_its_cause():

@@ -9,8 +9,8 @@ from types import SimpleNamespace
 import pytest
 
 from reprise.cluster.backtraces import crash_behind
-from reprise.cluster.systems.last_words import is_about_outage, uncaught_in
-from reprise.cluster.telling_line import telling_line
+from reprise.cluster.error_line import error_line_of
+from reprise.cluster.systems.exit_errors import is_about_outage, uncaught_in
 from reprise.cluster.worlds.disks.recording import source_lines
 from reprise.cluster.worlds.disks.recording.source_lines import SourceLine, is_runtime, is_standard
 from reprise.commands.campaign.systems.python_stacks import runs_python
@@ -70,7 +70,7 @@ def test_the_root_of_an_error_of_node_decides(form, error, is_of_connection):
     """Neither the heading of an event nor the error around it."""
     output = form.replace("ERROR", error)
 
-    assert crash_behind(telling_line(output), output).error == error
+    assert crash_behind(error_line_of(output), output).error == error
     assert are_about_outage(output) == [is_of_connection]
 
 

@@ -11,9 +11,9 @@ import msgspec
 import pytest
 
 from reprise.cluster.requests import Reply, ok, refused, unknown
-from reprise.cluster.systems.etcd import Client as EtcdClient
-from reprise.cluster.systems.postgresql import Client as PostgreSQLClient
-from reprise.cluster.systems.redis import Client as RedisClient
+from reprise.cluster.systems.etcd import EtcdClient
+from reprise.cluster.systems.postgresql import PostgreSQLClient
+from reprise.cluster.systems.redis import RedisClient
 from reprise.cluster.systems.system import System
 from reprise.cluster.trace import Fault, Logged
 from reprise.cluster.worlds.real_time.timeline import WallTimeline

@@ -2,17 +2,17 @@
 
 import pytest
 
-from reprise.cluster.worlds.disks.container_changes import Changes, not_rebuilt
+from reprise.cluster.worlds.disks.container_changes import ContainerChanges, not_rebuilt
 from reprise.cluster.worlds.disks.crash_images.content import Content
-from reprise.cluster.worlds.disks.crash_images.losses import Image
+from reprise.cluster.worlds.disks.crash_images.losses import CrashImage
 
 
 def changes(files, removed=()):
-    image = Image()
+    image = CrashImage()
     for number, (path, data) in enumerate(files.items()):
         (content := Content()).write(0, data)
         image.files[path] = number, 0o644, content
-    return Changes(image, [*removed])
+    return ContainerChanges(image, [*removed])
 
 
 @pytest.mark.parametrize(

@@ -15,7 +15,7 @@ from reprise.cluster.worlds.disks.crash_images.image_files import differences, w
 from reprise.cluster.worlds.disks.crash_images.losses import CrashState, image_of
 from reprise.cluster.worlds.disks.mounted.backing import Backing
 from reprise.cluster.worlds.disks.mounted.device import Device
-from reprise.cluster.worlds.disks.mounted.recorder import Recorder
+from reprise.cluster.worlds.disks.mounted.recorder import LedgerRecorder
 from reprise.cluster.worlds.disks.mounted.volume import Volume
 
 OLD = b"o" * PAGE
@@ -191,7 +191,7 @@ def test_kills_and_whole_losses_leave_what_the_mounted_disk_leaves(tmp_path: Pat
     """For 150 drawn sequences of operations."""
     for seed in range(150):
         script, draws, backing = Script(), Random(seed), Backing(tmp_path / str(seed))
-        volume = Volume(backing, Recorder(), Device(), any_sync_stores_names=ext4)
+        volume = Volume(backing, LedgerRecorder(), Device(), any_sync_stores_names=ext4)
         for _ in range(draws.randrange(30)):
             _both(script, volume, draws)
         disk, end = script.disk(ext4=ext4), len(script.operations)

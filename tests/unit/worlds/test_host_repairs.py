@@ -9,15 +9,15 @@ import msgspec
 import pytest
 
 from reprise.cluster.worlds.errors import WorldFailed
-from reprise.cluster.worlds.linux.repair_journal import Change, ChangeLog, repair
+from reprise.cluster.worlds.linux.repair_journal import ChangeLog, HostChange, repair
 
 NOBODY = 0
 """No process has this start time: whoever is listed with it is dead."""
 
 
-def file_change(path: Path, before: str = "old") -> Change:
+def file_change(path: Path, before: str = "old") -> HostChange:
     path.write_text("new")
-    return Change("kernel-file", str(path), before=before)
+    return HostChange("kernel-file", str(path), before=before)
 
 
 def orphan(directory: Path) -> None:
@@ -77,8 +77,8 @@ def test_what_is_gone_needs_no_repair(tmp_path: Path) -> None:
     error.
     """
     log = ChangeLog(tmp_path, "run")
-    log.open(Change("kernel-file", str(tmp_path / "gone"), before="old"))
-    log.open(Change("nft-table", "bridge reprise_x", str(tmp_path / "no namespace")))
+    log.open(HostChange("kernel-file", str(tmp_path / "gone"), before="old"))
+    log.open(HostChange("nft-table", "bridge reprise_x", str(tmp_path / "no namespace")))
     orphan(tmp_path)
 
     assert len(repair(tmp_path)) == 2
@@ -88,7 +88,7 @@ def test_a_change_that_cannot_be_undone_stays_recorded(tmp_path: Path) -> None:
     """A failure names the file and is tried again by the next start."""
     log = ChangeLog(tmp_path, "run")
     (tmp_path / "folder").mkdir()
-    log.open(Change("kernel-file", str(tmp_path / "folder"), before="old"))
+    log.open(HostChange("kernel-file", str(tmp_path / "folder"), before="old"))
 
     with pytest.raises(WorldFailed, match="folder"):
         log.close()
@@ -107,7 +107,7 @@ def test_a_list_that_cannot_be_read_is_reported(tmp_path: Path) -> None:
 
 def test_a_namespace_that_is_known_by_a_process_id_is_not_entered(tmp_path: Path) -> None:
     """The id of a dead run's container may now be that of a live one."""
-    ChangeLog(tmp_path, "run").open(Change("queue", "none0", f"/proc/{os.getpid()}/ns/net"))
+    ChangeLog(tmp_path, "run").open(HostChange("queue", "none0", f"/proc/{os.getpid()}/ns/net"))
     orphan(tmp_path)
 
     assert repair(tmp_path) == []
@@ -116,7 +116,7 @@ def test_a_namespace_that_is_known_by_a_process_id_is_not_entered(tmp_path: Path
 
 def test_rules_of_another_network_namespace_stay_recorded(tmp_path: Path) -> None:
     """Only a run in that namespace can undo them."""
-    ChangeLog(tmp_path, "run").open(Change("queue", "none0"))
+    ChangeLog(tmp_path, "run").open(HostChange("queue", "none0"))
     orphan(tmp_path)
     journal = tmp_path / "run.json"
     journal.write_text(journal.read_text().replace('"network": ', '"network": 9'))
@@ -142,7 +142,7 @@ def refuse_tables(folder: Path, monkeypatch: pytest.MonkeyPatch, *, everywhere: 
 def test_a_table_that_the_kernel_cannot_have_leaves_no_journal(tmp_path, monkeypatch, family):
     """It was recorded but never made, by this run or by a dead one."""
     refuse_tables(tmp_path, monkeypatch, everywhere=True)
-    change = Change("nft-table", f"{family} reprise_x")
+    change = HostChange("nft-table", f"{family} reprise_x")
     ChangeLog(tmp_path, "dead").open(change)
     orphan(tmp_path)
     log = ChangeLog(tmp_path, "run")
@@ -156,7 +156,7 @@ def test_a_table_that_the_kernel_cannot_have_leaves_no_journal(tmp_path, monkeyp
 def test_a_table_that_may_still_drop_packets_stays_recorded(tmp_path, monkeypatch):
     """The kernel has its family, so the failure has another reason."""
     refuse_tables(tmp_path, monkeypatch, everywhere=False)
-    ChangeLog(tmp_path, "dead").open(Change("nft-table", "ip reprise_x"))
+    ChangeLog(tmp_path, "dead").open(HostChange("nft-table", "ip reprise_x"))
     orphan(tmp_path)
 
     with pytest.raises(WorldFailed, match="nft"):

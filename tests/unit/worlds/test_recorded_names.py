@@ -5,13 +5,13 @@ import os
 from reprise.cluster.worlds.disks.mounted.backing import Backing
 from reprise.cluster.worlds.disks.mounted.device import Device
 from reprise.cluster.worlds.disks.mounted.recorded_volume import RecordedVolume
-from reprise.cluster.worlds.disks.mounted.recorder import Recorder
+from reprise.cluster.worlds.disks.mounted.recorder import LedgerRecorder
 from reprise.cluster.worlds.disks.mounted.stream import read_stream
 
 
 def test_a_write_has_a_path_as_long_as_its_file_has_any_name(tmp_path):
     """Another hard link stands in for the name that was opened."""
-    volume = RecordedVolume(Backing(tmp_path), Recorder(), Device())
+    volume = RecordedVolume(Backing(tmp_path), LedgerRecorder(), Device())
     volume.record((tmp_path / "stream").open("wb"))
     volume.make_directory("in", 0o700, None)
     handle = volume.create("in/a", os.O_RDWR, 0o600, None)

@@ -13,7 +13,7 @@ from reprise.cluster.worlds.disks.mounted import stream
 from reprise.cluster.worlds.disks.mounted.backing import Backing
 from reprise.cluster.worlds.disks.mounted.device import Device
 from reprise.cluster.worlds.disks.mounted.recorded_volume import RecordedVolume
-from reprise.cluster.worlds.disks.mounted.recorder import Recorder
+from reprise.cluster.worlds.disks.mounted.recorder import LedgerRecorder
 
 
 class Disk:
@@ -21,7 +21,7 @@ class Disk:
 
     def __init__(self, folder, *, ext4=True):
         self.files, self._stream, self._ext4 = str(folder / "files"), folder / "stream", ext4
-        parts = Backing(folder), Recorder(), Device()
+        parts = Backing(folder), LedgerRecorder(), Device()
         self.volume = RecordedVolume(*parts, any_sync_stores_names=ext4)
 
     def record(self):

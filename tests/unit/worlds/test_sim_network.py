@@ -1,6 +1,6 @@
 """The simulated network: each link draws the fate of its messages, and `heal` ends faults."""
 
-from reprise.cluster.worlds.reference.simulator.network import LinkModel, Network
+from reprise.cluster.worlds.reference.simulator.network import LinkModel, SimNetwork
 from reprise.cluster.worlds.tape import FRACTION_STEPS, Tape
 
 STEADY = LinkModel(delay_min_ns=100, delay_max_ns=100)
@@ -10,7 +10,7 @@ WILD = LinkModel(delay_min_ns=100, delay_max_ns=200, loss=0.25, duplication=0.25
 def arrivals_with(model: LinkModel, fate: float) -> tuple[int, ...]:
     """What becomes of a message whose fate is drawn as `fate`, in [0, 1)."""
     tape = Tape(0, {"network.fate/a>b": [int(fate * FRACTION_STEPS)]})
-    return Network(model, tape).arrivals("a", "b", 1000)
+    return SimNetwork(model, tape).arrivals("a", "b", 1000)
 
 
 def test_a_link_without_chances_draws_nothing():
@@ -18,7 +18,7 @@ def test_a_link_without_chances_draws_nothing():
     the tape.
     """
     tape = Tape(0)
-    assert Network(STEADY, tape).arrivals("a", "b", 1000) == (1100,)
+    assert SimNetwork(STEADY, tape).arrivals("a", "b", 1000) == (1100,)
     assert tape.draws() == {}
 
 
@@ -34,7 +34,7 @@ def test_low_fates_lose_and_high_fates_duplicate():
 
 def test_the_shares_of_fates_are_those_of_the_model():
     """Over many messages a quarter is lost, a quarter comes twice, and delays fill their range."""
-    network = Network(WILD, Tape(7))
+    network = SimNetwork(WILD, Tape(7))
     fates = [network.arrivals("a", "b", 0) for _ in range(4000)]
     assert abs(sum(not times for times in fates) - 1000) < 100
     assert abs(sum(len(times) == 2 for times in fates) - 1000) < 100
@@ -46,7 +46,7 @@ def test_the_shares_of_fates_are_those_of_the_model():
 
 def test_draws_of_one_link_do_not_depend_on_other_links():
     """What happens on one link is the same whether another link is used or not."""
-    alone, busy = Network(WILD, Tape(3)), Network(WILD, Tape(3))
+    alone, busy = SimNetwork(WILD, Tape(3)), SimNetwork(WILD, Tape(3))
     expected = [alone.arrivals("a", "b", at) for at in range(20)]
     found = []
     for at in range(20):
@@ -58,14 +58,14 @@ def test_draws_of_one_link_do_not_depend_on_other_links():
 def test_an_ordered_link_never_lets_a_message_overtake():
     """On an ordered link arrivals rise strictly, whatever the delays drawn."""
     model = LinkModel(delay_min_ns=0, delay_max_ns=1000, ordered=True)
-    network = Network(model, Tape(1))
+    network = SimNetwork(model, Tape(1))
     times = [network.arrivals("a", "b", at)[0] for at in range(0, 500, 5)]
     assert times == sorted(set(times))
 
 
 def test_a_cut_is_one_way_and_heals():
     """A cut drops one direction only, replaces the cut before, and is gone after `heal`."""
-    network = Network(STEADY, Tape(0))
+    network = SimNetwork(STEADY, Tape(0))
     network.cut([("a", "b")])
     assert network.arrivals("a", "b", 0) == ()
     assert network.arrivals("b", "a", 0) == (100,)
@@ -79,7 +79,7 @@ def test_a_link_of_its_own_lasts_until_heal():
     """A model given to one link holds for that link only, and `heal` gives it the common
     one again.
     """
-    network = Network(STEADY, Tape(0))
+    network = SimNetwork(STEADY, Tape(0))
     network.set_link("a", "b", LinkModel(delay_min_ns=500, delay_max_ns=500))
     assert network.arrivals("a", "b", 0) == (500,)
     assert network.arrivals("b", "a", 0) == (100,)

@@ -21,18 +21,18 @@ from reprise.cluster.worlds.hosts.simulator.clocks import (
     EPOCH_NS,
     MILLISECOND_NS,
     SECOND_NS,
-    NodeClock,
+    GuestClock,
 )
 from reprise.cluster.worlds.hosts.simulator.cycles import resting_state
-from reprise.cluster.worlds.hosts.simulator.guests import Node, Pollers, Thread
-from reprise.cluster.worlds.hosts.simulator.links import CLIENTS, Links, retry_ns
+from reprise.cluster.worlds.hosts.simulator.guests import GuestNode, Pollers, Thread
+from reprise.cluster.worlds.hosts.simulator.links import CLIENTS, SimLinks, retry_ns
 from reprise.cluster.worlds.hosts.simulator.prepared import _pack, _unpack
 from reprise.cluster.worlds.hosts.simulator.scheduler import (
     MONOTONIC,
     NEVER,
     NOW,
     WALL,
-    Scheduler,
+    ThreadScheduler,
     throw,
 )
 from reprise.cluster.worlds.hosts.simulator.spins import Spins
@@ -57,15 +57,15 @@ def draws(*first: float, then: float = 0.5):
     return chain(first, repeat(then)).__next__
 
 
-def scheduler_with(draw) -> Scheduler:
-    scheduler = Scheduler(memoryview(bytearray(64)).cast("q"), draw)
+def scheduler_with(draw) -> ThreadScheduler:
+    scheduler = ThreadScheduler(memoryview(bytearray(64)).cast("q"), draw)
     scheduler.clock[WALL] = EPOCH_NS
     scheduler.at(3600 * SECOND_NS, throw, Idle())
     return scheduler
 
 
-def thread_of(node: Node | None = None, tid: int = 2) -> Thread:
-    program = SimpleNamespace(node=node or Node("n1", "10.0.0.1", 0))
+def thread_of(node: GuestNode | None = None, tid: int = 2) -> Thread:
+    program = SimpleNamespace(node=node or GuestNode("n1", "10.0.0.1", 0))
     return Thread(tid, SimpleNamespace(program=program, threads={}, used_ns=0, stopped=False))
 
 
@@ -126,7 +126,7 @@ def test_the_draw_alone_chooses_among_the_threads_that_are_ready() -> None:
 
 def test_a_paused_node_runs_nothing_until_it_is_resumed() -> None:
     """A thread that ends meanwhile does not come back."""
-    scheduler, node = scheduler_with(draws(then=0.99)), Node("n1", "10.0.0.1", 0)
+    scheduler, node = scheduler_with(draws(then=0.99)), GuestNode("n1", "10.0.0.1", 0)
     staying, ending = thread_of(node), thread_of(node, 3)
     node.paused = True
     scheduler.park(staying, 1)
@@ -189,7 +189,7 @@ def test_a_thread_sees_the_clocks_of_its_own_node() -> None:
 
 def test_a_monotonic_clock_changes_its_rate_without_a_jump_and_never_goes_back() -> None:
     """Not below what a thread has read either."""
-    clock = NodeClock()
+    clock = GuestClock()
     clock.set_rate(0, 500_000)
     clock.set_rate(1000, -500_000)
 
@@ -201,7 +201,7 @@ def test_a_monotonic_clock_changes_its_rate_without_a_jump_and_never_goes_back()
 @pytest.mark.parametrize("drift_ppm", [0, 333, -333, 900_000, -900_000])
 def test_a_timeout_ends_just_when_the_clock_of_its_node_has_counted_it(drift_ppm: int) -> None:
     """A nanosecond earlier it has not."""
-    clock = NodeClock()
+    clock = GuestClock()
     clock.set_rate(0, drift_ppm)
     end_ns = clock.lasting(SECOND_NS)
 
@@ -211,7 +211,7 @@ def test_a_timeout_ends_just_when_the_clock_of_its_node_has_counted_it(drift_ppm
 
 def test_links_are_cut_in_one_direction_until_they_are_cut_anew_or_healed() -> None:
     """An isolation adds to a cut, and clients are cut by themselves."""
-    links, names = Links(draws()), ("a", "b", "c", CLIENTS)
+    links, names = SimLinks(draws()), ("a", "b", "c", CLIENTS)
 
     def lost() -> set[str]:
         return {
@@ -230,7 +230,7 @@ def test_links_are_cut_in_one_direction_until_they_are_cut_anew_or_healed() -> N
 
 def test_a_bad_link_loses_duplicates_and_delays_by_its_fault() -> None:
     """The way back stays good."""
-    links, bad, good = Links(Random(0).random), ("a", "b"), ("b", "a")
+    links, bad, good = SimLinks(Random(0).random), ("a", "b"), ("b", "a")
     links.degrade([bad], LinkFault(loss=0.2, duplication=0.5, delay_ns=50 * MS))
     delays = {link: [links.arrival_ns(link, 0, 1) for _ in range(500)] for link in (bad, good)}
 
@@ -243,7 +243,7 @@ def test_a_bad_link_loses_duplicates_and_delays_by_its_fault() -> None:
 
 def test_packets_queue_on_a_narrow_link_and_retries_double_up_to_a_limit() -> None:
     """1,000 bytes take a second at 8,000 bits a second."""
-    links, link = Links(draws(then=0.0)), ("a", "b")
+    links, link = SimLinks(draws(then=0.0)), ("a", "b")
     links.degrade([link], LinkFault(bandwidth_bps=8000))
 
     assert [links.arrival_ns(link, 0, 1000) // MS for _ in range(2)] == [1000, 2000]

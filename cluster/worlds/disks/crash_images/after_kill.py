@@ -12,7 +12,7 @@ from collections.abc import Iterator
 from msgspec.structs import replace
 
 from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
-from reprise.cluster.worlds.disks.recorded_operations import HOLE, ROOT, Operation, Place
+from reprise.cluster.worlds.disks.recorded_operations import HOLE, ROOT, FileOperation, FolderEntry
 
 _APART = 1 << 48
 """Added to the numbers of the second run's new files, and to the positions of its data."""
@@ -30,10 +30,10 @@ def after_kill(first: ReplayedDisk, point: int, second: ReplayedDisk) -> Replaye
     def number(file: int) -> int:
         return same.get(file, file and file + _APART)
 
-    def entry(old: Place) -> Place:
+    def entry(old: FolderEntry) -> FolderEntry:
         return number(old[0]), old[1]
 
-    def moved(operation: Operation) -> Operation:
+    def moved(operation: FileOperation) -> FileOperation:
         return replace(
             operation,
             file=number(operation.file),
@@ -46,7 +46,7 @@ def after_kill(first: ReplayedDisk, point: int, second: ReplayedDisk) -> Replaye
     def read(size: int, at: int) -> bytes:
         return first.read(size, at) if at < _APART else second.read(size, at - _APART)
 
-    killed = [*first.operations[:point], *(Operation("close", file) for file in first.contents)]
+    killed = [*first.operations[:point], *(FileOperation("close", file) for file in first.contents)]
     recording = replace(
         first.recording,
         operations=[*killed, *map(moved, second.operations[second.recording.start :])],

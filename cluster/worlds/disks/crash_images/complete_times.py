@@ -17,7 +17,7 @@ from typing import Final
 
 from reprise.cluster.worlds.disks.mounted.messages import HOLD_NS
 from reprise.cluster.worlds.disks.mounted.spans import Span, merged
-from reprise.cluster.worlds.disks.recorded_operations import Operation, Recording
+from reprise.cluster.worlds.disks.recorded_operations import FileOperation, FileRecording
 
 _NEVER: Final = 1 << 62
 _AROUND_TRUNCATE_NS: Final = 2 * HOLD_NS
@@ -26,14 +26,14 @@ lasts while the disk holds the truncate, and until its caller runs again.
 """
 
 
-def mapped_changes(recording: Recording) -> list[Operation]:
+def mapped_changes(recording: FileRecording) -> list[FileOperation]:
     """Return the writes through memory, and the truncates that may have hidden such writes."""
     changes = [operation for operation in recording.operations if operation.mapped]
     files = {change.file for change in changes if change.kind == "write"}
     return [change for change in changes if change.file in files]
 
 
-def complete_times(recordings: Iterable[Recording], rounds: Iterable[Span]) -> list[Span]:
+def complete_times(recordings: Iterable[FileRecording], rounds: Iterable[Span]) -> list[Span]:
     """Return the first and the last nanosecond of each such stretch of time, in order."""
     changes = [mapped_changes(recording) for recording in recordings]
     if not any(changes):
@@ -56,7 +56,7 @@ def latest_within(times: Sequence[Span], span: Span) -> int | None:
     return latest if latest >= span[0] else None
 
 
-def _around_truncates(changes: Sequence[Operation]) -> Iterator[Span]:
+def _around_truncates(changes: Sequence[FileOperation]) -> Iterator[Span]:
     """Yield the times in which a round may have missed pages. A page of the file ends them."""
     pages_ns = defaultdict[int, list[int]](lambda: [-_NEVER])
     for change in changes:

@@ -18,7 +18,12 @@ from msgspec.structs import replace
 from reprise.cluster.power_loss import PAGE_BYTES, SECTOR_BYTES
 from reprise.cluster.worlds.disks.crash_images.losses import CrashState
 from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk, made_by
-from reprise.cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN, Operation, Recording
+from reprise.cluster.worlds.disks.recorded_operations import (
+    SYNCS,
+    UNSEEN,
+    FileOperation,
+    FileRecording,
+)
 
 Candidate = tuple[str, CrashState]
 """A key of `STATE_KINDS`, and a state of that kind."""
@@ -32,7 +37,7 @@ _EARLY_OUTPUTS = 3
 """A second run gets all basic states until so many outputs, since recovery is at its start."""
 
 
-def crash_points(recording: Recording) -> list[int]:
+def crash_points(recording: FileRecording) -> list[int]:
     """Return the numbers of operations after which a crash leaves something new."""
     operations, end = recording.operations, len(recording.operations)
     inner = [
@@ -131,7 +136,7 @@ def states_after_error(disk: ReplayedDisk, failed: int) -> Iterator[Candidate]:
 
 
 def by_need_of_repair(
-    recording: Recording, states: Iterable[Candidate], kind_of: Callable[[int], Hashable]
+    recording: FileRecording, states: Iterable[Candidate], kind_of: Callable[[int], Hashable]
 ) -> list[CrashState]:
     """Order images for a second run: torn writes, losses, crashes in the middle of some work, and
     last those after an output. Within that, each `kind_of` operation has its turn.
@@ -160,7 +165,7 @@ def in_turns(items: Iterable[Item], kind_of: Callable[[Item], Hashable]) -> list
     return [state for row in zip_longest(*kinds.values()) for state in row if state is not None]
 
 
-def _is_critical(recording: Recording, point: int) -> bool:
+def _is_critical(recording: FileRecording, point: int) -> bool:
     operations = recording.operations
     return (
         point == len(operations)
@@ -174,7 +179,7 @@ def _last_before(indexes: list[int], point: int) -> int:
     return indexes[at - 1] if at else 0
 
 
-def _after_outputs(recording: Recording, since: int) -> list[int]:
+def _after_outputs(recording: FileRecording, since: int) -> list[int]:
     """Return the points after the last of each row of outputs."""
     printing = [operation.kind == "output" for operation in recording.operations] + [False]
     return [at + 1 for at in range(since, len(printing)) if printing[at] and not printing[at + 1]]
@@ -212,7 +217,7 @@ def _also_with_zeros(disk: ReplayedDisk, candidates: list[Candidate]) -> list[Ca
     return [*candidates, *again]
 
 
-def _leaves_its_page(write: Operation) -> bool:
+def _leaves_its_page(write: FileOperation) -> bool:
     """Return whether a write begins inside a page, and goes on in the next."""
     return 0 < -write.offset % PAGE_BYTES < write.length
 

@@ -12,22 +12,24 @@ from contextlib import contextmanager, suppress
 from functools import partial
 
 from reprise.cluster.worlds.disks.crash_images.content import Content
-from reprise.cluster.worlds.disks.crash_images.losses import Image
+from reprise.cluster.worlds.disks.crash_images.losses import CrashImage
 from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from reprise.cluster.worlds.disks.extended_attributes import extended_of, give_extended
-from reprise.cluster.worlds.disks.recorded_operations import Recording
+from reprise.cluster.worlds.disks.recorded_operations import FileRecording
 from reprise.cluster.worlds.file_tree import entries_below, files_below
 from reprise.cluster.worlds.linux.sparse_files import data_blocks
 
 
 @contextmanager
-def opened_disk(recording: Recording, *, ext4: bool, zeros: bool = True) -> Iterator[ReplayedDisk]:
+def opened_disk(
+    recording: FileRecording, *, ext4: bool, zeros: bool = True
+) -> Iterator[ReplayedDisk]:
     """Yield the disk of `recording`, which reads its bytes as it needs them."""
     with open(recording.data, "rb", buffering=0) as data:
         yield ReplayedDisk(recording, partial(os.pread, data.fileno()), ext4=ext4, zeros=zeros)
 
 
-def write_image(image: Image, folder: str) -> None:
+def write_image(image: CrashImage, folder: str) -> None:
     """Fill `folder`, which has none of its files and links, with `image`."""
     for path in image.folders:
         os.makedirs(f"{folder}/{path}", 0o700, exist_ok=True)
@@ -64,9 +66,9 @@ def write_image(image: Image, folder: str) -> None:
     os.chmod(folder, image.mode)
 
 
-def read_image(folder: str, *, only: Collection[str] | None = None) -> Image:
+def read_image(folder: str, *, only: Collection[str] | None = None) -> CrashImage:
     """Return what `folder` holds, or `only` these paths in it."""
-    image = Image(mode=stat.S_IMODE(os.stat(folder).st_mode))
+    image = CrashImage(mode=stat.S_IMODE(os.stat(folder).st_mode))
     paths = sorted(os.listdir(folder) if only is None else only)
     for path in paths:
         real = f"{folder}/{path}"
@@ -119,7 +121,7 @@ def remove(path: str) -> None:
         shutil.rmtree(path)
 
 
-def differences(image: Image, folder: str, uncertain: list[int]) -> list[str]:
+def differences(image: CrashImage, folder: str, uncertain: list[int]) -> list[str]:
     """Return the files of `folder` that are not as in `image`, except for those `uncertain`."""
     found = [str(path.relative_to(folder)) for path, _ in files_below(folder)]
     different = [] if 0 in uncertain else sorted({*found} ^ image.files.keys())

@@ -53,7 +53,7 @@ class CrashState(msgspec.Struct, frozen=True, gc=False):
     """Whether the last of these has let its file grow only to the end of the last page."""
 
 
-class Image(msgspec.Struct):
+class CrashImage(msgspec.Struct):
     """All that a crash has left. Each dict is by path, folders before what is in them."""
 
     mode: int = 0o755
@@ -72,7 +72,7 @@ class Image(msgspec.Struct):
     extended: dict[str, Extended] = {}
     """The same for extended attributes."""
 
-    def copy(self) -> Image:
+    def copy(self) -> CrashImage:
         """Return an image that stays as it is when its disk goes on."""
         files = {
             path: (number, mode, content.copy())
@@ -91,10 +91,10 @@ class Image(msgspec.Struct):
         return hash(repr((self.folders, self.links, files, self.extended)))
 
 
-def image_of(disk: ReplayedDisk, state: CrashState) -> Image:
+def image_of(disk: ReplayedDisk, state: CrashState) -> CrashImage:
     """Return the image of `state`; `disk` is left at its point."""
     disk.seek(state.point)
-    image, lost = Image(mode=disk.modes.get(ROOT, 0o755)), frozenset(state.lost)
+    image, lost = CrashImage(mode=disk.modes.get(ROOT, 0o755)), frozenset(state.lost)
     contents, folders = disk.contents, disk.folders
     if lost or state.power:
         changed = disk.bytes.files()
@@ -151,7 +151,7 @@ def _journal_cut(disk: ReplayedDisk, lost: frozenset[int]) -> int:
 
 
 def _folders_left(
-    disk: ReplayedDisk, lost: frozenset[int], cut: int, image: Image
+    disk: ReplayedDisk, lost: frozenset[int], cut: int, image: CrashImage
 ) -> dict[int, dict[str, int]]:
     changes = disk.unsynced_names()
     undone = dict.fromkeys(index for index in changes if index >= cut or index in lost)
@@ -169,7 +169,7 @@ def _folders_left(
 class _Loss:
     """What one file loses. It takes the file's un-synced changes in the order of their making."""
 
-    def __init__(self, disk: ReplayedDisk, state: CrashState, cut: int, image: Image) -> None:
+    def __init__(self, disk: ReplayedDisk, state: CrashState, cut: int, image: CrashImage) -> None:
         self._disk, self._part, self._cut, self._image = disk, state.part, cut, image
         self._zeroed = frozenset(state.zeroed)
         self._within_page = state.zeroed[-1:] if state.within_page else ()

@@ -15,16 +15,16 @@ from reprise.cluster.power_loss import PAGE_BYTES, Undo
 from reprise.cluster.worlds.disks.crash_images.content import Content
 from reprise.cluster.worlds.disks.extended_attributes import Extended
 from reprise.cluster.worlds.disks.mounted.spans import Span
+from reprise.cluster.worlds.disks.mounted.sync_order import PendingChange
 from reprise.cluster.worlds.disks.mounted.syncs import Sync, Syncs
-from reprise.cluster.worlds.disks.mounted.timeline import Step
 from reprise.cluster.worlds.disks.mounted.unsynced_bytes import UnsyncedBytes
 from reprise.cluster.worlds.disks.mounted.unsynced_names import UnsyncedNames
 from reprise.cluster.worlds.disks.recorded_operations import (
     HOLE,
     ROOT,
     SHIFTS,
-    Operation,
-    Recording,
+    FileOperation,
+    FileRecording,
 )
 
 UNSYNCED_MAX = 2048
@@ -63,7 +63,7 @@ class ReplayedDisk:
 
     def __init__(
         self,
-        recording: Recording,
+        recording: FileRecording,
         read: Callable[[int, int], bytes],
         *,
         ext4: bool,
@@ -95,7 +95,7 @@ class ReplayedDisk:
         self.bytes = UnsyncedBytes(records_max=UNSYNCED_MAX, page_bytes=page_bytes)
         self.names = UnsyncedNames()
         self._syncs = Syncs(self.bytes, self.names, ext4=self.ext4, zeros=self.zeros)
-        self._holes: list[Step] = []
+        self._holes: list[PendingChange] = []
         """They wait for a commit."""
         self._changed_by: dict[int, int] = {}
         """Number of a change of `names` -> its operation."""
@@ -131,11 +131,11 @@ class ReplayedDisk:
             and (record[1] > record[2] or index < self.flushes.get(file, [0])[-1])
         }
 
-    def printed(self, output: Operation) -> bytes:
+    def printed(self, output: FileOperation) -> bytes:
         """Return the bytes of an output."""
         return self.read(output.length, output.data_at)
 
-    def _apply(self, operation: Operation) -> None:
+    def _apply(self, operation: FileOperation) -> None:
         kind, file = operation.kind, operation.file
         if operation.owner:
             self.owners[file] = operation.owner
@@ -155,7 +155,7 @@ class ReplayedDisk:
         elif file == ROOT or file in self._links:  # else it is open, but no crash brings it back
             self._change(operation)
 
-    def _change(self, operation: Operation) -> None:
+    def _change(self, operation: FileOperation) -> None:
         kind, file, journal = operation.kind, operation.file, self._syncs.journal
         if kind in ("fsync", "fsync_dir"):
             self._sync(operation)
@@ -177,7 +177,7 @@ class ReplayedDisk:
         elif kind == "close" and self._syncs.closed(file):
             self.flushes.setdefault(file, []).append(self.point)
 
-    def _add_name(self, operation: Operation) -> None:
+    def _add_name(self, operation: FileOperation) -> None:
         file, (folder, name) = operation.file, operation.entry
         if operation.kind == "link":
             self._syncs.journal.touched(file)
@@ -195,7 +195,7 @@ class ReplayedDisk:
         self.names.created(folder, name, file)
         self._changed_by[self.names.newest] = self.point
 
-    def _remove_name(self, operation: Operation) -> None:
+    def _remove_name(self, operation: FileOperation) -> None:
         file, (folder, name) = operation.file, operation.entry
         self._syncs.journal.touched(file)
         if operation.kind == "rename":
@@ -211,7 +211,7 @@ class ReplayedDisk:
             self.names.removed(folder, name, file)
         self._changed_by[self.names.newest] = self.point
 
-    def _exchange(self, operation: Operation) -> None:
+    def _exchange(self, operation: FileOperation) -> None:
         """Make two changes that survive together. Unlike a rename, it lets ext4 flush nothing."""
         file, old, new = operation.file, operation.old_entry, operation.entry
         other = self.folders[new[0]][new[1]]
@@ -225,7 +225,7 @@ class ReplayedDisk:
             self.names.moved(source, target, moved, replaced)
             self._changed_by[self.names.newest] = self.point
 
-    def _shift(self, operation: Operation) -> None:
+    def _shift(self, operation: FileOperation) -> None:
         """ext4 writes the rest of the file back, and moves it by one change in its journal."""
         file, offset, content = operation.file, operation.offset, self.contents[operation.file]
         before, size = content.size, content.size + operation.growth
@@ -240,7 +240,7 @@ class ReplayedDisk:
             content.write(first + operation.growth, data)
         content.resize(size)
 
-    def _write(self, operation: Operation) -> None:
+    def _write(self, operation: FileOperation) -> None:
         file, offset, end = operation.file, operation.offset, operation.offset + operation.length
         content = self.contents[file]
         self._syncs.journal.touched(file)
@@ -272,7 +272,7 @@ class ReplayedDisk:
             for first, end, old in content.pieces(span)
         ]
 
-    def _sync(self, operation: Operation) -> None:
+    def _sync(self, operation: FileOperation) -> None:
         file, first = operation.file, operation.offset
         if operation.kind == "fsync_dir":
             sync = self._syncs.begin_directory(file)

@@ -7,7 +7,7 @@ everything that is not yet synced. A power loss restores that, by the rules of
 =================  =================================================================================
 `unsynced_names`   pure: which changes of directories are not durable, and which of them survive
 `unsynced_bytes`   pure: the same for the content of files
-`syncs`            pure: what a sync stores; `journal` and `timeline` serve it
+`syncs`            pure: what a sync stores; `journal` and `sync_order` serve it
 `first_files`      pure: what a first start has left un-synced; `hook_callers` tells who wrote it
 `device`           pure: device faults (EIO, ENOSPC, short writes, slow fsyncs)
 `recorder`         pure: the ledger, an ordered list of all writes, syncs, renames and marks

@@ -16,12 +16,12 @@ from pathlib import Path
 
 from reprise.cluster.worlds.disks.mounted.assertion_file import WithAssertionFile
 from reprise.cluster.worlds.disks.mounted.backing import Backing
-from reprise.cluster.worlds.disks.mounted.connection import Connection
+from reprise.cluster.worlds.disks.mounted.connection import FuseConnection
 from reprise.cluster.worlds.disks.mounted.control import Control, end_with_harness
 from reprise.cluster.worlds.disks.mounted.device import Device
 from reprise.cluster.worlds.disks.mounted.power_disk import MOUNT_REFUSED, remove_stale
 from reprise.cluster.worlds.disks.mounted.recorded_volume import RecordedVolume
-from reprise.cluster.worlds.disks.mounted.recorder import Recorder
+from reprise.cluster.worlds.disks.mounted.recorder import LedgerRecorder
 from reprise.cluster.worlds.disks.mounted.requests import Requests
 from reprise.cluster.worlds.linux.cleanup import start_ticks
 
@@ -60,7 +60,7 @@ def main() -> int:
     control = Control(arguments.control)
     volume = RecordedVolume(
         backing,
-        Recorder(),
+        LedgerRecorder(),
         Device(),
         any_sync_stores_names=arguments.name_rule == "ext4",
         zeros=not arguments.no_zeros,
@@ -68,7 +68,7 @@ def main() -> int:
     operations = WithAssertionFile(volume, arguments.source)
     label = f"reprise-power:{os.getpid()}:{start_ticks(os.getpid())}"
     try:
-        connection = Connection(Path(arguments.mount), label)
+        connection = FuseConnection(Path(arguments.mount), label)
     except OSError as error:
         sys.stderr.write(f"{MOUNT_REFUSED}: {error.strerror}\n")
         return 1

@@ -12,9 +12,9 @@ import stat
 import time
 from pathlib import Path
 
-from reprise.cluster.worlds.assertion_writes import MOUNTED_FILE, RECORD, Write
+from reprise.cluster.worlds.assertion_writes import MOUNTED_FILE, RECORD, AssertionWrite
 from reprise.cluster.worlds.disks.mounted.operations import EXTRA_HANDLE, Operations
-from reprise.cluster.worlds.disks.mounted.protocol import Status
+from reprise.cluster.worlds.disks.mounted.protocol import InodeStatus
 from reprise.cluster.worlds.disks.mounted.recorded_volume import RecordedVolume
 
 _HANDLE = (1 << 63) - 1
@@ -31,9 +31,9 @@ class WithAssertionFile(Operations):
         self._paths = {MOUNTED_FILE}
         """Its path, and those that it has got by a rename or a removal."""
 
-    def getattr(self, path: str) -> Status:
+    def getattr(self, path: str) -> InodeStatus:
         if path in self._paths:
-            return Status(EXTRA_HANDLE + 1, stat.S_IFREG | 0o666)
+            return InodeStatus(EXTRA_HANDLE + 1, stat.S_IFREG | 0o666)
         return super().getattr(path)
 
     def open(self, path: str, flags: int) -> int:
@@ -45,7 +45,7 @@ class WithAssertionFile(Operations):
     def write(self, path: str, data: bytes, offset: int, handle: int, flags: int) -> int:
         if handle != _HANDLE:
             return super().write(path, data, offset, handle, flags)
-        write = Write(time.monotonic_ns(), self.caller.thread, data)
+        write = AssertionWrite(time.monotonic_ns(), self.caller.thread, data)
         self._record.touch(0o644)  # the daemon has no umask
         with self._record.open("ab") as record:  # its reader removes it
             record.write(write.line())

@@ -33,7 +33,7 @@ from reprise.cluster.worlds.disks.mounted.spans import (
 )
 from reprise.cluster.worlds.disks.mounted.sparse_file import undo_in_place
 from reprise.cluster.worlds.disks.mounted.unsynced_bytes import UnsyncedBytes
-from reprise.cluster.worlds.disks.mounted.unsynced_names import Link, UnsyncedNames
+from reprise.cluster.worlds.disks.mounted.unsynced_names import FileLink, UnsyncedNames
 
 Losable = tuple[Literal["bytes", "name"], str]
 """The bytes of files whose path matches a shell pattern, or the changes of such names."""
@@ -71,7 +71,7 @@ class Backing:
         """Return the real path of a visible file."""
         return f"{self.files}/{path}" if path else self.files
 
-    def kept(self, link: Link) -> str:
+    def kept(self, link: FileLink) -> str:
         """Return the real path of a removed or replaced file."""
         return f"{self._kept}/{link.number}"
 

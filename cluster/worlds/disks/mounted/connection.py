@@ -32,7 +32,7 @@ class _Ended(Exception):
     """A signal has ended the wait for a request."""
 
 
-class Connection:
+class FuseConnection:
     """One mount, with the name `label` in the mount table."""
 
     def __init__(self, mount: Path, label: str) -> None:

@@ -25,26 +25,26 @@ from typing import Any
 import msgspec
 
 from reprise.cluster.decoding import prepared
-from reprise.cluster.worlds.disks.mounted.first_files import Observer
+from reprise.cluster.worlds.disks.mounted.first_files import WriteContext
 from reprise.cluster.worlds.disks.mounted.hook_callers import is_hook
 from reprise.cluster.worlds.disks.mounted.messages import (
     END_S,
+    AddFault,
     Arm,
     BeginFirstStart,
+    BeginRecording,
     Difference,
+    DiskReply,
+    DiskRequest,
     EndFirstStart,
-    Fail,
+    GetStatus,
     Heal,
     Ledger,
     Limit,
     PowerLoss,
     PowerOn,
-    Record,
     Release,
-    Reply,
-    Request,
     Settle,
-    Status,
     StatusReply,
     lost_work,
 )
@@ -114,15 +114,15 @@ class Control:
             if not line:
                 return
             try:
-                request = msgspec.json.decode(line, type=prepared(Request))
+                request = msgspec.json.decode(line, type=prepared(DiskRequest))
                 value = msgspec.json.encode(self._carry_out(request))
                 mistake = self._operations.mistake if self._operations else ""
-                reply = Reply(mistake, msgspec.Raw(value))
+                reply = DiskReply(mistake, msgspec.Raw(value))
             except Exception:  # noqa: BLE001 - reported to the harness; the daemon must go on
-                reply = Reply(error=traceback.format_exc())
+                reply = DiskReply(error=traceback.format_exc())
             lines.write(msgspec.json.encode(reply) + b"\n")
 
-    def _carry_out(self, request: Request) -> Any:
+    def _carry_out(self, request: DiskRequest) -> Any:
         operations = self._operations
         assert operations is not None
         if isinstance(request, Release):
@@ -142,18 +142,18 @@ class Control:
                     volume.settle()
                 case BeginFirstStart():
                     by_hook = partial(_is_called_by_hook, operations)
-                    volume.begin_first_start(Observer(time.monotonic_ns, by_hook))
+                    volume.begin_first_start(WriteContext(time.monotonic_ns, by_hook))
                 case EndFirstStart(is_trusted):
                     volume.end_first_start(is_trusted=is_trusted)
-                case Record(""):
+                case BeginRecording(""):
                     volume.end_recording()
-                case Record():
+                case BeginRecording():
                     _record(operations, request)
                 case Difference(call):
                     volume.differences[call] = None
                 case PowerOn():
                     volume.power_on()
-                case Fail(fault):
+                case AddFault(fault):
                     volume.device.faults.append(fault)
                     operations.healed.clear()
                 case Heal():
@@ -164,7 +164,7 @@ class Control:
                     volume.device.room_bytes = room_bytes
                 case Ledger(since, with_data):
                     return volume.recorder.since(since, with_data=with_data)
-                case Status():
+                case GetStatus():
                     return StatusReply(
                         volume.off,
                         volume.losses,
@@ -190,7 +190,7 @@ class Control:
         threading.Event().wait()
 
 
-def _record(operations: Operations, request: Record) -> None:
+def _record(operations: Operations, request: BeginRecording) -> None:
     volume, changes = operations.volume, operations.changes
     if request.pipes:
         changes.begin(*request.pipes)

@@ -15,7 +15,7 @@ from fnmatch import fnmatchcase
 from reprise.cluster.ledger import legible
 from reprise.cluster.power_loss import SECTOR_BYTES
 from reprise.cluster.worlds.disks.file_kinds import is_of_kind
-from reprise.cluster.worlds.disks.mounted.messages import Strike
+from reprise.cluster.worlds.disks.mounted.messages import HeldOperation
 from reprise.cluster.worlds.disks.mounted.spans import Span
 from reprise.cluster.worlds.world import DiskCrash
 
@@ -23,7 +23,7 @@ from reprise.cluster.worlds.world import DiskCrash
 class CrashGate:
     """At most one armed crash. The disk calls `meet` at the begin of each operation."""
 
-    def __init__(self, report: Callable[[Strike], None] | None = None) -> None:
+    def __init__(self, report: Callable[[HeldOperation], None] | None = None) -> None:
         """`report` tells the harness that an operation is held; the simulator holds none."""
         self._report = report
         self._crash: DiskCrash | None = None
@@ -87,6 +87,6 @@ class CrashGate:
     def hold(self, operation: str, path: str) -> None:
         """Report the operation, wait for `release`, and raise OSError (EIO)."""
         if self._report is not None:
-            self._report(Strike(operation, legible(path)))
+            self._report(HeldOperation(operation, legible(path)))
         self._released.wait()
         raise OSError(errno.EIO, "the program was killed here", path)

@@ -18,7 +18,7 @@ from pathlib import Path
 import msgspec
 
 from reprise.cluster.long_waits import LONG_S, say_waiting
-from reprise.cluster.worlds.disks.mounted.messages import Status
+from reprise.cluster.worlds.disks.mounted.messages import GetStatus
 from reprise.cluster.worlds.disks.mounted.mount_table import unmount_at
 from reprise.cluster.worlds.disks.mounted.socket_name import short_name
 from reprise.cluster.worlds.errors import WorldFailed
@@ -96,7 +96,7 @@ class DaemonWatch:
                 connection.settimeout(TICK_S)
                 with short_name(self._control) as name:
                     connection.connect(name)
-                connection.sendall(msgspec.json.encode(Status()) + b"\n")
+                connection.sendall(msgspec.json.encode(GetStatus()) + b"\n")
                 while not (self._over.is_set() or self._is_late()):
                     with suppress(TimeoutError):
                         while connection.recv(1 << 16):

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from reprise.cluster.worlds.disks.mounted.syncs import Sync, Syncs
 from reprise.cluster.worlds.disks.mounted.unsynced_bytes import UnsyncedBytes
-from reprise.cluster.worlds.disks.mounted.unsynced_names import Link, UnsyncedNames
+from reprise.cluster.worlds.disks.mounted.unsynced_names import FileLink, UnsyncedNames
 
 WRITEBACK_NS: Final = 30 * 10**9
 """Linux writes a file back when its oldest un-synced change is this old, see the default of
@@ -22,7 +22,7 @@ WRITEBACK_NS: Final = 30 * 10**9
 """
 
 
-class Observer(NamedTuple):
+class WriteContext(NamedTuple):
     """Tells the time, and whether the operation that is under way comes from a hook."""
 
     now_ns: Callable[[], int]
@@ -36,7 +36,7 @@ class FirstFiles:
         self, content: UnsyncedBytes, names: UnsyncedNames, syncs: Syncs, *, ext4: bool
     ) -> None:
         self._content, self._names, self._syncs, self._ext4 = content, names, syncs, ext4
-        self._observer: Observer | None = None
+        self._observer: WriteContext | None = None
         self._began_ns = 0
         self._dirty_since_ns: dict[int, int] = {}
         self._of_hooks: set[int] = set()
@@ -54,7 +54,7 @@ class FirstFiles:
         """Both: what was un-synced at the `end`, and has had no sync since."""
         self._is_trusted = True
 
-    def begin(self, observer: Observer) -> None:
+    def begin(self, observer: WriteContext) -> None:
         """Begin a first start, or a further part of it."""
         self._observer = observer
         self._began_ns = self._began_ns or observer.now_ns()
@@ -96,7 +96,7 @@ class FirstFiles:
         if self._observer.is_hook():
             self._names_of_hooks.add(self._names.newest)
 
-    def end(self, delete: Callable[[list[Link]], None], *, is_trusted: bool) -> None:
+    def end(self, delete: Callable[[list[FileLink]], None], *, is_trusted: bool) -> None:
         """End the first start. The rest of its files count as synced if it `is_trusted`, and stay
         un-synced if not. `delete` gets the links whose removal has become durable.
         """

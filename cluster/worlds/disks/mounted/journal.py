@@ -10,7 +10,7 @@ these rules with the kernel.
 from __future__ import annotations
 
 
-class Journal:
+class Ext4Journal:
     """The files that have changed since the last commit."""
 
     def __init__(self) -> None:

@@ -12,7 +12,7 @@ import os
 import stat
 
 from reprise.cluster.worlds.disks.mounted.backing import Backing
-from reprise.cluster.worlds.disks.mounted.unsynced_names import Link
+from reprise.cluster.worlds.disks.mounted.unsynced_names import FileLink
 
 
 class KeptFiles:
@@ -22,8 +22,8 @@ class KeptFiles:
         self._backing = backing
         self.counts: dict[int, int] = {}
         """Inode -> number of its kept links."""
-        self.last_names: dict[str, Link] = {}
-        self.only_open: set[Link] = set()
+        self.last_names: dict[str, FileLink] = {}
+        self.only_open: set[FileLink] = set()
         """Links that no power loss brings back: each is deleted with its last name."""
 
     def real_path(self, path: str) -> str:
@@ -31,12 +31,12 @@ class KeptFiles:
         link = self.last_names.get(path)
         return self._backing.at(path) if link is None else self._backing.kept(link)
 
-    def keep(self, link: Link, path: str, last_name: str) -> None:
+    def keep(self, link: FileLink, path: str, last_name: str) -> None:
         """Take a file away from `path`."""
         os.rename(self._backing.at(path), self._backing.kept(link))
         self._count(link, last_name)
 
-    def replace(self, link: Link, source: str, path: str, last_name: str) -> None:
+    def replace(self, link: FileLink, source: str, path: str, last_name: str) -> None:
         """Rename `source` to `path`, and keep the file that had this name.
 
         A file gets a hard link, so that the rename stays atomic; a directory is moved.
@@ -58,13 +58,13 @@ class KeptFiles:
             raise
         self._count(link, last_name)
 
-    def exchange(self, link: Link, first: str, second: str) -> None:
+    def exchange(self, link: FileLink, first: str, second: str) -> None:
         """Exchange two names; `link` is that of the first."""
         paths = [self._backing.at(first), self._backing.kept(link), self._backing.at(second)]
         for old, new in ((0, 1), (2, 0), (1, 2)):
             os.rename(paths[old], paths[new])
 
-    def delete(self, link: Link, *, is_directory: bool) -> None:
+    def delete(self, link: FileLink, *, is_directory: bool) -> None:
         """Delete a kept link for good."""
         (os.rmdir if is_directory else os.unlink)(self._backing.kept(link))
         if (left := self.counts.pop(link.inode, 0) - 1) > 0:
@@ -76,7 +76,7 @@ class KeptFiles:
         self.last_names.clear()
         self.only_open.clear()
 
-    def _count(self, link: Link, last_name: str) -> None:
+    def _count(self, link: FileLink, last_name: str) -> None:
         self.counts[link.inode] = self.counts.get(link.inode, 0) + 1
         if last_name:
             self.last_names.setdefault(last_name, link)

@@ -16,7 +16,7 @@ END_S = 5.0
 """How long a daemon may take to end, once the harness has closed its standard input."""
 
 
-class Strike(msgspec.Struct, frozen=True):
+class HeldOperation(msgspec.Struct, frozen=True):
     """An armed crash holds the program at this operation. The daemon prints it as a line."""
 
     operation: str
@@ -34,7 +34,7 @@ class PowerOn(msgspec.Struct, frozen=True, tag="power_on"):
     """Restore power after a crash point has cut it."""
 
 
-class Fail(msgspec.Struct, frozen=True, tag="fail"):
+class AddFault(msgspec.Struct, frozen=True, tag="fail"):
     """Add a device fault."""
 
     fault: DeviceFault
@@ -81,7 +81,7 @@ class EndFirstStart(msgspec.Struct, frozen=True, tag="end_first_start"):
     is_trusted: bool
 
 
-class Record(msgspec.Struct, frozen=True, tag="record"):
+class BeginRecording(msgspec.Struct, frozen=True, tag="record"):
     """Stream the files, and all later operations, into the file at `path`; ``""``: stop that."""
 
     path: str
@@ -102,11 +102,11 @@ class Difference(msgspec.Struct, frozen=True, tag="difference"):
     call: str
 
 
-class Status(msgspec.Struct, frozen=True, tag="status"):
+class GetStatus(msgspec.Struct, frozen=True, tag="status"):
     """Return the state of the disk."""
 
 
-Request = (
+DiskRequest = (
     Arm
     | Release
     | Settle
@@ -114,13 +114,13 @@ Request = (
     | EndFirstStart
     | PowerLoss
     | PowerOn
-    | Fail
+    | AddFault
     | Heal
     | Limit
     | Ledger
-    | Record
+    | BeginRecording
     | Difference
-    | Status
+    | GetStatus
 )
 
 
@@ -175,7 +175,7 @@ class StatusReply(msgspec.Struct, frozen=True):
     differences: list[str] = []
 
 
-class Reply(msgspec.Struct, frozen=True):
+class DiskReply(msgspec.Struct, frozen=True):
     """The result of a request.
 
     `error` is ``""`` if it succeeded, `value` the requested data as JSON.

@@ -36,7 +36,7 @@ _PARENT, _STARTED = 1, 19
 """Positions in `status_of`."""
 
 
-class MountedDisk(NamedTuple):
+class MountEntry(NamedTuple):
     """A line of the mount table. The label of a disk has the id and start time of its daemon."""
 
     mount_point: str
@@ -51,13 +51,13 @@ class MountedDisk(NamedTuple):
         return start_ticks(self.daemon) == self.started
 
 
-_silent: set[MountedDisk] = set()
+_silent: set[MountEntry] = set()
 """Disks of other process namespaces that have not answered. They are asked only once."""
 
 
-def mounted_disks() -> list[MountedDisk]:
+def mounted_disks() -> list[MountEntry]:
     """Return the disks in the mount namespace of this thread."""
-    disks: list[MountedDisk] = []
+    disks: list[MountEntry] = []
     if not _TABLE.exists():  # this is not Linux
         return disks
     for line in os.fsdecode(_TABLE.read_bytes()).split("\n")[:-1]:
@@ -67,7 +67,7 @@ def mounted_disks() -> list[MountedDisk]:
             _, _, device, _, escaped = left.split(" ")[:5]
             mount_point = re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), escaped)
             _, pid, started = label.split(":")
-            disks.append(MountedDisk(mount_point, device.partition(":")[2], int(pid), int(started)))
+            disks.append(MountEntry(mount_point, device.partition(":")[2], int(pid), int(started)))
     return disks
 
 
@@ -79,7 +79,7 @@ def unmount_at(mount: Path) -> None:
             unmount(disk)
 
 
-def unmount(disk: MountedDisk) -> None:
+def unmount(disk: MountEntry) -> None:
     """Unmount a disk even if it is in use, and fail all calls that wait for it. Raises WorldFailed.
 
     To kill its daemon is not enough: a thread that waits for a request which the daemon has read
@@ -132,12 +132,12 @@ def ending_disks_of(harness: int) -> Iterator[None]:
                 unmount(disk)
 
 
-def _is_zombie(disk: MountedDisk) -> bool:
+def _is_zombie(disk: MountEntry) -> bool:
     """Return whether a daemon that does not run is still listed: one thread may be stuck."""
     return status_of(disk.daemon)[_STARTED : _STARTED + 1] == [str(disk.started)]
 
 
-def _is_disconnected(disk: MountedDisk) -> bool:
+def _is_disconnected(disk: MountEntry) -> bool:
     """Return whether calls to a disk fail. A daemon in another process namespace only looks dead.
 
     That one may be stuck, so a process asks which we need not wait for.

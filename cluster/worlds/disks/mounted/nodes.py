@@ -18,13 +18,13 @@ ROOT: Final = 1
 _LAST_NAME = "/nameless-"
 """No path on a disk begins with a slash."""
 
-Place = tuple[int, str]
+NameInNode = tuple[int, str]
 """The node of a directory, and a name in it."""
 
 
 class _Node(msgspec.Struct, gc=False):
     inode: int
-    entries: list[Place]
+    entries: list[NameInNode]
     """Those that the kernel has asked for, oldest first."""
     lookups: int = 0
     has_last_name: bool = False
@@ -42,7 +42,7 @@ class Nodes:
         self._inode_at = inode_at
         self._nodes = {ROOT: _Node(0, [])}
         self._by_inode: dict[int, int] = {}
-        self._by_entry: dict[Place, int] = {}
+        self._by_entry: dict[NameInNode, int] = {}
         self._numbers = count(ROOT + 1)
 
     def path(self, node: int) -> str:
@@ -52,12 +52,12 @@ class Nodes:
         known = self._nodes.get(node)
         return self.path_of(known.entries[0]) if known and known.entries else f"{_LAST_NAME}{node}"
 
-    def path_of(self, entry: Place) -> str:
+    def path_of(self, entry: NameInNode) -> str:
         """Return the path of a name in a directory."""
         directory, name = entry
         return name if directory == ROOT else f"{self.path(directory)}/{name}"
 
-    def found(self, entry: Place, inode: int) -> int:
+    def found(self, entry: NameInNode, inode: int) -> int:
         """Record that the kernel has learnt of a name; return its node."""
         node = self._by_inode.get(inode) or self.new()
         self.looked_up(node, inode)
@@ -87,19 +87,19 @@ class Nodes:
         self._nodes[node].has_last_name = True
         return f"{_LAST_NAME}{node}"
 
-    def last_name_after(self, entry: Place) -> str:
+    def last_name_after(self, entry: NameInNode) -> str:
         """Return the last name that the file at `entry` needs without that name, or ``""``."""
         node = self._by_entry.get(entry)
         return self.last_name(node) if node and self._nodes[node].entries == [entry] else ""
 
-    def removed(self, entry: Place) -> int:
+    def removed(self, entry: NameInNode) -> int:
         """Record that a name is gone; return the node that had it, or 0."""
         node = self._by_entry.pop(entry, 0)
         if node:
             self._nodes[node].entries.remove(entry)
         return node
 
-    def moved(self, old: Place, new: Place, *, is_exchange: bool) -> None:
+    def moved(self, old: NameInNode, new: NameInNode, *, is_exchange: bool) -> None:
         """Record a rename."""
         moved, other = self.removed(old), self.removed(new)
         if moved:
@@ -120,6 +120,6 @@ class Nodes:
         del self._nodes[node]
         return f"{_LAST_NAME}{node}" if known.has_last_name else ""
 
-    def _add(self, node: int, entry: Place) -> None:
+    def _add(self, node: int, entry: NameInNode) -> None:
         self._nodes[node].entries.append(entry)
         self._by_entry[entry] = node

@@ -45,24 +45,24 @@ from reprise.cluster.worlds.disks.mounted.daemon_watch import DaemonWatch
 from reprise.cluster.worlds.disks.mounted.device import DeviceFault
 from reprise.cluster.worlds.disks.mounted.messages import (
     END_S,
+    AddFault,
     Arm,
     BeginFirstStart,
+    BeginRecording,
     Difference,
+    DiskReply,
+    DiskRequest,
     EndFirstStart,
-    Fail,
+    GetStatus,
     Heal,
+    HeldOperation,
     Ledger,
     Limit,
     PowerLoss,
     PowerOn,
-    Record,
     Release,
-    Reply,
-    Request,
     Settle,
-    Status,
     StatusReply,
-    Strike,
 )
 from reprise.cluster.worlds.disks.mounted.mount_table import unmount_stale
 from reprise.cluster.worlds.disks.mounted.socket_name import short_name
@@ -218,7 +218,7 @@ class PowerDisk:
 
     def fault(self, fault: DeviceFault) -> None:
         """Add a device fault."""
-        self._request(Fail(fault))
+        self._request(AddFault(fault))
 
     def heal(self) -> None:
         """Remove all faults and the size limit.
@@ -259,19 +259,19 @@ class PowerDisk:
         path, *others = (
             f"/proc/{os.getpid()}/fd/{descriptor}" for descriptor in (file.fileno(), *pipes)
         )
-        self._request(Record(path, others, list(files_without_data)))
+        self._request(BeginRecording(path, others, list(files_without_data)))
 
     def end_recording(self) -> None:
         """End that stream now."""
-        self._request(Record("", [], []))
+        self._request(BeginRecording("", [], []))
 
     def arm(self, crash: DiskCrash | None) -> int:
-        """Hold the program at an operation, see `next_strike`; None: disarm. Return how many
-        crashes have fired so far, with one that is not reported yet.
+        """Hold the program at an operation, see `next_held_operation`; None: disarm. Return how
+        many crashes have fired so far, with one that is not reported yet.
         """
         return int(self._request(Arm(crash)))
 
-    def next_strike(self) -> Strike | None:
+    def next_held_operation(self) -> HeldOperation | None:
         """Wait until an armed crash holds the program; return None when the disk is closed.
 
         Kill the program, then call `release`. Wait in a thread that does not use the disk itself.
@@ -281,7 +281,7 @@ class PowerDisk:
             line = process.stdout.readline() if process and process.stdout else ""
         except ValueError:
             line = ""
-        return msgspec.json.decode(line, type=prepared(Strike)) if line else None
+        return msgspec.json.decode(line, type=prepared(HeldOperation)) if line else None
 
     def release(self) -> None:
         """Let the held operation fail; its program must be dead."""
@@ -300,7 +300,7 @@ class PowerDisk:
 
     def status(self) -> StatusReply:
         """Return whether the power is off, and how often it was lost."""
-        return msgspec.json.decode(self._request(Status()), type=prepared(StatusReply))
+        return msgspec.json.decode(self._request(GetStatus()), type=prepared(StatusReply))
 
     def close(self) -> None:
         """Unmount the disk and end the daemon.
@@ -314,7 +314,9 @@ class PowerDisk:
             assert self._watch is not None
             self._watch.stop(END_S)
             assert process.stdout is not None
-            if process.returncode is not None:  # or a thread may still wait in `next_strike`
+            if (
+                process.returncode is not None
+            ):  # or a thread may still wait in `next_held_operation`
                 process.stdout.close()
         if self._private is not None:
             shutil.rmtree(self._private)
@@ -362,7 +364,7 @@ class PowerDisk:
         assert self._private is not None
         return (self._private / "errors").read_text(errors="replace").strip().splitlines()
 
-    def _request(self, request: Request) -> bytes:
+    def _request(self, request: DiskRequest) -> bytes:
         """Send a request; return the JSON in the reply."""
         if self._private is None or self._watch is None:
             raise WorldFailed(f"{self.mount}: the disk is not started")
@@ -373,7 +375,7 @@ class PowerDisk:
                     connection.connect(name)
                 connection.sendall(msgspec.json.encode(request) + b"\n")
                 with connection.makefile("rb") as lines:
-                    reply = msgspec.json.decode(lines.readline(), type=prepared(Reply))
+                    reply = msgspec.json.decode(lines.readline(), type=prepared(DiskReply))
         except (OSError, msgspec.DecodeError) as error:
             raise self.failure or WorldFailed(
                 f"{self.mount}: the daemon of the disk does not answer: {error}"

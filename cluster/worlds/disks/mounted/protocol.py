@@ -57,7 +57,7 @@ _BASIC_FIELDS, _BIRTH_FIELD = 0x7FF, 0x800
 _LISTED, _SPACE, _STALE = Struct("QQII"), Struct("QQQQQIII28x"), Struct("Qqq")
 
 
-class Caller(NamedTuple):
+class FuseCaller(NamedTuple):
     """Who has made a request. The thread is 0 for what the kernel does by itself."""
 
     user: int = 0
@@ -65,7 +65,7 @@ class Caller(NamedTuple):
     thread: int = 0
 
 
-class Status(NamedTuple):
+class InodeStatus(NamedTuple):
     """What stat(2) tells."""
 
     inode: int
@@ -89,17 +89,17 @@ def agreement(offer: bytes) -> bytes:
     return _AGREEMENT.pack(*_VERSION, readahead_bytes, features & _FEATURES, *limits)
 
 
-def entry(node: int, status: Status) -> bytes:
+def entry(node: int, status: InodeStatus) -> bytes:
     """Return the reply that tells which node has a name."""
     return _ENTRY.pack(node, _CACHE_NS, _CACHE_NS) + _packed(status)
 
 
-def attributes(status: Status) -> bytes:
+def attributes(status: InodeStatus) -> bytes:
     """Return the reply to getattr and setattr."""
     return _ATTRIBUTES.pack(_CACHE_NS) + _packed(status)
 
 
-def with_birth(status: Status, born_ns: int) -> bytes:
+def with_birth(status: InodeStatus, born_ns: int) -> bytes:
     """Return the reply to statx, which also has the time of birth unless that is 0."""
     accessed_ns, modified_ns, changed_ns = status.times_ns
     times_ns = (accessed_ns, born_ns, changed_ns, modified_ns)
@@ -139,7 +139,7 @@ def names_in(body: bytes) -> list[str]:
     return os.fsdecode(body).split("\0")[:-1]
 
 
-def _packed(status: Status) -> bytes:
+def _packed(status: InodeStatus) -> bytes:
     seconds, nanoseconds = zip(
         *[divmod(time_ns, 10**9) for time_ns in status.times_ns], strict=True
     )

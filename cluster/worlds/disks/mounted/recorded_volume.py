@@ -22,13 +22,22 @@ from reprise.cluster.worlds.disks.mounted.handle import Handle, is_mapped
 from reprise.cluster.worlds.disks.mounted.spans import Span
 from reprise.cluster.worlds.disks.mounted.stream import StreamWriter
 from reprise.cluster.worlds.disks.mounted.syncs import Sync
-from reprise.cluster.worlds.disks.mounted.unsynced_names import Link
-from reprise.cluster.worlds.disks.mounted.volume import Owner, Volume
-from reprise.cluster.worlds.disks.recorded_operations import ROOT, Kind, Operation, Place
+from reprise.cluster.worlds.disks.mounted.unsynced_names import FileLink
+from reprise.cluster.worlds.disks.mounted.volume import FileOwner, Volume
+from reprise.cluster.worlds.disks.recorded_operations import (
+    ROOT,
+    FileOperation,
+    FileOperationKind,
+    FolderEntry,
+)
 from reprise.cluster.worlds.file_tree import entries_below
 from reprise.cluster.worlds.linux.sparse_files import data_blocks
 
-_KINDS: dict[int, Kind] = {stat.S_IFREG: "create", stat.S_IFDIR: "mkdir", stat.S_IFLNK: "symlink"}
+_KINDS: dict[int, FileOperationKind] = {
+    stat.S_IFREG: "create",
+    stat.S_IFDIR: "mkdir",
+    stat.S_IFLNK: "symlink",
+}
 
 
 class RecordedVolume(Volume):
@@ -40,7 +49,7 @@ class RecordedVolume(Volume):
         self._numbers: dict[int, int] = {}
         """By inode, which the machine reuses."""
         self._unused_numbers = count(ROOT + 1)
-        self._newest: list[tuple[Operation, bytes]] = []
+        self._newest: list[tuple[FileOperation, bytes]] = []
         """Not streamed yet: their times may be missing."""
         self._sync_fields: dict[str, Any] = {}
         self._paths: dict[int, str] = {}
@@ -168,19 +177,19 @@ class RecordedVolume(Volume):
     def settle(self) -> None:
         super().settle()
         if self._stream:
-            self._newest.append((Operation("sync", at_ns=time.monotonic_ns()), b""))
+            self._newest.append((FileOperation("sync", at_ns=time.monotonic_ns()), b""))
 
     def _lose_power(self, *arguments: Any, **how: Any) -> None:
         self.end_recording("met a power loss")
         super()._lose_power(*arguments, **how)
 
-    def _record_new(self, operation: str, path: str, inode: int, owner: Owner) -> None:
+    def _record_new(self, operation: str, path: str, inode: int, owner: FileOwner) -> None:
         super()._record_new(operation, path, inode, owner)
         self._cached.discard(inode)
         if self._stream:
             self._note_new(path, self.attributes(path))
 
-    def _remove(self, operation: str, path: str, last_name: str) -> Link:
+    def _remove(self, operation: str, path: str, last_name: str) -> FileLink:
         link = super()._remove(operation, path, last_name)
         if self._stream:
             self._note_name("rmdir" if operation == "rmdir" else "unlink", link.inode, path)
@@ -240,24 +249,26 @@ class RecordedVolume(Volume):
         rights: dict[str, Any] = {"mode": mode, "owner": owner, "extended": extended}
         self._note("chmod", found.st_ino, path, modified_ns=found.st_mtime_ns, **rights)
 
-    def _note_move(self, kind: Kind, source: str, path: str) -> None:
+    def _note_move(self, kind: FileOperationKind, source: str, path: str) -> None:
         inode = self.attributes(path).st_ino
         self._note_name(kind, inode, path, source=source, old_entry=self._entry_of(source))
 
-    def _note_name(self, kind: Kind, inode: int, path: str, **fields: Any) -> None:
+    def _note_name(self, kind: FileOperationKind, inode: int, path: str, **fields: Any) -> None:
         folder_ns = self.attributes(path.rpartition("/")[0]).st_mtime_ns
         entry = self._entry_of(path)
         self._paths = {}
         self._note(kind, inode, path, entry=entry, folder_modified_ns=folder_ns, **fields)
 
-    def _entry_of(self, path: str) -> Place:
+    def _entry_of(self, path: str) -> FolderEntry:
         folder, name = self._directory_and_name(path)
         return self._numbers[folder], name
 
-    def _note(self, kind: Kind, inode: int, path: str, data: bytes = b"", **fields: Any) -> None:
+    def _note(
+        self, kind: FileOperationKind, inode: int, path: str, data: bytes = b"", **fields: Any
+    ) -> None:
         if number := self._numbers.get(inode):
             name, now_ns = self._present_name(inode, path), time.monotonic_ns()
-            self._newest.append((Operation(kind, number, name, at_ns=now_ns, **fields), data))
+            self._newest.append((FileOperation(kind, number, name, at_ns=now_ns, **fields), data))
 
     def _present_name(self, inode: int, path: str) -> str:
         """Return `path`; if that was removed, another hard link of the file, or else ``""``."""

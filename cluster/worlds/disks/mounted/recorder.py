@@ -34,7 +34,7 @@ _OF_THE_DISK = frozenset({"written_back", "settled", "power_off", "power_loss"})
 """The records that are no call of anybody."""
 
 
-class Recorder:
+class LedgerRecorder:
     """Numbers and keeps the records. A file has a number that renames do not change."""
 
     def __init__(

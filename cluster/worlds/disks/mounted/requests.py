@@ -21,8 +21,8 @@ from functools import partial
 from itertools import count
 
 from reprise.cluster.worlds.disks.mounted import protocol
-from reprise.cluster.worlds.disks.mounted.connection import Connection
-from reprise.cluster.worlds.disks.mounted.nodes import Nodes, Place
+from reprise.cluster.worlds.disks.mounted.connection import FuseConnection
+from reprise.cluster.worlds.disks.mounted.nodes import NameInNode, Nodes
 from reprise.cluster.worlds.disks.mounted.operations import EXTRA_HANDLE, Operations
 from reprise.cluster.worlds.disks.mounted.protocol import (
     CHANGES,
@@ -31,13 +31,13 @@ from reprise.cluster.worlds.disks.mounted.protocol import (
     OPENED,
     REQUEST,
     TRANSFER,
-    Caller,
+    FuseCaller,
     names_in,
 )
 
 _NO_REPLACE, _EXCHANGE = 1, 2
 _TWO_NUMBERS = struct.Struct("QQ")
-_KERNEL = Caller()
+_KERNEL = FuseCaller()
 
 _Handler = Callable[[int, bytes], bytes | None]
 """Gets the node and the rest of a request, and returns the reply; None: there is none now."""
@@ -47,7 +47,7 @@ class Requests:
     """Serves one mount. `begin` is called once, when that works."""
 
     def __init__(
-        self, operations: Operations, connection: Connection, begin: Callable[[], None]
+        self, operations: Operations, connection: FuseConnection, begin: Callable[[], None]
     ) -> None:
         self._operations, self._connection, self._begin = operations, connection, begin
         self._nodes = Nodes(self._inode_at)
@@ -102,7 +102,7 @@ class Requests:
         if (handler := self._handlers.get(operation)) is None:
             self._connection.reply(self._request, error=errno.ENOSYS)
             return
-        self._operations.caller = Caller(*caller)
+        self._operations.caller = FuseCaller(*caller)
         self._answer(self._request, partial(handler, node, request[REQUEST.size :]))
         self._operations.caller = _KERNEL
 
@@ -189,7 +189,7 @@ class Requests:
 
     # -- names ---------------------------------------------------------------------------------
 
-    def _entry(self, entry: Place) -> bytes:
+    def _entry(self, entry: NameInNode) -> bytes:
         status = self._operations.getattr(self._nodes.path_of(entry))
         return protocol.entry(self._nodes.found(entry, status.inode), status)
 

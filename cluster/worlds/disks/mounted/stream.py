@@ -1,5 +1,6 @@
 """The file into which a node's FUSE disk streams its operations while a run is recorded, and the
-reader that turns it into a `Recording`. The disks that a crash could have left are built from that.
+reader that turns it into a `FileRecording`. The disks that a crash could have left are built from
+that.
 
 It lasts for one run and is never stored, so its format may change.
 """
@@ -14,14 +15,14 @@ from typing import IO, Final
 import msgspec
 from msgspec.structs import replace
 
-from reprise.cluster.worlds.disks.recorded_operations import Operation, Recording, Stack
+from reprise.cluster.worlds.disks.recorded_operations import CallStack, FileOperation, FileRecording
 
 OPERATIONS_MAX: Final = 100_000
 BYTES_MAX: Final = 128 << 20
 """The limits for one disk. A search holds the recordings of all nodes in memory."""
 
 
-class Cut(msgspec.Struct, frozen=True):
+class StreamEnd(msgspec.Struct, frozen=True):
     """The last record. With a `reason`, the disk has gone on after `at_ns` (CLOCK_MONOTONIC)."""
 
     at_ns: int
@@ -31,9 +32,9 @@ class Cut(msgspec.Struct, frozen=True):
 class Streamed(msgspec.Struct, frozen=True):
     """What one disk has recorded. The positions in its operations are those of `data`."""
 
-    recording: Recording
+    recording: FileRecording
     data: bytes
-    cut: Cut
+    cut: StreamEnd
 
     def read(self, size: int, position: int) -> bytes:
         """See `ReplayedDisk`."""
@@ -47,7 +48,7 @@ class StreamWriter:
         self._file = file
         self._operations = self._bytes = 0
 
-    def add(self, operation: Operation, data: bytes = b"") -> None:
+    def add(self, operation: FileOperation, data: bytes = b"") -> None:
         """Append an operation with the bytes that it writes."""
         if self._file.closed:
             return
@@ -69,12 +70,12 @@ class StreamWriter:
         """End the stream, unless it has ended."""
         if not self._file.closed:
             with suppress(OSError), self._file:
-                pickle.dump((Cut(at_ns or time.monotonic_ns(), reason), 0), self._file)
+                pickle.dump((StreamEnd(at_ns or time.monotonic_ns(), reason), 0), self._file)
 
 
 def read_stream(file: IO[bytes]) -> Streamed:
     """Return what `file` holds. Its first ``sync`` ends the files that the disk began with."""
-    operations: list[Operation] = []
+    operations: list[FileOperation] = []
     data = bytearray()
     zeros_at = zeros = 0
     while True:
@@ -82,8 +83,8 @@ def read_stream(file: IO[bytes]) -> Streamed:
             record, written = pickle.load(file)  # noqa: S301 - from our own daemon
         except (EOFError, pickle.UnpicklingError):
             at_ns = operations[-1].at_ns if operations else 0
-            record = Cut(at_ns, "could not be written to the temporary folder")
-        if isinstance(record, Cut):
+            record = StreamEnd(at_ns, "could not be written to the temporary folder")
+        if isinstance(record, StreamEnd):
             break
         if isinstance(written, bytes):
             record = replace(record, data_at=len(data))
@@ -96,5 +97,5 @@ def read_stream(file: IO[bytes]) -> Streamed:
         operations.append(record)
     syncs = (point for point, operation in enumerate(operations, 1) if operation.kind == "sync")
     start = next(syncs, len(operations))
-    recording = Recording(operations=operations, start=start, data="", stacks=[Stack()])
+    recording = FileRecording(operations=operations, start=start, data="", stacks=[CallStack()])
     return Streamed(recording, bytes(data), record)

@@ -2,7 +2,7 @@
 un-synced when it began, and nothing before it has ended.
 
 Pure; files and directories are inode numbers. Under the rules of ext4 a sync may also commit the
-`Journal`, and so store names and lengths, also those of files that ext4 has flushed by itself.
+`Ext4Journal`, and so store names and lengths, also those of files that ext4 has flushed by itself.
 The commit waits for the bytes of these only on a disk without `zeros` (``dioread_lock``).
 """
 
@@ -12,11 +12,11 @@ from functools import partial
 
 import msgspec
 
-from reprise.cluster.worlds.disks.mounted.journal import Journal
+from reprise.cluster.worlds.disks.mounted.journal import Ext4Journal
 from reprise.cluster.worlds.disks.mounted.spans import Span
-from reprise.cluster.worlds.disks.mounted.timeline import Step, Timeline
+from reprise.cluster.worlds.disks.mounted.sync_order import PendingChange, SyncOrder
 from reprise.cluster.worlds.disks.mounted.unsynced_bytes import UnsyncedBytes
-from reprise.cluster.worlds.disks.mounted.unsynced_names import Link, UnsyncedNames
+from reprise.cluster.worlds.disks.mounted.unsynced_names import FileLink, UnsyncedNames
 
 
 class Sync(msgspec.Struct):
@@ -26,11 +26,11 @@ class Sync(msgspec.Struct):
     is_directory: bool
     names_until: int
     """The newest change of a name when it began."""
-    steps: list[Step] = []
+    steps: list[PendingChange] = []
     """What it stores of the content of files."""
     transaction: int | None = None
     """That of the journal, if it commits."""
-    flushes: list[Step] = []
+    flushes: list[PendingChange] = []
     """What it stores by its commit, as any other commit would."""
 
 
@@ -40,13 +40,13 @@ class Syncs:
     def __init__(
         self, content: UnsyncedBytes, names: UnsyncedNames, *, ext4: bool, zeros: bool
     ) -> None:
-        self.journal, self.timeline = Journal(), Timeline(content)
+        self.journal, self.timeline = Ext4Journal(), SyncOrder(content)
         self.emptied: set[int] = set()
         """Files that were truncated to nothing, and not closed since."""
         self._content, self._names, self._ext4 = content, names, ext4
         self._store_flushed = content.store_growth if zeros else content.synced
-        self._renamed: list[Step] = []
-        self._closed: list[Step] = []
+        self._renamed: list[PendingChange] = []
+        self._closed: list[PendingChange] = []
         """Both: flushes that wait for a commit."""
 
     def begin_file(self, file: int, size: int, span: Span | None, *, data_only: bool) -> Sync:
@@ -74,7 +74,7 @@ class Syncs:
             self.timeline.cancel(self._closed)
         return self._commit_with(Sync(0, False, self._names.newest))
 
-    def end(self, sync: Sync) -> list[Link]:
+    def end(self, sync: Sync) -> list[FileLink]:
         """Store what `sync` has covered; return the links whose removal is durable now.
 
         Directories whose fsync has failed stay as they are.
@@ -142,7 +142,7 @@ class Syncs:
         self.journal.clear()
         self.emptied.clear()
 
-    def _flush(self, file: int, flushes: list[Step]) -> bool:
+    def _flush(self, file: int, flushes: list[PendingChange]) -> bool:
         """Let the next commit store the file as it is now, or its length, if it needs blocks."""
         if not self._ext4 or not self._content.needs_blocks(file):
             return False

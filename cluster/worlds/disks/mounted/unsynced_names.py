@@ -23,14 +23,14 @@ _PASSING = "\0"
 """The name that a file has in the middle of an exchange. No directory ever shows it."""
 
 
-class Link(msgspec.Struct, frozen=True, gc=False):
+class FileLink(msgspec.Struct, frozen=True, gc=False):
     """One name of the file or directory `inode`; `number` stays the same through renames."""
 
     number: int
     inode: int
 
 
-class Change(msgspec.Struct, frozen=True, gc=False):
+class NameChange(msgspec.Struct, frozen=True, gc=False):
     """One change: `link` loses the name `gone` in `source` and gets the name `come` in `target`.
 
     For a creation or removal one name is ``""``, and both directories are the same. `replaced` is
@@ -42,8 +42,8 @@ class Change(msgspec.Struct, frozen=True, gc=False):
     gone: str
     target: int
     come: str
-    link: Link
-    replaced: Link | None = None
+    link: FileLink
+    replaced: FileLink | None = None
     is_tied: bool = False
     """Whether it survives exactly if the change before it does."""
 
@@ -53,10 +53,10 @@ class Change(msgspec.Struct, frozen=True, gc=False):
         return self.source != self.target
 
 
-Place = tuple[int, str]
+NameInDirectory = tuple[int, str]
 """A directory, and a name in it."""
 
-Names = dict[int, dict[str, Link | None]]
+Names = dict[int, dict[str, FileLink | None]]
 """Directory -> name -> its link (None: the name does not exist)."""
 
 
@@ -64,9 +64,9 @@ class UnsyncedNames:
     """Un-synced changes of directories. Record each change right after it was made."""
 
     def __init__(self) -> None:
-        self._changes: dict[int, Change] = {}
+        self._changes: dict[int, NameChange] = {}
         """By number, oldest first."""
-        self._links: dict[int, dict[str, Link]] = {}
+        self._links: dict[int, dict[str, FileLink]] = {}
         """Directory -> name -> current link, for the names in `_changes`."""
         self._sync_failed: dict[int, None] = {}
         self._numbers = 0
@@ -88,12 +88,12 @@ class UnsyncedNames:
         """
         return [*self._changes]
 
-    def link(self, directory: int, name: str, inode: int) -> Link:
+    def link(self, directory: int, name: str, inode: int) -> FileLink:
         """Return the link of `inode` that is called `name` in `directory` now."""
         names = self._links.setdefault(directory, {})
         found = names.get(name)
         if found is None or found.inode != inode:
-            found = names[name] = Link(self._next(), inode)
+            found = names[name] = FileLink(self._next(), inode)
         return found
 
     def created(self, directory: int, name: str, inode: int) -> None:
@@ -102,9 +102,9 @@ class UnsyncedNames:
         link = self.link(directory, name, inode)
         self._add((directory, ""), (directory, name), link)
 
-    def nameless(self, inode: int) -> Link:
+    def nameless(self, inode: int) -> FileLink:
         """Return a link for a file that never had a name."""
-        return Link(self._next(), inode)
+        return FileLink(self._next(), inode)
 
     def removed(self, directory: int, name: str, inode: int) -> None:
         """Record a removed name."""
@@ -112,14 +112,18 @@ class UnsyncedNames:
         del self._links[directory][name]
         self._add((directory, name), (directory, ""), link)
 
-    def moved(self, old: Place, new: Place, inode: int, replaced: Link | None) -> None:
+    def moved(
+        self, old: NameInDirectory, new: NameInDirectory, inode: int, replaced: FileLink | None
+    ) -> None:
         """Record a rename, perhaps into another directory, perhaps over `replaced`."""
         link = self.link(*old, inode)
         del self._links[old[0]][old[1]]
         self._links.setdefault(new[0], {})[new[1]] = link
         self._add(old, new, link, replaced)
 
-    def exchanged(self, first: Place, second: Place, inode: int, other: int) -> None:
+    def exchanged(
+        self, first: NameInDirectory, second: NameInDirectory, inode: int, other: int
+    ) -> None:
         """Record that `inode` has gone from `first` to `second`, and `other` the other way."""
         passing = (second[0], _PASSING)
         self.moved(first, passing, inode, None)
@@ -142,7 +146,7 @@ class UnsyncedNames:
         if any(directory in (c.source, c.target) for c in self._changes.values()):
             self._sync_failed[directory] = None
 
-    def synced(self, directory: int, until: int | None = None) -> list[Link]:
+    def synced(self, directory: int, until: int | None = None) -> list[FileLink]:
         """Record a successful sync of the directory, which began when the change `until` was the
         `newest`, or just now. Return the links whose removal is durable now.
         """
@@ -150,15 +154,15 @@ class UnsyncedNames:
             return []
         return self._settle(self._reached(directory, self._numbers if until is None else until))
 
-    def store_only(self, numbers: Collection[int], files: Mapping[int, int]) -> list[Link]:
+    def store_only(self, numbers: Collection[int], files: Mapping[int, int]) -> list[FileLink]:
         """Make the changes with these `numbers` durable, and the names that `files` had up to the
         change given for each. Of the others only those follow without which they make no sense,
         such as the creation of their directory. Return the links whose removal is durable now.
         """
         inodes: set[int] = set()
         emptied: set[int] = set()
-        entries: set[Place] = set()
-        needed: list[Change] = []
+        entries: set[NameInDirectory] = set()
+        needed: list[NameChange] = []
         is_tied = False
         for change in reversed(self._changes.values()):
             if (
@@ -177,7 +181,7 @@ class UnsyncedNames:
                 is_tied = change.is_tied
         return self._settle(needed[::-1])
 
-    def directory_gone(self, directory: int) -> list[Link]:
+    def directory_gone(self, directory: int) -> list[FileLink]:
         """Record that the directory's removal is durable; return the links removed with it.
 
         Renames out of the directory are durable too, because they were made before its removal.
@@ -218,7 +222,7 @@ class UnsyncedNames:
         # Directories that keep a file because its rename is lost: they cannot have been removed.
         not_empty: dict[int, None] = {}
 
-        def survives(change: Change) -> bool:
+        def survives(change: NameChange) -> bool:
             nonlocal lost_between
             drawn = below is not None and bool(below(2))
             drawn = drawn or not any(may_lose(name) for _, name in _entries_of(change))
@@ -239,11 +243,17 @@ class UnsyncedNames:
         self._numbers += 1
         return self._numbers
 
-    def _add(self, old: Place, new: Place, link: Link, replaced: Link | None = None) -> None:
+    def _add(
+        self,
+        old: NameInDirectory,
+        new: NameInDirectory,
+        link: FileLink,
+        replaced: FileLink | None = None,
+    ) -> None:
         number = self._next()
-        self._changes[number] = Change(number, *old, *new, link, replaced)
+        self._changes[number] = NameChange(number, *old, *new, link, replaced)
 
-    def _reached(self, directory: int, newest: int) -> list[Change]:
+    def _reached(self, directory: int, newest: int) -> list[NameChange]:
         """Return the changes that a sync of `directory` makes durable, by the rules at the top."""
         until = {directory: newest}
         between_until = 0
@@ -270,7 +280,7 @@ class UnsyncedNames:
             if not grown:
                 return reached
 
-    def _settle(self, changes: list[Change]) -> list[Link]:
+    def _settle(self, changes: list[NameChange]) -> list[FileLink]:
         """Remove `changes`, which are durable now; return the links that they removed."""
         for change in changes:
             del self._changes[change.number]
@@ -282,7 +292,7 @@ class UnsyncedNames:
         removed = [change.replaced if change.come else change.link for change in changes]
         return [link for link in removed if link is not None]
 
-    def _outcome(self, survives: Callable[[Change], bool]) -> Names:
+    def _outcome(self, survives: Callable[[NameChange], bool]) -> Names:
         """Return the link of each name if only the changes for which `survives` is true
         were made.
         """
@@ -307,13 +317,13 @@ class UnsyncedNames:
         }
 
 
-def _entries_of(change: Change) -> list[Place]:
+def _entries_of(change: NameChange) -> list[NameInDirectory]:
     """Return directory and name before and after the change, without empty names."""
     sides = [(change.source, change.gone), (change.target, change.come)]
     return [(directory, name) for directory, name in sides if name]
 
 
-def _apply(entries: dict[int, dict[str, Link]], change: Change) -> None:
+def _apply(entries: dict[int, dict[str, FileLink]], change: NameChange) -> None:
     target = change.link if change.come else None
     if change.between:
         source = entries[change.source]

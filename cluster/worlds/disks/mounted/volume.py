@@ -22,10 +22,10 @@ from functools import partial
 from reprise.cluster.power_loss import PAGE_BYTES, Below
 from reprise.cluster.worlds.disks.mounted.backing import Backing
 from reprise.cluster.worlds.disks.mounted.device import Device
-from reprise.cluster.worlds.disks.mounted.first_files import FirstFiles, Observer
+from reprise.cluster.worlds.disks.mounted.first_files import FirstFiles, WriteContext
 from reprise.cluster.worlds.disks.mounted.handle import Handle, is_mapped
 from reprise.cluster.worlds.disks.mounted.kept_files import KeptFiles
-from reprise.cluster.worlds.disks.mounted.recorder import Recorder
+from reprise.cluster.worlds.disks.mounted.recorder import LedgerRecorder
 from reprise.cluster.worlds.disks.mounted.reserved_space import ReservedSpace
 from reprise.cluster.worlds.disks.mounted.spans import Span, cutting_short
 from reprise.cluster.worlds.disks.mounted.sparse_file import (
@@ -38,9 +38,9 @@ from reprise.cluster.worlds.disks.mounted.sparse_file import (
 )
 from reprise.cluster.worlds.disks.mounted.syncs import Sync, Syncs
 from reprise.cluster.worlds.disks.mounted.unsynced_bytes import APPENDS_APART, UnsyncedBytes
-from reprise.cluster.worlds.disks.mounted.unsynced_names import Link, UnsyncedNames
+from reprise.cluster.worlds.disks.mounted.unsynced_names import FileLink, UnsyncedNames
 
-Owner = tuple[int, int] | None
+FileOwner = tuple[int, int] | None
 """User and group of a new file; None: those of the daemon."""
 
 PASSING_NAME = ".reprise-passing-name"
@@ -55,7 +55,7 @@ class Volume:
     def __init__(
         self,
         backing: Backing,
-        recorder: Recorder,
+        recorder: LedgerRecorder,
         device: Device,
         *,
         any_sync_stores_names: bool = False,
@@ -100,14 +100,14 @@ class Volume:
 
     # -- files ---------------------------------------------------------------------------------
 
-    def create(self, path: str, flags: int, mode: int, owner: Owner) -> int:
+    def create(self, path: str, flags: int, mode: int, owner: FileOwner) -> int:
         """Create and open a file; return the handle."""
         handle = Handle(os.open(self._backing.at(path), _CREATING, mode), flags)
         self._record_new("create", path, handle.inode, owner)
         return self._open(handle)
 
     def create_nameless(
-        self, directory: str, last_name: str, flags: int, mode: int, owner: Owner
+        self, directory: str, last_name: str, flags: int, mode: int, owner: FileOwner
     ) -> int:
         """Do the same for O_TMPFILE."""
         path = os.path.join(directory, PASSING_NAME)
@@ -260,18 +260,18 @@ class Volume:
 
     # -- names ---------------------------------------------------------------------------------
 
-    def make_node(self, path: str, mode: int, device: int, owner: Owner) -> None:
+    def make_node(self, path: str, mode: int, device: int, owner: FileOwner) -> None:
         """Implement mknod(2)."""
         os.mknod(self._backing.at(path), mode, device)
         self._record_new("create", path, os.lstat(self._backing.at(path)).st_ino, owner)
 
-    def make_directory(self, path: str, mode: int, owner: Owner) -> None:
+    def make_directory(self, path: str, mode: int, owner: FileOwner) -> None:
         """Implement mkdir(2)."""
         real = self._backing.at(path)
         os.mkdir(real, mode)
         self._record_new("mkdir", path, os.stat(real).st_ino, owner)
 
-    def make_symlink(self, path: str, leads_to: str, owner: Owner) -> None:
+    def make_symlink(self, path: str, leads_to: str, owner: FileOwner) -> None:
         """Implement symlink(2)."""
         os.symlink(leads_to, self._backing.at(path))
         self._record_new("create", path, os.lstat(self._backing.at(path)).st_ino, owner)
@@ -304,7 +304,7 @@ class Volume:
     def rename(self, source: str, path: str, last_name: str = "") -> None:
         """Rename a file atomically. One that had the new name gets the `last_name`."""
         inode, new = self.attributes(source).st_ino, self._directory_and_name(path)
-        replaced: Link | None = None
+        replaced: FileLink | None = None
         if not os.path.lexists(self._backing.at(path)):
             os.rename(self._backing.at(source), self._backing.at(path))
         elif (other := self.attributes(path).st_ino) != inode:
@@ -418,7 +418,7 @@ class Volume:
         self._store_everything()
         self._first.forget()
 
-    def begin_first_start(self, observer: Observer) -> None:
+    def begin_first_start(self, observer: WriteContext) -> None:
         """See `first_files`. From now on the ledger has only what the program itself does."""
         self.recorder.is_foreign = observer.is_hook
         self._first.begin(observer)
@@ -464,7 +464,7 @@ class Volume:
         directory, _, name = path.rpartition("/")
         return os.stat(self._backing.at(directory)).st_ino, name
 
-    def _record_new(self, operation: str, path: str, inode: int, owner: Owner) -> None:
+    def _record_new(self, operation: str, path: str, inode: int, owner: FileOwner) -> None:
         """Set the owner of a new file or directory, and record it."""
         if owner is not None:
             self._backing.give_to(path, *owner)
@@ -526,7 +526,7 @@ class Volume:
         if self._bytes.written_back > written_back:
             self.recorder.record("written_back", name, inode=file.inode)
 
-    def _remove(self, operation: str, path: str, last_name: str) -> Link:
+    def _remove(self, operation: str, path: str, last_name: str) -> FileLink:
         inode = self.attributes(path).st_ino
         directory, name = self._directory_and_name(path)
         link = self._names.link(directory, name, inode)
@@ -537,7 +537,7 @@ class Volume:
         self.recorder.record(operation, path)
         return link
 
-    def _delete_unless_open(self, links: list[Link]) -> None:
+    def _delete_unless_open(self, links: list[FileLink]) -> None:
         """Delete what durably removed names referred to; `forget` does it for open files."""
         in_use = set(self._kept.last_names.values()) if links else set()
         for link in links:
@@ -547,7 +547,7 @@ class Volume:
             else:
                 self._delete(link)
 
-    def _delete(self, link: Link) -> None:
+    def _delete(self, link: FileLink) -> None:
         """Delete a kept file or directory.
 
         Its records go first, because its inode may be reused at once.

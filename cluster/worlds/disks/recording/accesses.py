@@ -12,7 +12,12 @@ from mmap import MAP_ANONYMOUS
 from struct import pack
 
 from reprise.cluster.worlds.disks.recording.allocation import allocate
-from reprise.cluster.worlds.disks.recording.tracer import Call, Handler, Tracer, from_here
+from reprise.cluster.worlds.disks.recording.tracer import (
+    Handler,
+    RecordingTracer,
+    TracedCall,
+    from_here,
+)
 from reprise.cluster.worlds.linux.abi import AT_CWD
 from reprise.cluster.worlds.linux.call_numbers import NUMBERS
 
@@ -34,7 +39,7 @@ def entry_at(path: str) -> str:
     return os.path.normpath(f"{os.path.realpath(folder)}/{name}")
 
 
-class Accesses:
+class AccessWatch:
     """The handlers of system calls for one run of a program whose own folder is `own_folder`. Paths
     lead through no links. The program's listings of folders lack those of the files `undone` that
     exist, and have those that do not.
@@ -63,7 +68,7 @@ class Accesses:
             for name in names.split()
         }
         self.filter: dict[int, tuple[int, int] | None] = dict.fromkeys(handlers)
-        self.tracer = Tracer(handlers, filtered=True)
+        self.tracer = RecordingTracer(handlers, filtered=True)
 
     def has_read(self, file: str) -> bool:
         """Return whether it has read the content or the extended attributes of `file`."""
@@ -103,16 +108,16 @@ class Accesses:
             ("fallocate", allocate),
         ]
 
-    def _read(self, call: Call, descriptor: int, *_: int) -> None:
+    def _read(self, call: TracedCall, descriptor: int, *_: int) -> None:
         if is_stored(path := call.name_of(descriptor)) and path not in self._replaced:
             self.read.add(path)
 
-    def _map(self, call: Call, *arguments: int) -> None:
+    def _map(self, call: TracedCall, *arguments: int) -> None:
         flags, descriptor = arguments[3:5]
         if not flags & MAP_ANONYMOUS:
             self._read(call, descriptor)
 
-    def _open(self, call: Call, folder: int, address: int, flags: int, *_: int) -> None:
+    def _open(self, call: TracedCall, folder: int, address: int, flags: int, *_: int) -> None:
         path = call.real_path(folder, address)
         if flags & os.O_DIRECTORY:
             if call.text(address).startswith(self._own_folder):
@@ -126,13 +131,13 @@ class Accesses:
         else:
             self._look_for(call, folder, address)
 
-    def _look_for(self, call: Call, folder: int, address: int, *_: int) -> None:
+    def _look_for(self, call: TracedCall, folder: int, address: int, *_: int) -> None:
         self._looked_for.add(real := call.real_path(folder, address))
         # A link into its own folder only shows the way to the data.
         if not real.startswith(self._own_folder):
             self._looked_for.add(_entry_of(call, folder, address))
 
-    def _list(self, call: Call, descriptor: int, address: int, *_: int) -> None:
+    def _list(self, call: TracedCall, descriptor: int, address: int, *_: int) -> None:
         self._listed.add(folder := call.name_of(descriptor))
         if not (self._hidden or self._added) or (size := call.carry_out()) < 0:
             return
@@ -149,7 +154,7 @@ class Accesses:
         else:  # no entry would mean the end of the folder
             call.repeat()
 
-    def _add_entry(self, call: Call, folder: str, address: int) -> None:
+    def _add_entry(self, call: TracedCall, folder: str, address: int) -> None:
         """At the end of a listing: let it go on with one more name, if one is left."""
         if folder not in self._to_add:
             entries = map(os.path.split, self._added)
@@ -161,26 +166,26 @@ class Accesses:
         call.write(address, entry)
         call.set_result(len(entry))
 
-    def _read_attributes(self, call: Call, folder: int, address: int, *_: int) -> None:
+    def _read_attributes(self, call: TracedCall, folder: int, address: int, *_: int) -> None:
         is_open = call.name in ("fgetxattr", "flistxattr")
         path = call.name_of(folder) if is_open else call.real_path(folder, address)
         if path not in self._replaced:
             self._attributes_read.add(path)
 
-    def _make(self, call: Call, folder: int, address: int, *_: int) -> None:
+    def _make(self, call: TracedCall, folder: int, address: int, *_: int) -> None:
         self._changed.add(_entry_of(call, folder, address))
 
-    def _replace(self, call: Call, folder: int, address: int, *_: int) -> None:
+    def _replace(self, call: TracedCall, folder: int, address: int, *_: int) -> None:
         path = call.real_path(folder, address)
         self._replaced.add(path)
         self._changed |= {path, _entry_of(call, folder, address)}
         self._claim(path)
 
-    def _rename(self, call: Call, *arguments: int) -> None:
+    def _rename(self, call: TracedCall, *arguments: int) -> None:
         self._look_for(call, *arguments[:2])
         self._replace(call, *arguments[2:4])
 
-    def _bind(self, call: Call, _: int, address: int, size: int, *__: int) -> None:
+    def _bind(self, call: TracedCall, _: int, address: int, size: int, *__: int) -> None:
         name = call.read(address, min(size, _ADDRESS_BYTES_MAX))
         family, port = int.from_bytes(name[:2], "little"), int.from_bytes(name[2:4])
         if family in (socket.AF_INET, socket.AF_INET6) and port:
@@ -193,7 +198,7 @@ class Accesses:
             self.claimed.add(path)
 
 
-def _entry_of(call: Call, folder: int, address: int) -> str:
+def _entry_of(call: TracedCall, folder: int, address: int) -> str:
     with suppress(OSError):  # a link in /proc is closed to us, or gone
         return entry_at(call.path(folder, address))
     return ""

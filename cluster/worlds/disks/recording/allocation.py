@@ -10,14 +10,16 @@ from ctypes import c_long
 
 from reprise.cluster.power_loss import PAGE_BYTES
 from reprise.cluster.worlds.disks.mounted.sparse_file import KEEP_SIZE, PUNCH_HOLE, undo_of
-from reprise.cluster.worlds.disks.recording.tracer import Call
+from reprise.cluster.worlds.disks.recording.tracer import TracedCall
 from reprise.cluster.worlds.linux import abi
 
 COLLAPSE_RANGE, ZERO_RANGE, INSERT_RANGE = 0x08, 0x10, 0x20
 ONLY_ON_DISKS = (ZERO_RANGE, ZERO_RANGE | KEEP_SIZE, COLLAPSE_RANGE, INSERT_RANGE)
 
 
-def allocate(call: Call, descriptor: int, mode: int, offset: int, length: int, *_: int) -> int:
+def allocate(
+    call: TracedCall, descriptor: int, mode: int, offset: int, length: int, *_: int
+) -> int:
     """Make a call of fallocate, if need be in place of the kernel; return its result."""
     result, mode = call.carry_out(), abi.int32(mode)
     if result == -errno.EOPNOTSUPP and mode in ONLY_ON_DISKS:

@@ -16,15 +16,26 @@ from typing import Any
 
 from reprise.cluster.power_loss import PAGE_BYTES
 from reprise.cluster.worlds.disks.mounted.sparse_file import KEEP_SIZE, PUNCH_HOLE
-from reprise.cluster.worlds.disks.recorded_operations import NO_FAULT, Fault, Kind, Recording
+from reprise.cluster.worlds.disks.recorded_operations import (
+    NO_FAULT,
+    FileOperationKind,
+    FileRecording,
+    WriteFault,
+)
 from reprise.cluster.worlds.disks.recording import allocation
 from reprise.cluster.worlds.disks.recording.accesses import entry_at, is_stored
-from reprise.cluster.worlds.disks.recording.files import File, Files
+from reprise.cluster.worlds.disks.recording.files import RecordedFile, RecordedFiles
 from reprise.cluster.worlds.disks.recording.filters import Filters
 from reprise.cluster.worlds.disks.recording.mappings import Mappings
 from reprise.cluster.worlds.disks.recording.stacks import Stacks
-from reprise.cluster.worlds.disks.recording.tracer import Call, Handler, Killed, Tracer, from_here
-from reprise.cluster.worlds.disks.recording.write_calls import Write, short_length
+from reprise.cluster.worlds.disks.recording.tracer import (
+    Handler,
+    Killed,
+    RecordingTracer,
+    TracedCall,
+    from_here,
+)
+from reprise.cluster.worlds.disks.recording.write_calls import WriteCall, short_length
 from reprise.cluster.worlds.linux.abi import AT_CWD, int32
 from reprise.cluster.worlds.linux.call_numbers import NUMBERS
 
@@ -32,7 +43,7 @@ _TEMPORARY = os.O_TMPFILE & ~os.O_DIRECTORY
 _CHANGES_AT_OPEN = os.O_CREAT | os.O_TRUNC | _TEMPORARY
 _MS_SYNC, _RENAME_EXCHANGE, _RENAME_WHITEOUT, _RESOLVE_IN_ROOT = 4, 2, 4, 0x10
 _OPEN_HOW_BYTES, _MESSAGE_BYTES_MAX = 24, 1 << 16
-_SHIFTS: dict[int, Kind] = {
+_SHIFTS: dict[int, FileOperationKind] = {
     allocation.COLLAPSE_RANGE: "collapse",
     allocation.INSERT_RANGE: "insert",
 }
@@ -62,7 +73,7 @@ UNLIKE_EXT4 = ("RENAME_WHITEOUT", "a mode of fallocate")
 """Those of them that no kernel and no mount point would refuse on ext4."""
 
 
-class Calls:
+class CallRecorder:
     """The handlers of one recording, which begins with the operations that `files` has.
 
     Writes to `terminal`, the path of a device, are its output.
@@ -70,11 +81,11 @@ class Calls:
 
     def __init__(
         self,
-        files: Files,
+        files: RecordedFiles,
         stacks: Stacks,
         *,
         terminal: str = "",
-        fault: Fault = NO_FAULT,
+        fault: WriteFault = NO_FAULT,
         filtered: bool,
     ) -> None:
         self._start = len(files.operations)
@@ -84,20 +95,20 @@ class Calls:
         self._uncertain: dict[int, None] = {}
         self._files, self._stacks, self._terminal = files, stacks, terminal
         self._fault = fault
-        self._full: File | None = None
+        self._full: RecordedFile | None = None
         """The file whose next write fails, after a short one."""
-        self._short_writes: list[Fault] = []
+        self._short_writes: list[WriteFault] = []
         self._outside: dict[str, None] = {}
         self._removed_outside: list[str] = []
         self._filters = Filters()
-        self._emptied: dict[File, str] = {}
+        self._emptied: dict[RecordedFile, str] = {}
         """Files that were truncated to nothing, each with the descriptor in /proc that had it."""
         self._handlers = {
             NUMBERS[name]: (name, handler)
             for names, handler in self._table()
             for name in names.split()
         }
-        self.tracer = Tracer(self._handlers, filtered=filtered)
+        self.tracer = RecordingTracer(self._handlers, filtered=filtered)
         self._mappings = Mappings(files, self.tracer)
 
     @property
@@ -105,10 +116,10 @@ class Calls:
         """The calls for `install_filter`."""
         return {number: _FILTERED.get(name) for number, (name, _) in self._handlers.items()}
 
-    def recording(self, data: str) -> Recording:
+    def recording(self, data: str) -> FileRecording:
         """Return what has happened so far; `data` is the path of the file with its bytes."""
         self.catch_up()
-        return Recording(
+        return FileRecording(
             operations=self._files.operations,
             start=self._start,
             data=data,
@@ -165,15 +176,15 @@ class Calls:
             ("mmap", self._map),
             ("mprotect", lambda call, at, size, *_: self._mappings.protect(call, at, size)),
             ("io_setup io_uring_setup", lambda call, *_: self._refuse(call, errno.ENOSYS)),
-            ("rt_sigreturn", lambda *_: None),  # it ends `Call.handle_signal`
+            ("rt_sigreturn", lambda *_: None),  # it ends `TracedCall.handle_signal`
             ("sendto sendmsg sendmmsg", self._send),
             ("bind", self._bind),
         ]
 
     # -- content -----------------------------------------------------------------------------------
 
-    def _write(self, call: Call, *arguments: int) -> None:
-        write = Write(call, arguments)
+    def _write(self, call: TracedCall, *arguments: int) -> None:
+        write = WriteCall(call, arguments)
         if (file := self._files.at(call.link(write.descriptor))) is not None:
             self._write_file(call, write, file)
         elif not self._terminal:
@@ -188,7 +199,7 @@ class Calls:
                 self._send(call)
                 self._filters.sent(call, name, write.data(_MESSAGE_BYTES_MAX))
 
-    def _write_file(self, call: Call, write: Write, file: File) -> None:
+    def _write_file(self, call: TracedCall, write: WriteCall, file: RecordedFile) -> None:
         size, length = file.size, write.length
         offset, flags = write.offset_and_flags(size)
         if not flags & os.O_ACCMODE or not length:
@@ -207,7 +218,7 @@ class Calls:
         elif count > 0:
             appends = offset >= size and not flags & os.O_DIRECT
             if only := short_length(offset, count, appends=appends):
-                self._short_writes.append(Fault(number, only=only))
+                self._short_writes.append(WriteFault(number, only=only))
             if short:
                 self._stacks.begin()
                 self._full = file if self._fault.error else None
@@ -221,7 +232,7 @@ class Calls:
                 span = {"offset": offset, "length": count, "data_only": data_only}
                 self._files.add("fsync", file, b"", stack=stack, **span)
 
-    def _print(self, call: Call, write: Write) -> None:
+    def _print(self, call: TracedCall, write: WriteCall) -> None:
         """Take the output from memory. Nobody reads the terminal, so it never gets a write."""
         if call.name not in ("write", "writev"):
             call.answer(-errno.EINVAL)
@@ -235,7 +246,7 @@ class Calls:
             stack = 0 if self._files.joins_output else self._stacks.of(call)
             self._files.add("output", None, data, stack=stack)
 
-    def _send(self, _: Call, *__: int) -> None:
+    def _send(self, _: TracedCall, *__: int) -> None:
         """Note what may be an acknowledgement. Without a terminal, its reader is not traced."""
         if self._terminal:
             self.tracer.has_message = True
@@ -245,7 +256,7 @@ class Calls:
     def _bind(self, *_: object) -> None:
         self._binds = True
 
-    def _truncate(self, call: Call, which: int, size: int, *_: int) -> None:
+    def _truncate(self, call: TracedCall, which: int, size: int, *_: int) -> None:
         path = call.link(which) if call.name == "ftruncate" else call.path(AT_CWD, which)
         if (file := self._files.at(path)) is None:
             self._changed_outside(path)
@@ -255,13 +266,13 @@ class Calls:
             if call.carry_out() == 0:
                 self._resized(call, file, size, path if call.name == "ftruncate" else "")
 
-    def _resized(self, call: Call, file: File, size: int, link: str) -> None:
+    def _resized(self, call: TracedCall, file: RecordedFile, size: int, link: str) -> None:
         self._mappings.changed(file)
         self._files.add("truncate", file, offset=size, stack=self._stacks.of(call))
         if not size and link:
             self._emptied[file] = link
 
-    def _allocate(self, call: Call, descriptor: int, mode: int, *span: int) -> None:
+    def _allocate(self, call: TracedCall, descriptor: int, mode: int, *span: int) -> None:
         if (file := self._files.at(call.link(descriptor))) is None:
             return
         mode, offset, end = int32(mode), span[0], span[0] + span[1]
@@ -289,7 +300,7 @@ class Calls:
         if file.size != size:
             self._resized(call, file, file.size, "")
 
-    def _map(self, call: Call, _: int, __: int, protection: int, *more: int) -> None:
+    def _map(self, call: TracedCall, _: int, __: int, protection: int, *more: int) -> None:
         flags, descriptor = more[:2]
         if flags & MAP_SHARED and not flags & MAP_ANONYMOUS:
             file = self._files.at(call.link(descriptor))
@@ -300,12 +311,12 @@ class Calls:
 
     # -- syncs -------------------------------------------------------------------------------------
 
-    def _sync_file(self, call: Call, descriptor: int, *_: int) -> None:
+    def _sync_file(self, call: TracedCall, descriptor: int, *_: int) -> None:
         if (file := self._files.at(call.link(descriptor))) is not None:
-            kind: Kind = "fsync_dir" if file.is_folder else "fsync"
+            kind: FileOperationKind = "fsync_dir" if file.is_folder else "fsync"
             self._sync(call, kind, [(file, {"data_only": call.name == "fdatasync"})])
 
-    def _sync_mapping(self, call: Call, address: int, size: int, flags: int, *_: int) -> None:
+    def _sync_mapping(self, call: TracedCall, address: int, size: int, flags: int, *_: int) -> None:
         spans = self._mappings.at(call, address, size) if flags & _MS_SYNC else []
         synced = [
             (file, {"offset": first, "length": end - first, "data_only": True})
@@ -314,25 +325,30 @@ class Calls:
         if synced:
             self._sync(call, "fsync", synced)
 
-    def _sync(self, call: Call, kind: Kind, synced: list[tuple[File, dict[str, Any]]]) -> None:
+    def _sync(
+        self,
+        call: TracedCall,
+        kind: FileOperationKind,
+        synced: list[tuple[RecordedFile, dict[str, Any]]],
+    ) -> None:
         self._begin(call)
         if not self._fails(call, kind, synced[0][0], **synced[0][1]) and call.carry_out() == 0:
             stack = self._stacks.of(call)
             for file, more in synced:
                 self._files.add(kind, file, stack=stack, **more)
 
-    def _sync_all(self, call: Call, descriptor: int, *_: int) -> None:
+    def _sync_all(self, call: TracedCall, descriptor: int, *_: int) -> None:
         if call.name == "sync" or self._files.shares_disk(call.link(descriptor)):
             self._begin(call)
             call.answer(0)  # the machine's other disks are not ours to flush
             self._files.add("sync", stack=self._stacks.of(call))
 
-    def _write_back(self, call: Call, descriptor: int, *_: int) -> None:
+    def _write_back(self, call: TracedCall, descriptor: int, *_: int) -> None:
         self._writes_back |= self._files.at(call.link(descriptor)) is not None
 
     # -- names -------------------------------------------------------------------------------------
 
-    def _open(self, call: Call, folder: int, address: int, flags: int, *_: int) -> None:
+    def _open(self, call: TracedCall, folder: int, address: int, flags: int, *_: int) -> None:
         if not flags & _CHANGES_AT_OPEN:
             return
         path = call.path(folder, address)
@@ -361,7 +377,9 @@ class Calls:
         else:
             self._changed_outside(link)
 
-    def _open_with_how(self, call: Call, folder: int, address: int, how: int, *_: int) -> None:
+    def _open_with_how(
+        self, call: TracedCall, folder: int, address: int, how: int, *_: int
+    ) -> None:
         open_how = call.read(how, _OPEN_HOW_BYTES).ljust(_OPEN_HOW_BYTES, b"\0")
         flags, resolve = unpack("Q8xQ", open_how)
         if resolve & _RESOLVE_IN_ROOT:
@@ -369,7 +387,7 @@ class Calls:
         else:
             self._open(call, folder, address, flags)
 
-    def _make(self, call: Call, folder: int, address: int, *_: int) -> None:
+    def _make(self, call: TracedCall, folder: int, address: int, *_: int) -> None:
         path = call.path(folder, address).rstrip("/")
         if entry := self._files.entry_of(path):
             self._begin(call)
@@ -378,7 +396,7 @@ class Calls:
         elif self._terminal and call.carry_out() == 0:
             self._name_changed_outside(path)
 
-    def _move(self, call: Call, *arguments: int) -> None:
+    def _move(self, call: TracedCall, *arguments: int) -> None:
         """Handle a rename or a hard link. The folder is a file system of its own."""
         old, new = call.path(*arguments[:2]), call.path(*arguments[2:4])
         source, target = self._files.entry_of(old), self._files.entry_of(new)
@@ -407,7 +425,7 @@ class Calls:
             else:
                 self._files.renamed(source, target, stack=self._stacks.of(call))
 
-    def _remove(self, call: Call, folder: int, address: int, *_: int) -> None:
+    def _remove(self, call: TracedCall, folder: int, address: int, *_: int) -> None:
         if self._files.is_root(path := call.path(folder, address)):
             self._refuse(call, errno.EBUSY, _OWN_FOLDER)  # as for a mount point
         elif entry := self._files.entry_of(path):
@@ -417,7 +435,7 @@ class Calls:
         elif os.path.isfile(path) or os.path.isdir(path) or os.path.islink(path):
             self._name_changed_outside(path, is_removed=True)
 
-    def _change_attributes(self, call: Call, folder: int, address: int, *_: int) -> None:
+    def _change_attributes(self, call: TracedCall, folder: int, address: int, *_: int) -> None:
         is_open = call.name in ("fchmod", "fsetxattr", "fremovexattr")
         path = call.link(folder) if is_open else call.path(folder, address)
         if (file := self._files.at(path)) is not None:
@@ -428,7 +446,7 @@ class Calls:
 
     # -- private -----------------------------------------------------------------------------------
 
-    def _begin(self, call: Call) -> None:
+    def _begin(self, call: TracedCall) -> None:
         """Before an operation: let all come first that was written or acknowledged earlier."""
         call.let_readers_go_first()
         self._filters.operated(call)
@@ -455,7 +473,7 @@ class Calls:
             self._name_changed_outside(f"{new}/{path.removeprefix(folder)}")
 
     @contextmanager
-    def _changing(self, file: File | None) -> Iterator[None]:
+    def _changing(self, file: RecordedFile | None) -> Iterator[None]:
         """Around a call that changes `file`: a thread that is killed in it may have done a part."""
         try:
             yield
@@ -463,7 +481,9 @@ class Calls:
             self._uncertain[file.number if file else 0] = None
             raise
 
-    def _fails(self, call: Call, kind: Kind, file: File, **more: Any) -> bool:
+    def _fails(
+        self, call: TracedCall, kind: FileOperationKind, file: RecordedFile, **more: Any
+    ) -> bool:
         """Count a write or sync, and let it fail if it is the chosen one."""
         self._may_fail.append(len(self._files.operations))
         if kind == "write" and file is self._full:
@@ -475,7 +495,7 @@ class Calls:
         self._files.add(kind, file, error=self._fault.error, stack=self._stacks.of(call), **more)
         return True
 
-    def _refuse(self, call: Call, error: int, what: str = "") -> None:
+    def _refuse(self, call: TracedCall, error: int, what: str = "") -> None:
         self._refused[what or call.name] = None
         call.answer(-error)
 

@@ -13,7 +13,13 @@ import msgspec
 
 from reprise.cluster.worlds.disks.extended_attributes import extended_of
 from reprise.cluster.worlds.disks.mounted.sparse_file import undo_of
-from reprise.cluster.worlds.disks.recorded_operations import ROOT, Kind, Operation, Place, TooLong
+from reprise.cluster.worlds.disks.recorded_operations import (
+    ROOT,
+    FileOperation,
+    FileOperationKind,
+    FolderEntry,
+    TooLong,
+)
 
 OPERATIONS_MAX = 200_000
 DATA_BYTES_MAX = 512 << 20
@@ -23,10 +29,10 @@ UNNAMED = "(unnamed)"
 """In place of the name of a file that has had none yet."""
 
 
-class File:
+class RecordedFile:
     """A file, folder or symbolic link. Its open `descriptor` keeps the inode from being reused."""
 
-    def __init__(self, number: int, descriptor: int, entry: Place) -> None:
+    def __init__(self, number: int, descriptor: int, entry: FolderEntry) -> None:
         self.number, self.descriptor = number, descriptor
         self.entry = entry
         """Its newest name."""
@@ -39,16 +45,16 @@ class File:
         return os.fstat(self.descriptor).st_size
 
 
-class Files:
+class RecordedFiles:
     """The recording of `folder` as it grows; bytes go to the file `data`. Methods raise TooLong."""
 
     def __init__(self, folder: str, data: BinaryIO) -> None:
-        self.operations: list[Operation] = []
+        self.operations: list[FileOperation] = []
         self._data = data
         self._line_is_open = False
-        self._by_identity: dict[tuple[int, int], File] = {}
-        self._by_number: dict[int, File] = {}
-        self._names: dict[Place, File] = {}
+        self._by_identity: dict[tuple[int, int], RecordedFile] = {}
+        self._by_number: dict[int, RecordedFile] = {}
+        self._names: dict[FolderEntry, RecordedFile] = {}
         self._root = self._open(folder, (0, ""))
         self._folder = folder
 
@@ -78,7 +84,7 @@ class Files:
                             self.add("write", file, bytes(data), offset=first)
         self.add("sync")
 
-    def at(self, path: str, *, follow: bool = True) -> File | None:
+    def at(self, path: str, *, follow: bool = True) -> RecordedFile | None:
         """Return what is at `path`, if it is recorded."""
         try:
             found = os.stat(path, follow_symlinks=follow)
@@ -94,17 +100,17 @@ class Files:
         """Return whether `path` is on the file system of the folder."""
         return os.path.exists(path) and os.stat(path).st_dev == self._root.identity[0]
 
-    def entry_of(self, path: str) -> Place | None:
+    def entry_of(self, path: str) -> FolderEntry | None:
         """Return folder and name of `path`, if that folder is recorded."""
         parent, _, name = path.rstrip("/").rpartition("/")
         folder = self.at(f"{parent}/")
         return None if folder is None else (folder.number, name)
 
-    def named(self, path: str, entry: Place, **more: Any) -> File | None:
+    def named(self, path: str, entry: FolderEntry, **more: Any) -> RecordedFile | None:
         """Add the new name `entry`, which `path` leads to. Sockets and pipes are left out."""
         mode = os.lstat(path).st_mode
         file = self.at(path, follow=False)
-        kind: Kind = "link"
+        kind: FileOperationKind = "link"
         if file is None:
             if not (stat.S_ISREG(mode) or stat.S_ISDIR(mode) or stat.S_ISLNK(mode)):
                 return None
@@ -115,17 +121,17 @@ class Files:
         self.add(kind, file, entry=entry, mode=stat.S_IMODE(mode), source=source, **more)
         return file
 
-    def unnamed(self, link: str, folder: File) -> None:
+    def unnamed(self, link: str, folder: RecordedFile) -> None:
         """Add a file that O_TMPFILE has made in `folder`; `link` in /proc leads to it."""
         file = self._open(link, (folder.number, UNNAMED))
         self.add("tmpfile", file, mode=stat.S_IMODE(os.fstat(file.descriptor).st_mode))
 
-    def attributes_changed(self, file: File) -> None:
+    def attributes_changed(self, file: RecordedFile) -> None:
         """Add the mode and the extended attributes that a file has now."""
         mode = stat.S_IMODE(os.fstat(file.descriptor).st_mode)
         self.add("chmod", file, mode=mode, extended=extended_of(file.descriptor))
 
-    def exchanged(self, entry: Place, other: Place, **more: Any) -> None:
+    def exchanged(self, entry: FolderEntry, other: FolderEntry, **more: Any) -> None:
         """Add an exchange of two names."""
         first, second = self._names.get(entry), self._names.get(other)
         if first is None or second is None:  # a socket or pipe
@@ -137,7 +143,7 @@ class Files:
                 "exchange", first, entry=other, old_entry=entry, source=self._path(entry), **more
             )
 
-    def renamed(self, old: Place, new: Place, **more: Any) -> None:
+    def renamed(self, old: FolderEntry, new: FolderEntry, **more: Any) -> None:
         """Add a rename within the folder."""
         file = self._names.get(old)
         if file is not None and self._names.get(new) is not file:
@@ -145,7 +151,7 @@ class Files:
             file.entry, self._names[new] = new, self._names.pop(old)
             self.add("rename", file, entry=new, old_entry=old, source=source, **more)
 
-    def removed(self, entry: Place, **more: Any) -> None:
+    def removed(self, entry: FolderEntry, **more: Any) -> None:
         """Add the removal of a name."""
         if (file := self._names.pop(entry, None)) is not None:
             file.entry = entry
@@ -164,14 +170,20 @@ class Files:
             or [operation.kind for operation in last].count("output") == OUTPUTS_IN_A_ROW
         )
 
-    def add(self, kind: Kind, file: File | None = None, data: bytes = b"", **more: Any) -> None:
+    def add(
+        self,
+        kind: FileOperationKind,
+        file: RecordedFile | None = None,
+        data: bytes = b"",
+        **more: Any,
+    ) -> None:
         """Add an operation; `more` are its other fields."""
         if data:
             more |= {"data_at": self._data.tell(), "length": len(data)}
             self._data.write(data)
         if file is not None:
             more |= {"file": file.number, "path": self._path(file.entry)}
-        operation = Operation(kind, at_ns=time.monotonic_ns(), **more)
+        operation = FileOperation(kind, at_ns=time.monotonic_ns(), **more)
         if kind == "output" and self.joins_output:
             earlier = self.operations.pop()
             operation = msgspec.structs.replace(earlier, length=earlier.length + len(data))
@@ -186,12 +198,12 @@ class Files:
         if self._data.tell() + size > DATA_BYTES_MAX:
             raise TooLong(f"{DATA_BYTES_MAX >> 20} MiB of written data")
 
-    def _path(self, entry: Place) -> str:
+    def _path(self, entry: FolderEntry) -> str:
         folder, name = entry
         return name if folder <= ROOT else f"{self._path(self._by_number[folder].entry)}/{name}"
 
-    def _open(self, path: str, entry: Place, *, is_link: bool = False) -> File:
+    def _open(self, path: str, entry: FolderEntry, *, is_link: bool = False) -> RecordedFile:
         link = os.O_PATH | os.O_NOFOLLOW if is_link else 0
-        file = File(len(self._by_number) + ROOT, os.open(path, os.O_RDONLY | link), entry)
+        file = RecordedFile(len(self._by_number) + ROOT, os.open(path, os.O_RDONLY | link), entry)
         self._by_number[file.number] = self._by_identity[file.identity] = file
         return file

@@ -14,7 +14,7 @@ from contextlib import suppress
 
 import msgspec
 
-from reprise.cluster.worlds.disks.recording.tracer import Call, status_of
+from reprise.cluster.worlds.disks.recording.tracer import TracedCall, status_of
 
 _LINES_MAX = 4096
 """How many lines of each pipe are remembered."""
@@ -42,7 +42,7 @@ class Filters:
         self._operating: set[int] = set()
         """The threads that have made operations. What they print is no line of another."""
 
-    def sent(self, call: Call, name: str, data: bytes) -> None:
+    def sent(self, call: TracedCall, name: str, data: bytes) -> None:
         """Note a write to a pipe."""
         if lines := data.split(b"\n")[:-1]:
             pipe = self._pipes[name]
@@ -52,7 +52,7 @@ class Filters:
             pipe.writers.add(call.thread)
             pipe.sources.add(call.name_of(0))
 
-    def operated(self, call: Call) -> None:
+    def operated(self, call: TracedCall) -> None:
         """Note an operation on the disk."""
         self._operating.add(call.thread)
         output = call.name_of(1) if self._pipes else ""
@@ -61,7 +61,7 @@ class Filters:
                 pipe.overtaken += pipe.fresh[: _LINES_MAX - len(pipe.overtaken)]
                 pipe.fresh.clear()
 
-    def printed(self, call: Call, data: bytes) -> None:
+    def printed(self, call: TracedCall, data: bytes) -> None:
         """Note an output."""
         if self.late or not self._pipes or call.thread in self._operating:
             return

@@ -16,7 +16,7 @@ from pathlib import Path
 import msgspec
 
 from reprise.cluster.python_path import module_path
-from reprise.cluster.worlds.disks.recorded_operations import Operation, Recording, TooLong
+from reprise.cluster.worlds.disks.recorded_operations import FileOperation, FileRecording, TooLong
 from reprise.cluster.worlds.errors import WorldFailed
 
 
@@ -43,7 +43,7 @@ class OutsideRecorder:
         if (first := self._process.stdout.read(1)) != b"\n":
             self.finish(first)
 
-    def finish(self, first: bytes = b"") -> Recording:
+    def finish(self, first: bytes = b"") -> FileRecording:
         """Return the recording, once the last process has ended."""
         assert self._process.stdin is not None
         assert self._process.stdout is not None
@@ -53,7 +53,7 @@ class OutsideRecorder:
         result = pickle.loads(printed) if printed else "the recorder has ended"  # noqa: S301 - ours
         if isinstance(result, TooLong):
             raise WorldFailed(f"the node does too much to be recorded: more than {result}")
-        if not isinstance(result, Recording):
+        if not isinstance(result, FileRecording):
             raise WorldFailed(f"the node cannot be recorded with ptrace: {result}")
         return result
 
@@ -64,13 +64,13 @@ class OutsideRecorder:
             pass
 
 
-def with_outputs(recording: Recording, outputs: Sequence[tuple[int, str]]) -> Recording:
+def with_outputs(recording: FileRecording, outputs: Sequence[tuple[int, str]]) -> FileRecording:
     """Return `recording` with a line of output at each of these times of CLOCK_MONOTONIC."""
     operations = [*recording.operations]
     with open(recording.data, "ab") as data:
         for at_ns, line in outputs:
             text = f"{line}\n".encode()
-            output = Operation("output", length=len(text), data_at=data.tell(), at_ns=at_ns)
+            output = FileOperation("output", length=len(text), data_at=data.tell(), at_ns=at_ns)
             data.write(text)
             operations.insert(
                 bisect_right(operations, at_ns, key=lambda operation: operation.at_ns), output

@@ -16,7 +16,7 @@ from typing import NamedTuple
 
 from reprise.cluster.frames import GO_LIBRARY
 from reprise.cluster.python_path import IMPORT_FOLDER, ROOT
-from reprise.cluster.worlds.disks.recorded_operations import Stack
+from reprise.cluster.worlds.disks.recorded_operations import CallStack
 from reprise.cluster.worlds.disks.recording.native_stacks import unwinder
 
 _RUNTIME = re.compile(
@@ -38,7 +38,7 @@ _SYMBOL = re.compile(r"^([0-9a-f]+) ([0-9a-f]+) [TtWw] ([^@\n]+)", re.MULTILINE)
 _LINES_MAX = 16
 _TIMEOUT_S = 60
 
-Address = tuple[str, int]
+CodeAddress = tuple[str, int]
 
 
 class SourceLine(NamedTuple):
@@ -52,11 +52,11 @@ class SourceLine(NamedTuple):
 class SourceLines:
     """Looks up each address once. The first lookup takes in all `expected` stacks."""
 
-    def __init__(self, expected: Iterable[Stack] = ()) -> None:
+    def __init__(self, expected: Iterable[CallStack] = ()) -> None:
         self._expected = iter(expected)
-        self._known: dict[Address, list[str]] = {}
+        self._known: dict[CodeAddress, list[str]] = {}
 
-    def load(self, stacks: Iterable[Stack]) -> None:
+    def load(self, stacks: Iterable[CallStack]) -> None:
         """Look up the addresses of all these stacks at once, which is faster."""
         missing: dict[str, dict[int, None]] = {}
         for file, position in (address for stack in stacks for address in stack.native):
@@ -69,7 +69,7 @@ class SourceLines:
                     _line(*location) for location in found.get(position, ())
                 ]
 
-    def of(self, stack: Stack) -> list[str]:
+    def of(self, stack: CallStack) -> list[str]:
         """Return lines such as ``store.py:88 in commit``, the innermost first.
 
         Standard libraries are left out, and so is code without debug information.

@@ -10,9 +10,9 @@ import resource
 import signal
 from contextlib import suppress
 
-from reprise.cluster.worlds.disks.recorded_operations import Stack
+from reprise.cluster.worlds.disks.recorded_operations import CallStack
 from reprise.cluster.worlds.disks.recording.native_stacks import NativeStacks
-from reprise.cluster.worlds.disks.recording.tracer import Call
+from reprise.cluster.worlds.disks.recording.tracer import TracedCall
 from reprise.cluster.worlds.linux.abi import read_file
 
 ORDER = "REPRISE_PYTHON_STACKS"
@@ -41,14 +41,14 @@ class Stacks:
 
     def __init__(self, file: str, *, begun: bool = True) -> None:
         """Until it has `begun`, every stack is the empty one."""
-        self._numbers: dict[Stack, int] = {Stack(): 0}
+        self._numbers: dict[CallStack, int] = {CallStack(): 0}
         self._begun = begun
         self._native = NativeStacks()
         self._tracebacks = os.open(file, os.O_RDWR | os.O_CREAT | os.O_TRUNC, 0o600)
         self._descriptor = python_descriptor()
 
     @property
-    def all(self) -> list[Stack]:
+    def all(self) -> list[CallStack]:
         """The stacks, by their numbers."""
         return [*self._numbers]
 
@@ -56,11 +56,13 @@ class Stacks:
         """Take stacks from now on."""
         self._begun = True
 
-    def of(self, call: Call) -> int:
+    def of(self, call: TracedCall) -> int:
         """Return the number of the stack of a thread that has returned from its call."""
         if not self._begun:
             return 0
-        stack = Stack(self._native.of(call.thread), self._traceback(call), _program(call.thread))
+        stack = CallStack(
+            self._native.of(call.thread), self._traceback(call), _program(call.thread)
+        )
         return self._numbers.setdefault(stack, len(self._numbers))
 
     def close(self) -> None:
@@ -68,7 +70,7 @@ class Stacks:
         os.close(self._tracebacks)
         self._native.close()
 
-    def _traceback(self, call: Call) -> str:
+    def _traceback(self, call: TracedCall) -> str:
         with suppress(OSError):
             theirs = os.stat(f"/proc/{call.thread}/fd/{self._descriptor}")
             if os.path.samestat(theirs, os.fstat(self._tracebacks)) and _takes_signal(call.thread):

@@ -51,7 +51,7 @@ _read_call = Struct("B3xI16x7q").unpack_from
 """Returns the kind of stop, the architecture, the number or result, and six arguments."""
 
 Handler = Callable[..., object]
-"""Gets the `Call` and its six arguments."""
+"""Gets the `TracedCall` and its six arguments."""
 
 
 class Killed(Exception):
@@ -62,10 +62,12 @@ class _Postponed(Exception):
     """The call stays at its entry, and its handler is called again later."""
 
 
-class Call:
+class TracedCall:
     """A thread that is stopped at the entry of a system call. Unless told otherwise, it goes on."""
 
-    def __init__(self, tracer: Tracer, thread: int, name: str, arguments: Sequence[int]) -> None:
+    def __init__(
+        self, tracer: RecordingTracer, thread: int, name: str, arguments: Sequence[int]
+    ) -> None:
         self.thread, self.name = thread, name
         self._tracer, self._arguments = tracer, arguments
 
@@ -168,7 +170,7 @@ def from_here(handler: Handler) -> Handler:
     return lambda call, *arguments: handler(call, AT_CWD, *arguments)
 
 
-class Tracer:
+class RecordingTracer:
     """The threads of one program. No other child of this process may end meanwhile."""
 
     def __init__(self, handlers: Mapping[int, tuple[str, Handler]], *, filtered: bool) -> None:
@@ -221,14 +223,14 @@ class Tracer:
                 self._wait()
 
     def run_to_return(self, thread: int) -> int:
-        """See `Call.carry_out`."""
+        """See `TracedCall.carry_out`."""
         while True:
             _request(_TO_NEXT_STOP, thread)
             if self._next_stop(thread) == _AT_CALL and (call := self._call(thread))[0] == _RETURNS:
                 return call[2]
 
     def run_handler(self, thread: int, number: int) -> None:
-        """See `Call.handle_signal`."""
+        """See `TracedCall.handle_signal`."""
         _libc.syscall(_TKILL, thread, number)
         deliver = 0
         while True:
@@ -268,7 +270,7 @@ class Tracer:
             kind, architecture, number, *arguments = self._call(thread)
             if kind != _RETURNS and architecture == _X86_64 and number in self._handlers:
                 name, handler = self._handlers[number]
-                handler(Call(self, thread, name, arguments), *arguments)
+                handler(TracedCall(self, thread, name, arguments), *arguments)
         elif status >> 16 == _GROUP_STOP and os.WSTOPSIG(status) != signal.SIGTRAP:
             _request(_LISTEN, thread)  # it stays stopped until SIGCONT
             return

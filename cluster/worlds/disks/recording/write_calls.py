@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from struct import iter_unpack, pack
 
 from reprise.cluster.power_loss import PAGE_BYTES
-from reprise.cluster.worlds.disks.recording.tracer import Call
+from reprise.cluster.worlds.disks.recording.tracer import TracedCall
 from reprise.cluster.worlds.linux import linux_calls
 
 _LIKE_AT_OPEN = {
@@ -24,10 +24,10 @@ _COUNT, _SPLICE_FLAGS = 2, 5
 _VECTOR_BYTES, _VECTORS_MAX = 16, 1024
 
 
-class Write:
+class WriteCall:
     """A call that writes to `descriptor`, before it is made."""
 
-    def __init__(self, call: Call, arguments: Sequence[int]) -> None:
+    def __init__(self, call: TracedCall, arguments: Sequence[int]) -> None:
         self._call, self._arguments = call, arguments
         self.is_copy = call.name in _COUNT_OF_A_COPY
         self._source_first = call.name in ("splice", "copy_file_range")

@@ -13,13 +13,13 @@ from typing import TYPE_CHECKING
 from reprise.cluster.systems.compose import deployment
 from reprise.cluster.systems.compose.settings import is_spared
 from reprise.cluster.worlds.assertion_writes import MOUNTED_FILE
-from reprise.cluster.worlds.disks.container_changes import Changes
+from reprise.cluster.worlds.disks.container_changes import ContainerChanges
 from reprise.cluster.worlds.hosts.docker.further_command import FurtherCommand
 from reprise.cluster.worlds.hosts.docker.system_host import ContainerHost
 from reprise.cluster.worlds.hosts.docker.system_program import ContainerProgram
 from reprise.cluster.worlds.hosts.docker.writable_layer import changes_of, put_changes
 from reprise.cluster.worlds.hosts.namespaces.process import RunningProgram
-from reprise.cluster.worlds.images.node_files import FILLED, NodeFiles, Site, filled
+from reprise.cluster.worlds.images.node_files import FILLED, ContainerLayout, NodeFiles, filled
 from reprise.cluster.worlds.linux.limits import limit_open_files
 
 if TYPE_CHECKING:
@@ -52,14 +52,14 @@ class ComposeHost(ContainerHost):
     _made_for: object = None
     """The command and the variables of the container of `_newest`."""
 
-    def fill(self, site: Site) -> None:
+    def fill(self, site: ContainerLayout) -> None:
         """Give the volumes their first content. Raises WorldFailed."""
         self.files = filled(self.name, site, self.disk.source, self.real_files, only_mounts=True)
 
     def expect_assertions(self) -> Path:
         return Path("/", MOUNTED_FILE)
 
-    def container_changes(self) -> Changes | None:
+    def container_changes(self) -> ContainerChanges | None:
         """Return what its container keeps outside its volumes; None unless it runs."""
         if self._newest is None or not self.is_running:
             return None

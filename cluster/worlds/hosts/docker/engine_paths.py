@@ -18,7 +18,7 @@ from pathlib import Path
 from reprise.cluster.worlds.control_container import FOLDERS, STATE, VOLUME
 from reprise.cluster.worlds.errors import WorldMissing
 from reprise.cluster.worlds.linux.programs import LocalRunner
-from reprise.cluster.worlds.linux.repair_journal import Change, ChangeLog, changes_directory
+from reprise.cluster.worlds.linux.repair_journal import ChangeLog, HostChange, changes_directory
 
 
 class EnginePaths:
@@ -39,7 +39,7 @@ class EnginePaths:
         mount_point, path = Path(STATE, name), path.resolve()
         with self._lock:
             self._changes = self._changes or ChangeLog(changes_directory(), name)
-            self._changes.open(Change("bind-mount", str(mount_point)))
+            self._changes.open(HostChange("bind-mount", str(mount_point)))
             if path.is_dir():
                 mount_point.mkdir()
             else:

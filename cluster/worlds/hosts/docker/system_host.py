@@ -42,7 +42,7 @@ _REFUSED_BY_LINUX = {
 _SHARED_MEMORY = "1g"
 
 
-class Place(NamedTuple):
+class ContainerSetting(NamedTuple):
     """What is needed to create the containers of one node."""
 
     client: DockerClient
@@ -58,7 +58,7 @@ class ContainerHost(ProgramHost):
     """The host of one node."""
 
     def __init__(
-        self, name: str, address: str, *, setting: Place, changes: ChangeLog, **disk: Any
+        self, name: str, address: str, *, setting: ContainerSetting, changes: ChangeLog, **disk: Any
     ) -> None:
         """`disk` are the other arguments of `ProgramHost`."""
         super().__init__(name, address, **disk)
@@ -83,7 +83,7 @@ class ContainerHost(ProgramHost):
         return "sync or syncfs (use --world local)" if self._syncs.calls else ""
 
     async def await_past_exit(self) -> None:
-        """See `cluster.worlds.system.exits.TellsExitsLate`."""
+        """See `cluster.worlds.system.exits.ReportsExitsLate`."""
         if isinstance(self._program, ContainerProgram) and self._program.has_ended():
             await self.wait(DAEMON_S)
 

@@ -36,11 +36,11 @@ from reprise.cluster.worlds.hosts.docker.daemon import (
 from reprise.cluster.worlds.hosts.docker.engine_paths import EnginePaths
 from reprise.cluster.worlds.hosts.docker.holders import interface_of, start_holder
 from reprise.cluster.worlds.hosts.docker.network import SubnetBusy, make_fixed_network, make_network
-from reprise.cluster.worlds.hosts.docker.system_host import ContainerHost, Place
+from reprise.cluster.worlds.hosts.docker.system_host import ContainerHost, ContainerSetting
 from reprise.cluster.worlds.hosts.docker.waits import waiting_for_docker
 from reprise.cluster.worlds.hosts.namespaces.recorded_folder import MOUNTS
 from reprise.cluster.worlds.images.cache import images_for
-from reprise.cluster.worlds.images.node_files import Site
+from reprise.cluster.worlds.images.node_files import ContainerLayout
 from reprise.cluster.worlds.linux.guard import Guard
 from reprise.cluster.worlds.linux.repair_journal import ChangeLog, changes_directory, repair
 from reprise.cluster.worlds.linux.short_path import short_path
@@ -232,7 +232,7 @@ class ContainerHosts:
             return kind(
                 node,
                 addresses[node],
-                setting=Place(client, self._run, holder, image, readable, self._paths),
+                setting=ContainerSetting(client, self._run, holder, image, readable, self._paths),
                 changes=self._changes,
                 folder=self._directory / "nodes" / node,
                 name_rule=self._name_rule,
@@ -255,7 +255,9 @@ class ContainerHosts:
     def _fill_volumes(self) -> None:
         addresses = {node: host.address for node, host in self.hosts.items()}
         images, nodes = images_for(self._containers), self._directory / "nodes"
-        site = Site(self._containers, images, addresses, lambda node: str(nodes / node / "data"))
+        site = ContainerLayout(
+            self._containers, images, addresses, lambda node: str(nodes / node / "data")
+        )
         for host in self.hosts.values():
             if isinstance(host, ComposeHost):
                 host.fill(site)

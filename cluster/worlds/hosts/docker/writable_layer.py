@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from reprise.cluster.worlds.disks.container_changes import Changes
+from reprise.cluster.worlds.disks.container_changes import ContainerChanges
 from reprise.cluster.worlds.disks.crash_images.image_files import read_image
 from reprise.cluster.worlds.hosts.docker.waits import waiting_for_docker
 
@@ -21,7 +21,7 @@ _REMOVED = 2
 """The kind of such a change in Docker's list."""
 
 
-def changes_of(container: Container, pid: int, mounted: Sequence[str]) -> Changes:
+def changes_of(container: Container, pid: int, mounted: Sequence[str]) -> ContainerChanges:
     """Return the changes of a running `container`, without the paths that are `mounted`."""
     with waiting_for_docker("list the changed files of a container"):
         kinds = {str(change["Path"]): change["Kind"] for change in container.diff() or ()}
@@ -35,7 +35,7 @@ def changes_of(container: Container, pid: int, mounted: Sequence[str]) -> Change
     present = [path for path, kind in own.items() if kind != _REMOVED]
     above = {str(folder) for path in present for folder in Path(path).parents[:-1]}
     files = read_image(f"/proc/{pid}/root", only={*present, *above})
-    return Changes(files, sorted(own.keys() - {*present}))
+    return ContainerChanges(files, sorted(own.keys() - {*present}))
 
 
 def put_changes(container: Container, folder: Path) -> None:

@@ -13,8 +13,8 @@ from reprise.cluster.worlds.disks.mounted.power_disk import NameRule
 from reprise.cluster.worlds.disks.mounted.unseen_calls import answer_calls
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.hosts.namespaces.namespaces import NetworkNamespace
-from reprise.cluster.worlds.hosts.namespaces.orders import Surroundings, make_order
-from reprise.cluster.worlds.hosts.namespaces.process import Program, RunningProgram
+from reprise.cluster.worlds.hosts.namespaces.orders import HostSettings, make_order
+from reprise.cluster.worlds.hosts.namespaces.process import IsolatedProgram, RunningProgram
 from reprise.cluster.worlds.hosts.namespaces.program_host import (
     ProgramHost,
 )
@@ -63,7 +63,7 @@ class IsolatedHost(ProgramHost):
         self._network = network
         self._group = ControlGroup(f"reprise_{os.getpid()}_{id(self):x}_{name}", changes)
         self._boot_file = self.disk.source / "boot_id"
-        self._surroundings = Surroundings(
+        self._surroundings = HostSettings(
             host=name,
             data=self.data,
             names=names,
@@ -74,7 +74,7 @@ class IsolatedHost(ProgramHost):
 
     def _launch(
         self, command: Sequence[str], user: str, environment: Mapping[str, str], *, is_hook: bool
-    ) -> Program:
+    ) -> IsolatedProgram:
         self._write_boot_id()
         order = make_order(
             self._surroundings,
@@ -92,12 +92,12 @@ class IsolatedHost(ProgramHost):
                 os.fchown(log.fileno(), *order["user"][:2])
             return self._start_program(order, log)
 
-    def _start_program(self, order: Order, log: IO[bytes]) -> Program:
+    def _start_program(self, order: Order, log: IO[bytes]) -> IsolatedProgram:
         if self.real_files == self.disk.mount:  # a plain folder gets all calls
-            return Program(order, self._network, log, self.before_start)
+            return IsolatedProgram(order, self._network, log, self.before_start)
         with answer_calls(self.disk) as channel:
             order["calls"] = channel.fileno()
-            return Program(order, self._network, log, self.before_start)
+            return IsolatedProgram(order, self._network, log, self.before_start)
 
     def _write_boot_id(self) -> None:
         # In place: a program that is running has this file mounted.

@@ -36,7 +36,7 @@ from reprise.cluster.worlds.hosts.namespaces.private_network import enter, resol
 from reprise.cluster.worlds.hosts.namespaces.recorded_folder import MOUNTS
 from reprise.cluster.worlds.hosts.namespaces.unprivileged import require_isolation
 from reprise.cluster.worlds.images.cache import images_for
-from reprise.cluster.worlds.images.node_files import Site
+from reprise.cluster.worlds.images.node_files import ContainerLayout
 from reprise.cluster.worlds.linux.repair_journal import ChangeLog, changes_directory, repair
 from reprise.cluster.worlds.linux.short_path import same_path, short_path
 from reprise.cluster.worlds.network.faults import HostNetwork, NodeInterface
@@ -177,7 +177,7 @@ class IsolatedHosts:
             if self._seed is not None:
                 host.tear_by(self._seed)
         await self._make_disks()
-        site = Site(self._containers, images, ips, self._data_of)
+        site = ContainerLayout(self._containers, images, ips, self._data_of)
         for host in self.hosts.values():
             if isinstance(host, ImageHost):
                 host.fill(site)

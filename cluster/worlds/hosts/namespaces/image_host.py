@@ -13,13 +13,13 @@ from typing import TYPE_CHECKING
 from msgspec.structs import replace
 
 from reprise.cluster.worlds.assertion_writes import MOUNTED_FILE
-from reprise.cluster.worlds.disks.container_changes import Changes
+from reprise.cluster.worlds.disks.container_changes import ContainerChanges
 from reprise.cluster.worlds.disks.crash_images.image_files import read_image
 from reprise.cluster.worlds.disks.mounted.messages import LostWork
 from reprise.cluster.worlds.hosts.namespaces.host import IsolatedHost
 from reprise.cluster.worlds.hosts.namespaces.orders import BOOT_ID
-from reprise.cluster.worlds.hosts.namespaces.process import Program
-from reprise.cluster.worlds.images.node_files import NodeFiles, Site, filled
+from reprise.cluster.worlds.hosts.namespaces.process import IsolatedProgram
+from reprise.cluster.worlds.images.node_files import ContainerLayout, NodeFiles, filled
 
 if TYPE_CHECKING:
     from reprise.cluster.worlds.hosts.namespaces.first import Order
@@ -29,16 +29,16 @@ class ImageHost(IsolatedHost):
     """Its disk is the root folder of its programs. Call `fill` once that is mounted."""
 
     files: NodeFiles
-    _program: Program | None
+    _program: IsolatedProgram | None
 
-    def fill(self, site: Site) -> None:
+    def fill(self, site: ContainerLayout) -> None:
         """Give the disk the files of the image. Raises WorldFailed."""
         self.files = filled(self.name, site, self.disk.source, self.real_files)
 
-    def container_changes(self) -> Changes:
+    def container_changes(self) -> ContainerChanges:
         """Return what its container keeps beside the disk."""
         Path(self.files.changed).mkdir(parents=True, exist_ok=True)
-        return Changes(read_image(self.files.changed), self.files.removed_programs())
+        return ContainerChanges(read_image(self.files.changed), self.files.removed_programs())
 
     def expect_assertions(self) -> Path:
         return Path("/", MOUNTED_FILE)
@@ -64,7 +64,7 @@ class ImageHost(IsolatedHost):
 
     def _launch(
         self, command: Sequence[str], user: str, environment: Mapping[str, str], *, is_hook: bool
-    ) -> Program:
+    ) -> IsolatedProgram:
         if self._program is not None:
             return self._launch_inside(command, environment, self.log)
         self.files.fill()
@@ -76,7 +76,7 @@ class ImageHost(IsolatedHost):
 
     def _launch_inside(
         self, command: Sequence[str], environment: Mapping[str, str], output: Path
-    ) -> Program:
+    ) -> IsolatedProgram:
         order, running = self._order(command, environment, is_hook=True), self._program
         order["beside"] = running.first_pid() if running else -1
         with output.open("ab") as log:

@@ -33,7 +33,7 @@ _FIRST_LINE_BYTES = 256
 _DROPPED_VARIABLES = ("http_proxy", "https_proxy", "all_proxy", "no_proxy")
 
 
-class Surroundings(msgspec.Struct, frozen=True, kw_only=True):
+class HostSettings(msgspec.Struct, frozen=True, kw_only=True):
     """What all programs of one host share."""
 
     host: str
@@ -50,7 +50,7 @@ class Surroundings(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def make_order(
-    surroundings: Surroundings,
+    surroundings: HostSettings,
     command: Sequence[str],
     *,
     user: str,

@@ -12,7 +12,7 @@ import time
 from collections.abc import Iterable
 from pathlib import Path
 
-from reprise.cluster.worlds.assertion_writes import MOUNTED_FILE, Write
+from reprise.cluster.worlds.assertion_writes import MOUNTED_FILE, AssertionWrite
 from reprise.cluster.worlds.hosts.namespaces.program_host import DiskCrash, ProgramHost
 
 
@@ -32,11 +32,11 @@ class PlainHost(ProgramHost):
         self._assertions.chmod(0o666)
         return super().expect_assertions() if self.files else self.folder / self._assertions.name
 
-    def assertion_writes(self) -> Iterable[Write]:
+    def assertion_writes(self) -> Iterable[AssertionWrite]:
         text = self._assertions.read_bytes()
-        return [Write(time.monotonic_ns(), 0, text)] if text else []
+        return [AssertionWrite(time.monotonic_ns(), 0, text)] if text else []
 
-    def assertions_so_far(self) -> Iterable[Write]:
+    def assertions_so_far(self) -> Iterable[AssertionWrite]:
         return self.assertion_writes()
 
     async def disk_differences(self) -> list[str]:

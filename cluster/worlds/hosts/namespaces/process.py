@@ -51,7 +51,7 @@ class RunningProgram(Protocol):
         """
 
 
-class Program:
+class IsolatedProgram:
     """A `RunningProgram` in namespaces of its own."""
 
     def __init__(

@@ -28,11 +28,16 @@ import msgspec
 from reprise.cluster.command_name import CALLED
 from reprise.cluster.long_waits import named_wait
 from reprise.cluster.mount_protocol import FORGETTING_S
-from reprise.cluster.worlds.assertion_writes import MOUNTED_FILE, Write, read_record, take_record
+from reprise.cluster.worlds.assertion_writes import (
+    MOUNTED_FILE,
+    AssertionWrite,
+    read_record,
+    take_record,
+)
 from reprise.cluster.worlds.disks.control_copies import ControlCopies
 from reprise.cluster.worlds.disks.mounted.device import DeviceFault
 from reprise.cluster.worlds.disks.mounted.hook_callers import HOOK_VARIABLE
-from reprise.cluster.worlds.disks.mounted.messages import LostWork, Strike
+from reprise.cluster.worlds.disks.mounted.messages import HeldOperation, LostWork
 from reprise.cluster.worlds.disks.mounted.power_disk import NameRule, PowerDisk
 from reprise.cluster.worlds.errors import (
     UNKNOWN_EXIT,
@@ -51,32 +56,32 @@ from reprise.cluster.worlds.linux.limits import limit_open_files
 from reprise.cluster.worlds.linux.process_tree import ProcessFacts, read_processes, victims_among
 from reprise.cluster.worlds.log_excerpt import log_excerpt
 from reprise.cluster.worlds.network.faults import HostNetwork
-from reprise.cluster.worlds.network.silence import Silence, why_not_silent
+from reprise.cluster.worlds.network.silence import NodeSilence, why_not_silent
 from reprise.cluster.worlds.platforms import CONTROL_INSTEAD
 from reprise.cluster.worlds.real_time.event_loop import ending_nodes, is_set_within
-from reprise.cluster.worlds.world import STRIKE_TIMEOUT_S, DiskCrash, DiskFault, Limits
+from reprise.cluster.worlds.world import ARMED_CRASH_TIMEOUT_S, DiskCrash, DiskFault, Limits
 
-__all__ = ["DiskCrash", "Ended", "ProgramHost", "Struck"]
+__all__ = ["DiskCrash", "ExitCallback", "FiredCrash", "ProgramHost"]
 
 _KILLED_S = 5.0
 _UNWATCHED_SYNCS = "any sync or syncfs (seccomp cannot hold them here; use --world sim)"
 _OF_HOOKS = {HOOK_VARIABLE: "1"}
 
-Ended = Callable[[int, int], None]
+ExitCallback = Callable[[int, int], None]
 """Called in the event loop when all processes of a program have ended.
 
 Exit code (-9: killed by signal 9) and CLOCK_MONOTONIC.
 """
 
 
-class Struck(msgspec.Struct, frozen=True):
+class FiredCrash(msgspec.Struct, frozen=True):
     """An armed crash that has killed the program: when (CLOCK_MONOTONIC), and at
     which operation.
     """
 
     at_ns: int
     crash: DiskCrash
-    held: Strike
+    held: HeldOperation
 
 
 class ProgramHost(ABC):
@@ -104,15 +109,15 @@ class ProgramHost(ABC):
         self.recorded_folder: RecordedFolder | None = None
         self.files: NodeFiles | None = None
         """Those of its container, if it is a node of a compose file."""
-        self.fired_crashes: list[Struck] = []
+        self.fired_crashes: list[FiredCrash] = []
         """The armed crashes that have killed a program here."""
-        self.killed_by: Struck | None = None
+        self.killed_by: FiredCrash | None = None
         """The one of them that ended the last program; None: it ended in another way."""
         self.boot_id = uuid4()
         """As the kernel's: a power loss ends a boot, a kill does not."""
         self._tears: Iterator[int | None] = itertools.repeat(None)
         """For each power loss to come, the seed of what it keeps; None: nothing."""
-        self._silence: Silence | None = None
+        self._silence: NodeSilence | None = None
         """None: to other nodes, a power loss looks like a kill."""
         self._failure: WorldFailed | None = None
         """Why a power loss was not silent. The next start tells: nobody awaits an armed one."""
@@ -183,11 +188,11 @@ class ProgramHost(ABC):
         """See `SystemHost`."""
         return self.data / MOUNTED_FILE
 
-    def assertion_writes(self) -> Iterable[Write]:
+    def assertion_writes(self) -> Iterable[AssertionWrite]:
         """See `SystemHost`."""
         return take_record(self.disk.source)
 
-    def assertions_so_far(self) -> Iterable[Write]:
+    def assertions_so_far(self) -> Iterable[AssertionWrite]:
         """See `SystemHost`."""
         return read_record(self.disk.source)
 
@@ -261,7 +266,7 @@ class ProgramHost(ABC):
         *,
         user: str = "",
         environment: Mapping[str, str] = {},
-        ended: Ended,
+        ended: ExitCallback,
     ) -> None:
         """Start the node's program, as `run` does; `ended` is called when it has ended.
 
@@ -276,7 +281,7 @@ class ProgramHost(ABC):
         *,
         user: str = "",
         environment: Mapping[str, str] = {},
-        ended: Ended,
+        ended: ExitCallback,
     ) -> None:
         """Do the same as `start`; the event loop runs meanwhile."""
         program = await asyncio.to_thread(self._launch_program, command, user, environment)
@@ -293,7 +298,7 @@ class ProgramHost(ABC):
             self._program = self._launch(command, user, environment, is_hook=False)
             return self._program
 
-    def _adopt(self, program: RunningProgram, ended: Ended) -> None:
+    def _adopt(self, program: RunningProgram, ended: ExitCallback) -> None:
         """Watch for the end of the program that was just started."""
         self._paused = False
         self._gone.clear()
@@ -427,7 +432,9 @@ class ProgramHost(ABC):
         """
         fired_count = self.disk.arm(None)
         with self._crash_done:
-            self._crash_done.wait_for(lambda: self._fired_count >= fired_count, STRIKE_TIMEOUT_S)
+            self._crash_done.wait_for(
+                lambda: self._fired_count >= fired_count, ARMED_CRASH_TIMEOUT_S
+            )
         if crash is None:
             return
         self._armed = crash
@@ -556,14 +563,14 @@ class ProgramHost(ABC):
 
     def _await_crashes(self) -> None:
         """Kill the program whenever an armed crash holds it. This thread does not use the disk."""
-        while (held := self.disk.next_strike()) is not None:
+        while (held := self.disk.next_held_operation()) is not None:
             with self._starting:
                 program, crash = self._program, self._armed
             if program is not None and crash is not None:
                 if crash.power:
                     self._fall_silent()
                 program.signal_all(signal.SIGKILL)
-                self.killed_by = Struck(time.monotonic_ns(), crash, held)
+                self.killed_by = FiredCrash(time.monotonic_ns(), crash, held)
                 self.fired_crashes.append(self.killed_by)
             self.disk.release()
             with self._crash_done:

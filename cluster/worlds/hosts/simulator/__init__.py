@@ -38,14 +38,14 @@ Beside those in docs/simulation.md, these differences from Linux remain:
 `streams`        reads and writes
 `sockets`        the system calls of sockets; `network` carries the bytes of each `connection_end`
 `kernel_messages` takes real times out of what netlink and datagrams tell
-`files`, `names` the system calls of open files and of paths; `disk` keeps a disk
+`file_calls`     the system calls of open files; `path_calls` has those of paths, `disk` a disk
 `asynchronous_io` requests that are submitted, and wait for the disk in place of their thread
 `bytecode`       keeps what Python compiles from installed files
 `closes`         which files a node has closed
 `moments`        faults that fire right after a system call; `world` has their side in the runner
 `fixed_world`    what guests see of folders and devices; `proc_files` and `socket_table`: /proc
 `moved_folders`  shows folders where they were in the run that is replayed
-`facts`          clocks, randomness and the kernel's name; see also `cpu_clocks` and `file_status`
+`machine_calls`  clocks, randomness and the kernel's name; see also `cpu_clocks` and `file_status`
 `status_shortcuts` lets guests look at installed files without a stop
 `refusals`       what guests ask for and do not get; `socket_kinds` says which sockets they get
 `departures`     pure: says what was refused or ignored

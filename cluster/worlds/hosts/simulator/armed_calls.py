@@ -19,11 +19,11 @@ import msgspec
 from reprise.cluster.masking.mask import Secrets
 from reprise.cluster.worlds.disks.recording.native_stacks import NativeStacks
 from reprise.cluster.worlds.hosts.simulator.debugging import real_id
-from reprise.cluster.worlds.hosts.simulator.guests import Node, Thread
+from reprise.cluster.worlds.hosts.simulator.guests import GuestNode, Thread
 from reprise.cluster.worlds.hosts.simulator.links import CLIENTS
-from reprise.cluster.worlds.hosts.simulator.network import Network
+from reprise.cluster.worlds.hosts.simulator.network import GuestNetwork
 from reprise.cluster.worlds.hosts.simulator.tcp_sockets import ESTABLISHED, LISTEN, TcpSocket
-from reprise.cluster.worlds.look import Connection, Look, NativeStack, NodeView
+from reprise.cluster.worlds.look import ConnectionView, Look, NativeStack, NodeView
 
 ARMED_CALL = b"\1"
 """Stands before such a message, and is the answer to it."""
@@ -63,8 +63,8 @@ def show_to_harness(thread: Thread, time_ns: int, secrets: Secrets, outside: str
 
 
 def show_nodes(
-    nodes: Iterable[Node],
-    network: Network,
+    nodes: Iterable[GuestNode],
+    network: GuestNetwork,
     span_ns: tuple[int, int],
     secrets: Secrets,
     outside: str,
@@ -90,18 +90,20 @@ def show_nodes(
         _show(Look(time_ns=time_ns, nodes=tuple(views), secrets=secrets, supervisor=supervisor))
 
 
-def _listeners(node: Node, network: Network) -> list[TcpSocket]:
+def _listeners(node: GuestNode, network: GuestNetwork) -> list[TcpSocket]:
     # Not `open_at`, whose sweep would free ports earlier than in a run without a look.
     sockets = network.sockets.by_inode.values()
     return [socket for socket in sockets if socket.node is node and socket.state == LISTEN]
 
 
-def _connections(node: Node, network: Network, began_ns: int) -> Iterator[tuple[int, Connection]]:
+def _connections(
+    node: GuestNode, network: GuestNetwork, began_ns: int
+) -> Iterator[tuple[int, ConnectionView]]:
     for end in network.ends.values():
         is_to_peer = end.node is node and end.link[1] not in (CLIENTS, node.name)
         if is_to_peer and end.guest.state == ESTABLISHED:
             is_incoming = end.serial > end.other.serial
-            connection = Connection(
+            connection = ConnectionView(
                 peer=end.link[1],
                 port=(end if is_incoming else end.other).guest.address[1],
                 is_incoming=is_incoming,

@@ -12,7 +12,7 @@ from collections.abc import Callable, Sequence
 from msgspec.structs import replace
 
 from reprise.cluster.trace import Event
-from reprise.cluster.worlds.assertion_writes import Write
+from reprise.cluster.worlds.assertion_writes import AssertionWrite
 from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN
 from reprise.cluster.worlds.hosts.simulator.guests import Thread
 from reprise.cluster.worlds.hosts.simulator.links import CLIENTS
@@ -30,7 +30,7 @@ class AssertionFiles:
 
     def __init__(self, clock: Sequence[int]) -> None:
         self._clock = clock
-        self._writes: defaultdict[str, list[list[Write]]] = defaultdict(list)
+        self._writes: defaultdict[str, list[list[AssertionWrite]]] = defaultdict(list)
         """Node -> the writes of each incarnation."""
         self._noted: list[Event] = []
 
@@ -43,9 +43,9 @@ class AssertionFiles:
         node = thread.node.name
         path = thread.node.path_of(descriptor).removesuffix(" (deleted)")
         if path == file_of(node) and node in self._writes:
-            self._writes[node][-1].append(Write(self._clock[NOW], thread.tid, read()))
+            self._writes[node][-1].append(AssertionWrite(self._clock[NOW], thread.tid, read()))
 
-    def newest(self, node: str) -> list[Write]:
+    def newest(self, node: str) -> list[AssertionWrite]:
         """Return the writes of the newest incarnation."""
         return self._writes[node][-1] if node in self._writes else []
 

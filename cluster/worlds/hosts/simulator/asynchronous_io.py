@@ -18,14 +18,14 @@ from typing import NamedTuple
 from reprise.cluster.worlds.hosts.simulator import messages
 from reprise.cluster.worlds.hosts.simulator.clock_page import ZEROS
 from reprise.cluster.worlds.hosts.simulator.guests import RESULT, Thread
-from reprise.cluster.worlds.hosts.simulator.scheduler import NEVER, NOW, Scheduler
+from reprise.cluster.worlds.hosts.simulator.scheduler import NEVER, NOW, ThreadScheduler
 from reprise.cluster.worlds.hosts.simulator.system_calls import (
     NUMBERS,
     Handler,
     NotModelled,
     handles,
 )
-from reprise.cluster.worlds.hosts.simulator.waits import PARKED, SIGNALLED, Waits, time_at
+from reprise.cluster.worlds.hosts.simulator.waits import PARKED, SIGNALLED, WaitCalls, time_at
 
 _IDS = ZEROS[::4][:-8]
 """The id of a context is an address. libaio reads a ring of events there, or makes the call if it
@@ -70,7 +70,9 @@ class _Request(Thread):
     registers: once it is answered, it calls `done`.
     """
 
-    def __init__(self, by: Thread, scheduler: Scheduler, done: Callable[[_Request], None]) -> None:
+    def __init__(
+        self, by: Thread, scheduler: ThreadScheduler, done: Callable[[_Request], None]
+    ) -> None:
         process = by.process
         first = process.threads[process.pid]
         super().__init__(process.pid, process)
@@ -101,7 +103,7 @@ class AsynchronousIO:
     """The handlers of these system calls. `handler_of` returns that of another call."""
 
     def __init__(
-        self, scheduler: Scheduler, waits: Waits, handler_of: Callable[[str], Handler]
+        self, scheduler: ThreadScheduler, waits: WaitCalls, handler_of: Callable[[str], Handler]
     ) -> None:
         self._scheduler, self._waits, self._handler_of = scheduler, waits, handler_of
 

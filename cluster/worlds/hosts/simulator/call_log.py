@@ -14,7 +14,7 @@ from typing import TextIO
 from zlib import crc32
 
 from reprise.cluster.ledger import legible
-from reprise.cluster.masking.in_force import masked_head
+from reprise.cluster.masking.active_masks import masked_head
 from reprise.cluster.worlds.hosts.simulator.clocks import SECOND_NS, START_NS
 from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN
 from reprise.cluster.worlds.hosts.simulator.guests import CALL, PAIR, Thread
@@ -44,7 +44,7 @@ not this one.
 _FORM_OF = {name: form for form, names in _FORMS.items() for name in names.split()}
 
 
-class CallLog:
+class SystemCallLog:
     """Writes the calls of the node `only`, or with ``""`` of all guests. It changes nothing in the
     run.
     """

@@ -19,9 +19,9 @@ from reprise.cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS
 from reprise.cluster.worlds.hosts.simulator.disk import LEASES
 from reprise.cluster.worlds.hosts.simulator.guests import POINTER, RESULT, STACK, Process, Thread
 from reprise.cluster.worlds.hosts.simulator.pending_signals import has_signal
-from reprise.cluster.worlds.hosts.simulator.scheduler import NEVER, NOW, Scheduler
+from reprise.cluster.worlds.hosts.simulator.scheduler import NEVER, NOW, ThreadScheduler
 from reprise.cluster.worlds.hosts.simulator.system_calls import handles
-from reprise.cluster.worlds.hosts.simulator.waits import Waits
+from reprise.cluster.worlds.hosts.simulator.waits import WaitCalls
 from reprise.cluster.worlds.linux.abi import int32, read_file
 
 _USAGE_SIZE, _LOCK_SIZE = 144, 32
@@ -35,7 +35,7 @@ _LOCK_RETRY_NS = MILLISECOND_NS
 class ChildrenAndLocks:
     """The handlers of these system calls."""
 
-    def __init__(self, scheduler: Scheduler, waits: Waits) -> None:
+    def __init__(self, scheduler: ThreadScheduler, waits: WaitCalls) -> None:
         self._scheduler, self._waits = scheduler, waits
         self._again: tuple[Thread, tuple[int, ...]] | None = None
         """Who is about to make which call again."""

@@ -16,7 +16,7 @@ WALL_CLOCKS, MONOTONIC_CLOCKS = (0, 5, 8, 11), (1, 4, 6, 7, 9)
 _MILLION = 1_000_000
 
 
-class NodeClock:
+class GuestClock:
     """A monotonic clock that may run at a wrong rate, and a wall clock that may be wrong."""
 
     def __init__(self) -> None:

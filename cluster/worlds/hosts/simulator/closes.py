@@ -9,14 +9,14 @@ from __future__ import annotations
 import os
 from contextlib import suppress
 
-from reprise.cluster.worlds.hosts.simulator.guests import Node
+from reprise.cluster.worlds.hosts.simulator.guests import GuestNode
 from reprise.cluster.worlds.linux.abi import read_file
 
 
 class Closes:
     """Watches files on the disk of `node`, which has the device number `device`."""
 
-    def __init__(self, node: Node, device: int) -> None:
+    def __init__(self, node: GuestNode, device: int) -> None:
         self._node, self._device = node, device
         self.seen_at: dict[int, str] = {}
         """Inode -> the descriptor in /proc by which it was last seen open."""

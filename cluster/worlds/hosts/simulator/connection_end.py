@@ -11,17 +11,17 @@ import socket
 from collections import deque
 from typing import Any
 
-from reprise.cluster.worlds.hosts.simulator.guests import Node
+from reprise.cluster.worlds.hosts.simulator.guests import GuestNode
 from reprise.cluster.worlds.hosts.simulator.tcp_sockets import TcpSocket
 
 UNDER_WAY_MAX = 4 << 20
 """With so many bytes under way the sender's socket fills up, unless it has set its buffer."""
 
 
-class End:
+class ConnectionEnd:
     """The supervisor's side of one guest's socket, with the packets that the guest has sent."""
 
-    def __init__(self, serial: int, guest: TcpSocket, peer: Node) -> None:
+    def __init__(self, serial: int, guest: TcpSocket, peer: GuestNode) -> None:
         self.serial = serial
         self.guest = guest
         self.node = guest.node
@@ -50,7 +50,7 @@ class End:
         """When its guest last sent bytes, and when it last got any or was connected."""
         self.keepalive: list[Any] | None = None
 
-    def move_to(self, node: Node) -> None:
+    def move_to(self, node: GuestNode) -> None:
         """Hand it to the node that listens, which may be any of those that share the address."""
         if node is not self.node:
             self.node = self.guest.node = node

@@ -44,11 +44,11 @@ _PRESENT = re.compile(rb"[\x80-\xff]{1,64}")
 """Pages that are in memory, by the highest bytes of their entries in the pagemap."""
 _COUNTERS_MAX, _INCREASE_MAX, _LAP = 8, 256, 1 << 32
 
-State = tuple[int, ...]
+ThreadState = tuple[int, ...]
 """The registers of a thread, without the flags."""
 
 
-class Count(NamedTuple):
+class LoopCounter(NamedTuple):
     """A counter of a loop, and what each round adds to it."""
 
     address: int
@@ -56,7 +56,7 @@ class Count(NamedTuple):
     increase: int
 
 
-def resting_state(cycle: Sequence[State], draw: float) -> State:
+def resting_state(cycle: Sequence[ThreadState], draw: float) -> ThreadState:
     """Return a state that occurs once in `cycle`, the same wherever that begins.
 
     It is drawn, because a loop may hold a lock in some of its states that the other thread needs.
@@ -66,7 +66,7 @@ def resting_state(cycle: Sequence[State], draw: float) -> State:
     return single[int(draw * len(single))]
 
 
-def step(thread: Thread) -> State:
+def step(thread: Thread) -> ThreadState:
     """Let the thread carry out an instruction and return its state; () if it must not be stepped.
 
     A fault is dropped: it happens again when the thread goes on.
@@ -81,7 +81,7 @@ def step(thread: Thread) -> State:
     return tuple(state) if status == TRAPPED else ()
 
 
-def go_round(thread: Thread, first: State, steps_max: int) -> list[State]:
+def go_round(thread: Thread, first: ThreadState, steps_max: int) -> list[ThreadState]:
     """Step a thread until it is in the state `first` again; return the states, or [] if it is
     not.
     """
@@ -93,7 +93,7 @@ def go_round(thread: Thread, first: State, steps_max: int) -> list[State]:
     return []
 
 
-def counters(thread: Thread, cycle: list[State]) -> list[Count] | None:
+def counters(thread: Thread, cycle: list[ThreadState]) -> list[LoopCounter] | None:
     """Return the counters of a cycle, at whose first state the thread stands before and after.
     None if a round changes anything else.
     """
@@ -126,7 +126,7 @@ def counters(thread: Thread, cycle: list[State]) -> list[Count] | None:
     return found or None
 
 
-def skip_rounds(thread: Thread, counts: Sequence[Count]) -> None:
+def skip_rounds(thread: Thread, counts: Sequence[LoopCounter]) -> None:
     """Set the counters as they will be when the first has passed its next multiple of 2**32.
 
     That takes minutes of spinning, so it is the same round however late the loop was noticed.
@@ -138,7 +138,7 @@ def skip_rounds(thread: Thread, counts: Sequence[Count]) -> None:
             thread.poke(address, value.to_bytes(size, "little"))
 
 
-def _watch(thread: Thread, cycle: list[State], address: int) -> Count | None:
+def _watch(thread: Thread, cycle: list[ThreadState], address: int) -> LoopCounter | None:
     """Go round with a watchpoint; return None unless the loop only adds to `address`."""
     before, sizes, flags, registers = thread.integer(address, 4), set(), 0, thread.registers
     if abi.ptrace(_POKE_USER, thread.tid, _WATCHED, ctypes.c_long(address)):
@@ -164,7 +164,7 @@ def _watch(thread: Thread, cycle: list[State], address: int) -> Count | None:
     increase = (thread.integer(address, 4) - before) % _LAP // 2
     if len(sizes) != 1 or address % (size := sizes.pop()) or not 0 < increase <= _INCREASE_MAX:
         return None
-    return Count(address, size, increase)
+    return LoopCounter(address, size, increase)
 
 
 def _was_used(thread: Thread) -> bool:

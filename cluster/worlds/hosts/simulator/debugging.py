@@ -18,7 +18,7 @@ from reprise.cluster.worlds.hosts.simulator.guests import (
     CALL,
     POINTER,
     RESULT,
-    Node,
+    GuestNode,
     Process,
     Thread,
 )
@@ -30,7 +30,7 @@ from reprise.cluster.worlds.linux.abi import call, read_file
 _SYSCALL = b"\x0f\x05"
 
 
-def hand_over(node: Node, tracer: Tracer, outside: str) -> list[int]:
+def hand_over(node: GuestNode, tracer: Tracer, outside: str) -> list[int]:
     """Return the ids that the processes have on the real machine, whose root is at `outside`.
 
     No thread of `node` may be running. Raises WorldFailed.

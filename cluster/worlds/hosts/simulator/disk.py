@@ -22,14 +22,14 @@ from reprise.cluster.worlds.disks.mounted.backing import Backing, Losable
 from reprise.cluster.worlds.disks.mounted.crash_gate import CrashGate
 from reprise.cluster.worlds.disks.mounted.device import Device, DeviceFault
 from reprise.cluster.worlds.disks.mounted.handle import Handle
-from reprise.cluster.worlds.disks.mounted.messages import StatusReply, Strike, lost_work
-from reprise.cluster.worlds.disks.mounted.recorder import Recorder
+from reprise.cluster.worlds.disks.mounted.messages import HeldOperation, StatusReply, lost_work
+from reprise.cluster.worlds.disks.mounted.recorder import LedgerRecorder
 from reprise.cluster.worlds.disks.mounted.spans import Span
 from reprise.cluster.worlds.disks.mounted.syncs import Sync
 from reprise.cluster.worlds.disks.mounted.volume import Volume
 from reprise.cluster.worlds.hosts.simulator.closes import Closes
 from reprise.cluster.worlds.hosts.simulator.fixed_world import HIDDEN, RUN, memory_folder
-from reprise.cluster.worlds.hosts.simulator.guests import Node, Thread
+from reprise.cluster.worlds.hosts.simulator.guests import GuestNode, Thread
 from reprise.cluster.worlds.hosts.simulator.scheduler import throw
 from reprise.cluster.worlds.linux.abi import BIND, mount
 
@@ -43,7 +43,7 @@ _KEEP_PATHS = frozenset({"write", "truncate", "fsync", "fsync_dir"})
 
 class Crashed(Exception):
     """The running thread has reached the armed crash of its disk; the arguments are crash and
-    `Strike`.
+    `HeldOperation`.
     """
 
 
@@ -51,7 +51,7 @@ def _go_on() -> None:
     """End an operation at which no crash is armed."""
 
 
-class _Ledger(Recorder):
+class _Ledger(LedgerRecorder):
     """A ledger without the written data; `watcher` gets each record with them."""
 
     def __init__(self) -> None:
@@ -150,12 +150,12 @@ class _Syncing(NamedTuple):
     ends_a_write: bool
 
 
-class Disk:
+class GuestDisk:
     """One disk, mounted at `data`. The test calls the methods that take no descriptor."""
 
     def __init__(
         self,
-        node: Node,
+        node: GuestNode,
         name_rule: str,
         loses_only: Sequence[Losable] | None = None,
         *,
@@ -201,7 +201,7 @@ class Disk:
         return path
 
     def begin(
-        self, by: Node, operation: str, *paths: str, span: Span = (0, 0), is_open: bool = False
+        self, by: GuestNode, operation: str, *paths: str, span: Span = (0, 0), is_open: bool = False
     ) -> Callable[[], None]:
         """Count an operation, and return what to call after it. Both raise Crashed at the armed
         one.
@@ -211,7 +211,7 @@ class Disk:
         if crash is None:
             return _go_on
         self.volume.must_tear = crash.torn
-        end = partial(throw, Crashed(crash, Strike(operation, legible(paths[-1]))))
+        end = partial(throw, Crashed(crash, HeldOperation(operation, legible(paths[-1]))))
         if not crash.after:
             end()
         return end

@@ -12,8 +12,8 @@ from contextlib import suppress
 from stat import S_ISFIFO
 
 from reprise.cluster.worlds.hosts.simulator.guests import Thread
-from reprise.cluster.worlds.hosts.simulator.scheduler import NEVER, Scheduler
-from reprise.cluster.worlds.hosts.simulator.waits import Waits
+from reprise.cluster.worlds.hosts.simulator.scheduler import NEVER, ThreadScheduler
+from reprise.cluster.worlds.hosts.simulator.waits import WaitCalls
 from reprise.cluster.worlds.linux.abi import libc
 
 _WITHOUT_WAITING = 2
@@ -25,7 +25,7 @@ _STAND_IN = -2
 class Fifos:
     """The FIFOs of a simulation. `opens` is called for each open, once there is a FIFO."""
 
-    def __init__(self, scheduler: Scheduler, waits: Waits) -> None:
+    def __init__(self, scheduler: ThreadScheduler, waits: WaitCalls) -> None:
         self.exist = False
         self._scheduler, self._waits = scheduler, waits
         self._waiting: dict[Thread, tuple[int, int, int]] = {}

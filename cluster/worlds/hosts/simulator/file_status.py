@@ -16,9 +16,9 @@ from struct import Struct, pack, unpack
 from typing import NamedTuple, TypeVar
 
 from reprise.cluster.worlds.hosts.simulator.clocks import EPOCH_NS, SECOND_NS, START_NS
-from reprise.cluster.worlds.hosts.simulator.files import Files
+from reprise.cluster.worlds.hosts.simulator.file_calls import FileCalls
 from reprise.cluster.worlds.hosts.simulator.fixed_world import PROC_DEVICE, FixedWorld
-from reprise.cluster.worlds.hosts.simulator.guests import PAIR, Node, Thread
+from reprise.cluster.worlds.hosts.simulator.guests import PAIR, GuestNode, Thread
 from reprise.cluster.worlds.hosts.simulator.proc_files import MEMORY_BYTES
 from reprise.cluster.worlds.hosts.simulator.scheduler import NOW, WALL
 from reprise.cluster.worlds.hosts.simulator.socket_table import socket_table
@@ -54,7 +54,7 @@ class FileStatus:
     """The handlers of these system calls."""
 
     def __init__(
-        self, files: Files, world: FixedWorld, clock: memoryview, sockets: TcpSockets
+        self, files: FileCalls, world: FixedWorld, clock: memoryview, sockets: TcpSockets
     ) -> None:
         self._disks = files.disks
         self._world = world
@@ -128,7 +128,7 @@ class FileStatus:
                 thread.poke(result, text.encode())
                 thread.answer(len(text))
 
-    def socket_table(self, node: Node, family: int) -> str:
+    def socket_table(self, node: GuestNode, family: int) -> str:
         """Return the table of a node's TCP sockets, with the inodes that its guests see."""
         with socket.socket(socket.AF_UNIX) as any_socket:
             device = os.fstat(any_socket.fileno()).st_dev

@@ -15,7 +15,7 @@ from pathlib import Path
 from struct import pack
 
 from reprise.cluster.worlds.hosts.simulator import proc_files
-from reprise.cluster.worlds.hosts.simulator.guests import Node, Thread
+from reprise.cluster.worlds.hosts.simulator.guests import GuestNode, Thread
 from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS
 from reprise.cluster.worlds.linux.abi import AT_CWD, BIND, PRIVATE, RECURSIVE, call, mount
 from reprise.cluster.worlds.linux.entering import DEVICES, LINKS_IN_DEV
@@ -142,7 +142,7 @@ class FixedWorld:
                 del self.uuid_files[next(iter(self.uuid_files))]
         return fixed
 
-    def renew_uuid(self, descriptor: int, found: os.stat_result, node: Node) -> None:
+    def renew_uuid(self, descriptor: int, found: os.stat_result, node: GuestNode) -> None:
         """Before a guest reads an open file: if that is one of `uuid_files`, draw another UUID."""
         if self.uuid_files[found.st_ino] == found.st_dev:
             Path(f"/proc/self/fd/{descriptor}").write_text(proc_files.new_uuid(node.entropy))

@@ -11,13 +11,13 @@ import operator
 from struct import pack
 
 from reprise.cluster.worlds.hosts.simulator.guests import POINTER, Thread
-from reprise.cluster.worlds.hosts.simulator.scheduler import NEVER, Scheduler
+from reprise.cluster.worlds.hosts.simulator.scheduler import NEVER, ThreadScheduler
 from reprise.cluster.worlds.hosts.simulator.system_calls import handles
 from reprise.cluster.worlds.hosts.simulator.waits import (
     INVALID,
     SIGNALLED,
     TIMED_OUT,
-    Waits,
+    WaitCalls,
     time_at,
 )
 from reprise.cluster.worlds.linux.abi import int32
@@ -34,7 +34,7 @@ _TESTS = (operator.eq, operator.ne, operator.lt, operator.le, operator.gt, opera
 _Table = dict[int, list[Thread]]
 
 
-def thread_exited(scheduler: Scheduler, thread: Thread) -> None:
+def thread_exited(scheduler: ThreadScheduler, thread: Thread) -> None:
     """Do the wakes of the kernel at the exit of a thread: of who joins it, and of who waits for a
     robust mutex that it held.
     """
@@ -48,7 +48,7 @@ def thread_exited(scheduler: Scheduler, thread: Thread) -> None:
 class Futexes:
     """The handler. Where it does nothing, the kernel refuses the arguments."""
 
-    def __init__(self, scheduler: Scheduler, waits: Waits) -> None:
+    def __init__(self, scheduler: ThreadScheduler, waits: WaitCalls) -> None:
         self._scheduler = scheduler
         self._waits = waits
 
@@ -227,7 +227,7 @@ def _take(by: Thread, address: int, flags: int, count: int, bits: int = _WORD) -
     return taken
 
 
-def _wake(scheduler: Scheduler, threads: list[Thread]) -> int:
+def _wake(scheduler: ThreadScheduler, threads: list[Thread]) -> int:
     """End the waits of these threads; return how many they are."""
     for thread in threads:
         if thread.arguments[1] & 127 in (_WAIT, _WAIT_BITS):  # a lock is only tried again

@@ -15,7 +15,7 @@ from random import Random
 from struct import Struct
 from typing import TYPE_CHECKING, Any, Protocol
 
-from reprise.cluster.worlds.hosts.simulator.clocks import NodeClock
+from reprise.cluster.worlds.hosts.simulator.clocks import GuestClock
 from reprise.cluster.worlds.hosts.simulator.system_calls import NAMES, NUMBERS, Handler, NotModelled
 from reprise.cluster.worlds.linux import linux_calls
 from reprise.cluster.worlds.linux.abi import (
@@ -90,12 +90,12 @@ class Pollers:
         return [thread for thread in self._threads if not copies.isdisjoint(thread.polled)]
 
 
-class Node:
+class GuestNode:
     """A simulated machine. That of the runner has the clients."""
 
     def __init__(self, name: str, address: str, seed: int) -> None:
         self.name, self.address = name, address
-        self.clock = NodeClock()
+        self.clock = GuestClock()
         self.entropy = Random(f"{seed}/entropy/{name}")  # noqa: S311 - it must repeat
         self.seed, self.boots = seed, 0
         """It boots again after each power loss."""
@@ -118,7 +118,7 @@ class Node:
         """Threads that would have run during a pause."""
         self.cpu_percent = self.open_files = 0
         self.watcher: Callable[[Thread, str], None] | None = None
-        """Called at each `cluster.worlds.world.Moment`, with its name."""
+        """Called at each `cluster.worlds.world.FaultMoment`, with its name."""
         self.refused: dict[str, None] = {}
         self.ignored: dict[str, None] = {}
         """What its programs asked for and Linux would have done: they got an error, or success."""
@@ -139,12 +139,14 @@ class Node:
         ]
 
 
-class Program:
+class GuestProgram:
     """A command with all its processes; `ended` gets its exit code when the first of them has
     ended.
     """
 
-    def __init__(self, node: Node, ended: Callable[[int], None], *, is_hook: bool = False) -> None:
+    def __init__(
+        self, node: GuestNode, ended: Callable[[int], None], *, is_hook: bool = False
+    ) -> None:
         self.node, self.ended, self.is_hook = node, ended, is_hook
         self.pid = 0
         self.left_processes = False
@@ -154,7 +156,7 @@ class Program:
 class Process:
     """A process. Its first thread is the first of `threads`."""
 
-    def __init__(self, pid: int, program: Program) -> None:
+    def __init__(self, pid: int, program: GuestProgram) -> None:
         self.pid, self.program = pid, program
         self.threads: dict[int, Thread] = {}
         self.futexes: dict[int, list[Thread]] = {}

@@ -24,7 +24,7 @@ from msgspec.structs import replace
 from reprise.cluster.long_waits import name_no_waits
 from reprise.cluster.node_names import OWN
 from reprise.cluster.systems.compose.deployment import Container
-from reprise.cluster.worlds.assertion_writes import Write
+from reprise.cluster.worlds.assertion_writes import AssertionWrite
 from reprise.cluster.worlds.disks.mounted.messages import LostWork
 from reprise.cluster.worlds.errors import WorldMissing
 from reprise.cluster.worlds.hosts.namespaces.namespaces import addresses
@@ -33,7 +33,7 @@ from reprise.cluster.worlds.hosts.namespaces.program_host import ProgramHost
 from reprise.cluster.worlds.hosts.simulator.assertion_files import file_of
 from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN
 from reprise.cluster.worlds.hosts.simulator.image_roots import seen_inside
-from reprise.cluster.worlds.hosts.simulator.programs import Command
+from reprise.cluster.worlds.hosts.simulator.programs import GuestCommand
 from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS
 from reprise.cluster.worlds.linux.abi import libc
 from reprise.cluster.worlds.linux.process_tree import ProcessFacts
@@ -46,7 +46,7 @@ _PATH_LENGTH = 4096
 """PATH is filled up to a multiple of this, because its length moves the addresses of a program."""
 
 
-class Remote:
+class SupervisorProxy:
     """A proxy for a part of the supervisor. Calls take no simulated time, and no other thread runs
     meanwhile.
     """
@@ -54,8 +54,8 @@ class Remote:
     def __init__(self, *path: str) -> None:
         self._path = path
 
-    def __getattr__(self, name: str) -> Remote:
-        return Remote(*self._path, name)
+    def __getattr__(self, name: str) -> SupervisorProxy:
+        return SupervisorProxy(*self._path, name)
 
     __getitem__ = __getattr__
 
@@ -67,13 +67,13 @@ class Remote:
         return pickle.loads(reply.raw)  # noqa: S301 - from the supervisor
 
 
-SUPERVISOR = Remote()
+SUPERVISOR = SupervisorProxy()
 
 
 class _Program:
     """A `cluster.worlds.hosts.namespaces.process.RunningProgram`; a pipe reports its end."""
 
-    def __init__(self, host: SimulatedHost, command: Command) -> None:
+    def __init__(self, host: SimulatedHost, command: GuestCommand) -> None:
         self._host, self._is_hook = host, command.is_hook
         self._report, reporting = os.pipe()
         self.pid = SUPERVISOR.start(host.name, command, reporting)
@@ -122,11 +122,11 @@ class SimulatedHost(ProgramHost):
         SUPERVISOR.assertions.expect(self.name)
         return path
 
-    def assertion_writes(self) -> Iterable[Write]:
+    def assertion_writes(self) -> Iterable[AssertionWrite]:
         Path(file_of(self.name)).unlink(missing_ok=True)
         return self.assertions_so_far()
 
-    def assertions_so_far(self) -> Iterable[Write]:
+    def assertions_so_far(self) -> Iterable[AssertionWrite]:
         return list(SUPERVISOR.assertions.newest(self.name))
 
     def children(self) -> list[ProcessFacts]:
@@ -185,7 +185,7 @@ class SimulatedHost(ProgramHost):
         }
         words = [os.path.abspath(find_program(command, "")[0]), *command[1:]]
         ids = (account.pw_uid, account.pw_gid) if account else None
-        return _Program(self, Command(words, variables, ids, is_hook))
+        return _Program(self, GuestCommand(words, variables, ids, is_hook))
 
 
 class _ImageHost(SimulatedHost):
@@ -213,13 +213,17 @@ class _ImageHost(SimulatedHost):
     def _launch(
         self, command: Sequence[str], user: str, environment: Mapping[str, str], *, is_hook: bool
     ) -> Any:
-        return _Program(self, Command(command, {**self._variables, **environment}, None, is_hook))
+        return _Program(
+            self, GuestCommand(command, {**self._variables, **environment}, None, is_hook)
+        )
 
     def _launch_inside(
         self, command: Sequence[str], environment: Mapping[str, str], output: Path
     ) -> Any:
         variables = {**self._variables, **environment}
-        return _Program(self, Command(command, variables, None, is_hook=True, output=str(output)))
+        return _Program(
+            self, GuestCommand(command, variables, None, is_hook=True, output=str(output))
+        )
 
 
 class SimulatedHosts:

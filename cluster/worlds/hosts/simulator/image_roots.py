@@ -17,9 +17,9 @@ from reprise.cluster.systems.compose.deployment import Container
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.hosts.simulator.assertion_files import file_of
 from reprise.cluster.worlds.hosts.simulator.fixed_world import HIDDEN, RUN, shared_memory
-from reprise.cluster.worlds.hosts.simulator.guests import Node
-from reprise.cluster.worlds.images.cache import Image
-from reprise.cluster.worlds.images.node_files import NodeFiles, Site
+from reprise.cluster.worlds.hosts.simulator.guests import GuestNode
+from reprise.cluster.worlds.images.cache import CachedImage
+from reprise.cluster.worlds.images.node_files import ContainerLayout, NodeFiles
 from reprise.cluster.worlds.linux import entering
 from reprise.cluster.worlds.linux.abi import BIND, RECURSIVE, mount
 
@@ -35,11 +35,13 @@ def seen_inside(path: str) -> str:
 
 
 def give_roots(
-    nodes: Mapping[str, Node], containers: Mapping[str, Container], images: Mapping[str, Image]
+    nodes: Mapping[str, GuestNode],
+    containers: Mapping[str, Container],
+    images: Mapping[str, CachedImage],
 ) -> None:
     """Fill the disks of the nodes that have containers. Raises WorldFailed."""
     addresses = {name: node.address for name, node in nodes.items()}
-    site = Site(containers, images, addresses, lambda name: f"{_NODES}{name}/data")
+    site = ContainerLayout(containers, images, addresses, lambda name: f"{_NODES}{name}/data")
     for name in containers:
         try:
             nodes[name].root = ImageRoot(name, site, nodes)
@@ -50,7 +52,7 @@ def give_roots(
 class ImageRoot:
     """The root folder of one node."""
 
-    def __init__(self, name: str, site: Site, nodes: Mapping[str, Node]) -> None:
+    def __init__(self, name: str, site: ContainerLayout, nodes: Mapping[str, GuestNode]) -> None:
         self._name, self._nodes = name, nodes
         self._data, self._beside = site.data_of(name), f"{HIDDEN}/images/{name}"
         assertions = seen_inside(file_of(name))

@@ -29,7 +29,7 @@ def retry_ns(attempt: int) -> int:
     return _RETRY_NS << min(attempt, _DOUBLINGS_MAX)
 
 
-class Links:
+class SimLinks:
     """The links between all nodes, with the faults of `cluster.worlds.network.faults`."""
 
     def __init__(

@@ -28,7 +28,7 @@ _PUNCH_HOLE = 3
 _DISKS = ("/var/tmp", "/tmp")  # noqa: S108 - for a file without a name
 
 
-class Logs:
+class GuestLogs:
     """Logs are named by their paths in `RUN`."""
 
     def __init__(self, nodes: Iterable[str], outside: str, folder: str) -> None:

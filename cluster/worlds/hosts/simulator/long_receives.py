@@ -27,7 +27,7 @@ from reprise.cluster.worlds.hosts.simulator.waits import (
     READY,
     SIGNALLED,
     TIMED_OUT,
-    Waits,
+    WaitCalls,
     time_at,
 )
 
@@ -38,7 +38,7 @@ _PART_MAX = 1 << 18
 class LongReceives:
     """The handler of recvmmsg, and `receive_all` for that of the other calls."""
 
-    def __init__(self, clock: memoryview, sockets: Sockets, waits: Waits) -> None:
+    def __init__(self, clock: memoryview, sockets: Sockets, waits: WaitCalls) -> None:
         self._clock = clock
         self._sockets = sockets
         self._waits = waits

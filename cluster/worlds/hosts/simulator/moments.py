@@ -1,7 +1,7 @@
 """Fires a fault in the deterministic simulator right after a chosen system call of a node.
 
-A `Moment` is, for example, a node's third fsync or its send of a certain message. The node is then
-stalled, cut off, or stopped until the *runner* (the process with the nemeses) has killed it.
+A `FaultMoment` is, for example, a node's third fsync or its send of a certain message. The node is
+then stalled, cut off, or stopped until the *runner* (the process with the nemeses) has killed it.
 """
 
 from __future__ import annotations
@@ -10,12 +10,12 @@ from collections import Counter
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
-from reprise.cluster.worlds.hosts.simulator.guests import Node, Thread
-from reprise.cluster.worlds.hosts.simulator.links import Link, Links
-from reprise.cluster.worlds.hosts.simulator.network import Network
-from reprise.cluster.worlds.hosts.simulator.scheduler import Scheduler
-from reprise.cluster.worlds.message_points import Message, MessagePoint, MessageWatch
-from reprise.cluster.worlds.world import Moment
+from reprise.cluster.worlds.hosts.simulator.guests import GuestNode, Thread
+from reprise.cluster.worlds.hosts.simulator.links import Link, SimLinks
+from reprise.cluster.worlds.hosts.simulator.network import GuestNetwork
+from reprise.cluster.worlds.hosts.simulator.scheduler import ThreadScheduler
+from reprise.cluster.worlds.message_points import MessagePoint, MessageWatch, SampledMessage
+from reprise.cluster.worlds.world import FaultMoment
 
 
 class ArmedMoment:
@@ -25,10 +25,10 @@ class ArmedMoment:
 
     def __init__(
         self,
-        scheduler: Scheduler,
-        network: Network,
-        links: Links,
-        nodes: Mapping[str, Node],
+        scheduler: ThreadScheduler,
+        network: GuestNetwork,
+        links: SimLinks,
+        nodes: Mapping[str, GuestNode],
         report: Callable[[int], Callable[[bytes], None]],
         *,
         at_crash: Callable[[Thread], None],
@@ -39,7 +39,7 @@ class ArmedMoment:
         self._tell: Callable[[bytes], None] | None = None
         self._messages = MessageWatch()
 
-    def arm(self, names: Sequence[str], moment: Moment, pipe: int) -> None:
+    def arm(self, names: Sequence[str], moment: FaultMoment, pipe: int) -> None:
         """Wait for `moment` at these nodes; `pipe` gets the name of the first that reaches it."""
         self.disarm()
         self._tell = self._report(pipe)
@@ -58,7 +58,7 @@ class ArmedMoment:
         for name in names:
             self._nodes[name].watcher = self._look_at_send
 
-    def sample(self) -> list[Message]:
+    def sample(self) -> list[SampledMessage]:
         """Return the messages that were watched last."""
         return self._messages.sample
 
@@ -94,7 +94,7 @@ class ArmedMoment:
         self._tell_runner(node.name)
         return self._messages.lets_it_arrive
 
-    def _watch(self, moment: Moment, counts: Counter[str], thread: Thread, name: str) -> None:
+    def _watch(self, moment: FaultMoment, counts: Counter[str], thread: Thread, name: str) -> None:
         counts[name] += 1
         if name != moment.name or counts[name] < moment.number:
             return

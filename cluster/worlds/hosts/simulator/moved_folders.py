@@ -19,7 +19,7 @@ from msgspec.structs import replace
 
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.hosts.simulator.fixed_world import HIDDEN, RUN, FixedWorld
-from reprise.cluster.worlds.hosts.simulator.programs import Command
+from reprise.cluster.worlds.hosts.simulator.programs import GuestCommand
 from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS
 from reprise.cluster.worlds.linux.abi import BIND, RECURSIVE, call, mount
 
@@ -83,7 +83,7 @@ class MovedFolders:
                 self._show(move)
         return renamed(value, self._old_names)
 
-    def command_as_then(self, command: Command) -> Command:
+    def command_as_then(self, command: GuestCommand) -> GuestCommand:
         """Return `command` with the old names of folders."""
         arguments, environment = self._as_then([[*command.arguments], {**command.environment}])
         path = command.environment.get("PATH", "")

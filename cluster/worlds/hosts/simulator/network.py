@@ -21,12 +21,12 @@ from typing import Any
 
 from reprise.cluster.worlds.hosts.simulator import socket_options as options
 from reprise.cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS, SECOND_NS
-from reprise.cluster.worlds.hosts.simulator.connection_end import UNDER_WAY_MAX, End
-from reprise.cluster.worlds.hosts.simulator.guests import Node
-from reprise.cluster.worlds.hosts.simulator.links import CLIENTS, Link, Links, retry_ns
-from reprise.cluster.worlds.hosts.simulator.recording import Recording
-from reprise.cluster.worlds.hosts.simulator.scheduler import NOW, Scheduler
-from reprise.cluster.worlds.hosts.simulator.socket_addresses import Address, is_local
+from reprise.cluster.worlds.hosts.simulator.connection_end import UNDER_WAY_MAX, ConnectionEnd
+from reprise.cluster.worlds.hosts.simulator.guests import GuestNode
+from reprise.cluster.worlds.hosts.simulator.links import CLIENTS, Link, SimLinks, retry_ns
+from reprise.cluster.worlds.hosts.simulator.recording import ActivityRecorder
+from reprise.cluster.worlds.hosts.simulator.scheduler import NOW, ThreadScheduler
+from reprise.cluster.worlds.hosts.simulator.socket_addresses import Endpoint, is_local
 from reprise.cluster.worlds.hosts.simulator.socket_options import setting
 from reprise.cluster.worlds.hosts.simulator.tcp_sockets import (
     CLOSE_WAIT,
@@ -52,14 +52,14 @@ _EVERYTHING, _HANG_UP, _NOTHING = select.EPOLLIN | select.EPOLLRDHUP, select.EPO
 _ENDED = select.EPOLLRDHUP | select.EPOLLHUP
 
 
-class Network:
+class GuestNetwork:
     """All TCP connections of a simulation, and the packets in flight."""
 
-    def __init__(self, scheduler: Scheduler, links: Links, nodes: list[Node]) -> None:
+    def __init__(self, scheduler: ThreadScheduler, links: SimLinks, nodes: list[GuestNode]) -> None:
         self.sockets = TcpSockets(scheduler.clock, self._unix_inodes)
         self.sent = select.epoll()
         """Ready when `collect` has something to do."""
-        self.recording: Recording | None = None
+        self.recording: ActivityRecorder | None = None
         self.gate: Callable[[Link, tuple[int, int], bytes], bool] | None = None
         """Gets each message with its link and its ports, and returns whether it is sent."""
         self._scheduler = scheduler
@@ -71,24 +71,24 @@ class Network:
         subnet = IPv4Interface(f"{nodes[0].address}/{nodes[0].netmask}").network
         self.broadcasts = (subnet.broadcast_address.packed, b"\xff" * 4)
         """The hosts that stand for all nodes: that of their network, and that of any."""
-        self.ends: dict[int, End] = {}
+        self.ends: dict[int, ConnectionEnd] = {}
         self._serial = 0
         self._buffer = memoryview(bytearray(_PACKET_MAX))
         self._holding: dict[str, dict[Link, int]] = {}
         """Node whose message is to be held -> the size of the last one on each link."""
-        self._inside: Node | None = None
+        self._inside: GuestNode | None = None
         self._between_nodes = 0
 
     def messages_between_nodes(self) -> int:
         """Return how many packets with bytes have arrived from a node at another."""
         return self._between_nodes
 
-    def node_at(self, host: bytes, asking: Node) -> Node | None:
+    def node_at(self, host: bytes, asking: GuestNode) -> GuestNode | None:
         """Return the node that `asking` reaches at this address."""
         node = self._nodes.get(host)
         return asking if is_local(host) or node is asking.network_owner else node
 
-    def udp_socket(self, node: Node) -> socket.socket:
+    def udp_socket(self, node: GuestNode) -> socket.socket:
         """Return a new socket of the supervisor that the guests of `node` reach on loopback."""
         return self._socket(node, socket.AF_INET, socket.SOCK_DGRAM)
 
@@ -98,7 +98,7 @@ class Network:
         """
         self._scheduler.always_polled = dict.fromkeys(self._all_nodes)
 
-    def is_peer(self, host: bytes, asking: Node) -> bool:
+    def is_peer(self, host: bytes, asking: GuestNode) -> bool:
         """Return whether this is the address of another node of the system, to which the link is
         not cut. While there is a `gate`, the clients count too.
         """
@@ -107,7 +107,7 @@ class Network:
             return False
         return not self._links.is_cut((asking.name, node.name))
 
-    def connect(self, guest: TcpSocket, client: socket.socket, target: Address) -> None:
+    def connect(self, guest: TcpSocket, client: socket.socket, target: Endpoint) -> None:
         """Begin to connect a guest's socket, which is `client` to the kernel. It becomes writable
         when the answer has arrived.
         """
@@ -119,8 +119,8 @@ class Network:
         accepted.address = target
         accepted.peer = guest.address
         self._serial += 2
-        near = End(self._serial, guest, server)
-        near.other = End(self._serial + 1, accepted, guest.node)
+        near = ConnectionEnd(self._serial, guest, server)
+        near.other = ConnectionEnd(self._serial + 1, accepted, guest.node)
         near.other.other = near
         near.socket = guest.spare
         guest.spare = None
@@ -149,14 +149,14 @@ class Network:
             else:
                 self._take(end)
 
-    def send_datagram(self, sender: Node, port: int, target: Address, data: bytes) -> None:
+    def send_datagram(self, sender: GuestNode, port: int, target: Endpoint, data: bytes) -> None:
         """Send `data` from a `port` of `sender` to the address of another node, or to all."""
         is_broadcast = target[0] in self.broadcasts
         for receiver in self._nodes.values() if is_broadcast else [self._nodes[target[0]]]:
             self._send_copy(sender, receiver, port, target, data)
 
     def _send_copy(
-        self, sender: Node, receiver: Node, port: int, target: Address, data: bytes
+        self, sender: GuestNode, receiver: GuestNode, port: int, target: Endpoint, data: bytes
     ) -> None:
         source = socket.inet_aton(sender.address)
         route = (
@@ -187,7 +187,7 @@ class Network:
             due_ns = self._links.arrival_ns(link, self._scheduler.clock[NOW], len(data))
             self._scheduler.at(due_ns, deliver, self._scheduler.clock[NOW])
 
-    def hold(self, node: Node, duration_ns: int) -> None:
+    def hold(self, node: GuestNode, duration_ns: int) -> None:
         """Hold what a node sends to its peers from now on, on the connections that it has now."""
         for end in self.ends.values():
             if end.node is node and self.is_peer(end.other.guest.address[0], node):
@@ -201,7 +201,7 @@ class Network:
             end.held = False
         return [end.node.name for end in released]
 
-    def switch_off(self, node: Node) -> None:
+    def switch_off(self, node: GuestNode) -> None:
         """Let a node forget its connections to other nodes, and tell them nothing. What is on the
         wire still arrives. Kill its program before any thread runs.
         """
@@ -216,18 +216,18 @@ class Network:
                     self._lose_packets(end)
                 self._close_socket(end)
 
-    def _enter(self, node: Node) -> None:
+    def _enter(self, node: GuestNode) -> None:
         # Abstract names of Unix sockets and raw sockets belong to a network namespace.
         if node is not self._inside:
             call("setns", node.network, NEW_NETWORK)
             self._inside = node
 
-    def _socket(self, node: Node, *kind: int) -> socket.socket:
+    def _socket(self, node: GuestNode, *kind: int) -> socket.socket:
         """Return a new socket in the network namespace of `node`; by default a Unix socket."""
         self._enter(node)
         return socket.socket(*kind or (socket.AF_UNIX, socket.SOCK_STREAM | socket.SOCK_NONBLOCK))
 
-    def _unix_inodes(self, node: Node) -> set[int]:
+    def _unix_inodes(self, node: GuestNode) -> set[int]:
         self._enter(node)
         rows = [line.split() for line in read_file("/proc/self/net/unix").split(b"\n")]
         # The name of a socket, which comes last, may have line breaks.
@@ -235,7 +235,7 @@ class Network:
 
     # -- from the sender -------------------------------------------------------------------------
 
-    def _watch(self, end: End, events: int) -> None:
+    def _watch(self, end: ConnectionEnd, events: int) -> None:
         if end.socket is None or events == end.watched:
             return
         if not events:
@@ -244,7 +244,7 @@ class Network:
             (self.sent.modify if end.watched else self.sent.register)(end.socket, events)
         end.watched = events
 
-    def _take(self, end: End) -> None:
+    def _take(self, end: ConnectionEnd) -> None:
         """Send as much of what a guest has written as its buffer allows."""
         assert end.socket is not None
         if (room := end.under_way_max - end.under_way) > 0:
@@ -256,7 +256,7 @@ class Network:
         if end.under_way >= end.under_way_max:
             self._watch(end, _HANG_UP)
 
-    def _take_last(self, end: End, *, hung_up: bool) -> None:
+    def _take_last(self, end: ConnectionEnd, *, hung_up: bool) -> None:
         """Send the rest of what a guest has written, and its end. That cannot be left to the next
         `collect`: perhaps no thread runs until it has arrived.
         """
@@ -279,13 +279,13 @@ class Network:
         if aborts:
             self._abort(end)
 
-    def _resume(self, end: End) -> None:
+    def _resume(self, end: ConnectionEnd) -> None:
         """Go on with a sender whose buffer was full; it may be the only one that could run."""
         if end.socket is not None and not end.closing:
             self._watch(end, _EVERYTHING)
             self.collect(self.sent.poll(0, 1024))
 
-    def _send_bytes(self, end: End, data: bytes) -> None:
+    def _send_bytes(self, end: ConnectionEnd, data: bytes) -> None:
         assert end.socket is not None
         host, port = end.other.guest.address
         if self.gate and not self.gate(end.link, (end.guest.address[1], port), data):
@@ -306,7 +306,7 @@ class Network:
             self.recording.sent(end.serial, end.link, port, data)
         self._send(end, data)
 
-    def _abort(self, end: End) -> None:
+    def _abort(self, end: ConnectionEnd) -> None:
         """Send a reset. It follows the packets that are on the wire."""
         end.lost_power = False
         if not end.aborted:
@@ -315,7 +315,7 @@ class Network:
             self._watch(end, _NOTHING)
             self._send(end, _RESET)
 
-    def _send(self, end: End, packet: bytes | int) -> None:
+    def _send(self, end: ConnectionEnd, packet: bytes | int) -> None:
         size = len(packet) if isinstance(packet, bytes) else 0
         due_ns = self._links.arrival_ns(end.link, self._scheduler.clock[NOW], size)
         end.packets.append((max(due_ns, end.held_until_ns), packet))
@@ -325,7 +325,7 @@ class Network:
 
     # -- to the receiver -------------------------------------------------------------------------
 
-    def _deliver(self, end: End) -> None:
+    def _deliver(self, end: ConnectionEnd) -> None:
         """Hand over the packets of `end` that are due, and set a timer for the others."""
         now_ns = self._scheduler.clock[NOW]
         while end.packets:
@@ -348,7 +348,7 @@ class Network:
             self._scheduler.at(due_ns, self._deliver, end)
             return
 
-    def _retry(self, end: End, after_ns: int) -> int:
+    def _retry(self, end: ConnectionEnd, after_ns: int) -> int:
         """Return when to go on with an end whose first packet has not got through."""
         now_ns = self._scheduler.clock[NOW]
         if end.lost_power:
@@ -368,7 +368,7 @@ class Network:
                 self._time_out(end)
         return now_ns + after_ns
 
-    def _write(self, end: End, data: bytes) -> bool:
+    def _write(self, end: ConnectionEnd, data: bytes) -> bool:
         """Deliver the first packet, which has `data`; False if the receiver has no room for all of
         it.
         """
@@ -396,7 +396,7 @@ class Network:
             self._scheduler.at(self._scheduler.clock[NOW], self._resume, end)
         return count == len(data)
 
-    def _refuse(self, end: End) -> bool:
+    def _refuse(self, end: ConnectionEnd) -> bool:
         """Answer the packets of `end` with a reset, because their receiver is gone."""
         if end.aborted:
             self._close(end)
@@ -407,7 +407,7 @@ class Network:
             self._abort(end.other)
         return True
 
-    def _tell(self, end: End, packet: int) -> bool:
+    def _tell(self, end: ConnectionEnd, packet: int) -> bool:
         """Deliver the first packet, which has no bytes; False if the listener has no room
         for it.
         """
@@ -439,7 +439,7 @@ class Network:
                 other.socket.shutdown(socket.SHUT_WR)
         return True
 
-    def _open(self, client: End) -> bool:
+    def _open(self, client: ConnectionEnd) -> bool:
         server = client.other
         accepted = client.other.guest
         assert client.socket is not None
@@ -474,14 +474,14 @@ class Network:
 
     # -- options and timeouts --------------------------------------------------------------------
 
-    def _establish(self, end: End) -> None:
+    def _establish(self, end: ConnectionEnd) -> None:
         end.guest.state = ESTABLISHED
         end.guest.retune = partial(self._tune, end)
         end.heard_ns = end.received_ns = self._scheduler.clock[NOW]
         self._watch(end, _EVERYTHING)
         self._tune(end)
 
-    def _tune(self, end: End) -> None:
+    def _tune(self, end: ConnectionEnd) -> None:
         """Follow the options of the guest's socket."""
         assert end.socket is not None
         end.under_way_max = end.guest.value(options.SEND_BUFFER) // 2 or UNDER_WAY_MAX
@@ -489,13 +489,13 @@ class Network:
             options.limit_buffer(end.socket, size)
         self._probe_at(end, end.heard_ns + setting(end.guest, options.IDLE_S) * SECOND_NS)
 
-    def _probe_at(self, end: End, when_ns: int) -> None:
+    def _probe_at(self, end: ConnectionEnd, when_ns: int) -> None:
         if end.keepalive is not None:
             self._scheduler.cancel(end.keepalive)
         wanted = end.socket is not None and end.guest.value(options.KEEPALIVE)
         end.keepalive = self._scheduler.at(when_ns, self._probe, end) if wanted else None
 
-    def _probe(self, end: End) -> None:
+    def _probe(self, end: ConnectionEnd) -> None:
         """Keepalive, see tcp(7). A probe and its answer take no time."""
         now_ns = self._scheduler.clock[NOW]
         guest = end.guest
@@ -519,7 +519,7 @@ class Network:
             end.probes = 0
             self._probe_at(end, now_ns + idle_ns)
 
-    def _time_out(self, end: End) -> None:
+    def _time_out(self, end: ConnectionEnd) -> None:
         """Give up at one side. The other learns of it when it sends something."""
         self._fail(end, errno.ETIMEDOUT)
         self._release(end)
@@ -528,7 +528,7 @@ class Network:
 
     # -- the end of a connection -----------------------------------------------------------------
 
-    def _fail(self, end: End, error: int) -> None:
+    def _fail(self, end: ConnectionEnd, error: int) -> None:
         """Leave an error for the guest of an end that is about to be released."""
         guest = end.guest
         if end.socket is None:
@@ -546,7 +546,7 @@ class Network:
             elif copy >= 0:
                 os.close(copy)
 
-    def _keep_for_next_try(self, end: End) -> None:
+    def _keep_for_next_try(self, end: ConnectionEnd) -> None:
         """Refuse a `connect` that waits, and leave its socket fit for another."""
         if end.socket is not None:
             while end.filler:
@@ -556,23 +556,23 @@ class Network:
             end.guest.spare = end.socket
             end.socket = None
 
-    def _drop_packets(self, end: End) -> None:
+    def _drop_packets(self, end: ConnectionEnd) -> None:
         end.packets.clear()
         if self.recording:
             self.recording.dropped(end.serial)
 
-    def _lose_packets(self, end: End) -> None:
+    def _lose_packets(self, end: ConnectionEnd) -> None:
         """Drop what a node without power cannot send again."""
         self._drop_packets(end)
         end.aborted = False
         if end.other.guest.state == SYN_SENT:  # it keeps asking, until the next boot refuses it
             self._send(end.other, _CLOSE)
 
-    def _release(self, end: End) -> None:
+    def _release(self, end: ConnectionEnd) -> None:
         self._drop_packets(end)
         self._close_socket(end)
 
-    def _close_socket(self, end: End) -> None:
+    def _close_socket(self, end: ConnectionEnd) -> None:
         self._watch(end, _NOTHING)
         self._scheduler.changed[end.node] = None
         end.guest.state = CLOSED
@@ -583,13 +583,13 @@ class Network:
             end.socket = None
             self._probe_at(end, 0)
 
-    def _close(self, end: End) -> None:
+    def _close(self, end: ConnectionEnd) -> None:
         """End a connection at both sides."""
         self._release(end)
         self._release(end.other)
 
 
-def _name_of(end: End) -> bytes:
+def _name_of(end: ConnectionEnd) -> bytes:
     return b"\0tcp end %d" % end.serial
 
 

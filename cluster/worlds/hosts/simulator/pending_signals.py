@@ -16,7 +16,7 @@ from contextlib import suppress
 from struct import Struct, pack, pack_into
 
 from reprise.cluster.worlds.hosts.simulator.guests import CALL, RESULT, Process, Thread
-from reprise.cluster.worlds.hosts.simulator.scheduler import Scheduler
+from reprise.cluster.worlds.hosts.simulator.scheduler import ThreadScheduler
 from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS
 from reprise.cluster.worlds.linux.abi import libc, ptrace, read_file
 
@@ -37,7 +37,7 @@ _FOR_THE_WRITER = (signal.SIGPIPE, signal.SIGXFSZ)
 _MEMBER, _MASK = re.compile(rb"^tfd: *(\d+)", re.MULTILINE), re.compile(rb"sigmask:\s*(\w+)")
 
 
-def interrupt(scheduler: Scheduler, threads: Iterable[Thread]) -> None:
+def interrupt(scheduler: ThreadScheduler, threads: Iterable[Thread]) -> None:
     """Let these threads look for a signal; those that have none wait again."""
     for thread in threads:
         thread.signalled = True
@@ -98,7 +98,7 @@ def signals_read(thread: Thread, descriptors: Iterable[int]) -> int:
     return mask
 
 
-def delivered(scheduler: Scheduler, thread: Thread, number: int) -> int:
+def delivered(scheduler: ThreadScheduler, thread: Thread, number: int) -> int:
     """Return the signal with which a thread goes on that has stopped for one; 0: it was passed on
     to the first thread.
     """
@@ -124,7 +124,7 @@ def delivered(scheduler: Scheduler, thread: Thread, number: int) -> int:
     return number
 
 
-def send(scheduler: Scheduler, process: Process, tid: int, info: bytes) -> None:
+def send(scheduler: ThreadScheduler, process: Process, tid: int, info: bytes) -> None:
     """Send the signal of a siginfo to a thread, or with a `tid` of 0 to its process."""
     info, number = info.ljust(INFO_SIZE, b"\0"), INFO.unpack_from(info)[0]
     if not tid:

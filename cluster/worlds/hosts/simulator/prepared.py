@@ -19,7 +19,7 @@ from typing import NamedTuple
 import msgspec
 
 from reprise.cluster.worlds.disks.mounted.sparse_file import undo_of
-from reprise.cluster.worlds.hosts.simulator.disk import Disk
+from reprise.cluster.worlds.hosts.simulator.disk import GuestDisk
 from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN, TEMPORARY
 from reprise.cluster.worlds.hosts.simulator.scheduler import NOW
 
@@ -58,7 +58,11 @@ class Prepared:
     """The runner calls `restore` before a command, and `keep` if it had to run that."""
 
     def __init__(
-        self, archive: Archive | None, outside: str, disks: Mapping[str, Disk], clock: memoryview
+        self,
+        archive: Archive | None,
+        outside: str,
+        disks: Mapping[str, GuestDisk],
+        clock: memoryview,
     ) -> None:
         """`outside` leads to the real root folder."""
         self.kept = dict(archive.kept or {}) if archive else {}

@@ -13,7 +13,7 @@ from random import Random
 from uuid import UUID
 
 from reprise.cluster.worlds.hosts.simulator.clocks import EPOCH_NS, SECOND_NS
-from reprise.cluster.worlds.hosts.simulator.guests import Node, Thread
+from reprise.cluster.worlds.hosts.simulator.guests import GuestNode, Thread
 
 RELEASE, VERSION = "5.12.0", "#1 SMP"
 """Of the kernel: the oldest on which the simulator runs, so a program expects nothing newer."""
@@ -123,7 +123,7 @@ def new_uuid(draws: Random) -> str:
     return f"{UUID(bytes=draws.randbytes(16), version=4)}\n"
 
 
-def _setting(name: str, node: Node) -> str | None:
+def _setting(name: str, node: GuestNode) -> str | None:
     if name == "kernel/random/uuid":
         return new_uuid(node.entropy)
     if name == "kernel/random/boot_id":

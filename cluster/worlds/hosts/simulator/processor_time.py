@@ -9,7 +9,7 @@ import resource
 from collections.abc import Iterable
 from contextlib import suppress
 
-from reprise.cluster.worlds.hosts.simulator.guests import Node
+from reprise.cluster.worlds.hosts.simulator.guests import GuestNode
 from reprise.cluster.worlds.linux.abi import read_file
 
 _TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
@@ -18,7 +18,7 @@ _TICKS_PER_SECOND = os.sysconf("SC_CLK_TCK")
 class ProcessorTime:
     """Divides the time of a supervisor and its guests."""
 
-    def __init__(self, clients: Node, nodes: Iterable[Node]) -> None:
+    def __init__(self, clients: GuestNode, nodes: Iterable[GuestNode]) -> None:
         self._clients, self._nodes = clients, [*nodes]
         self._before_load: dict[str, float] = {}
 
@@ -44,7 +44,7 @@ class ProcessorTime:
         }
 
 
-def _living_s(node: Node) -> float:
+def _living_s(node: GuestNode) -> float:
     """Return the time of a node's processes, and of the children that they have waited for."""
     ticks = 0
     for pid in node.processes:

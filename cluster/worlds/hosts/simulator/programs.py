@@ -16,7 +16,7 @@ from typing import NoReturn
 import msgspec
 
 from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN, shared_memory
-from reprise.cluster.worlds.hosts.simulator.guests import Node
+from reprise.cluster.worlds.hosts.simulator.guests import GuestNode
 from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS, seccomp_filter
 from reprise.cluster.worlds.linux import abi
 from reprise.cluster.worlds.linux.abi import call, libc, mount, stand_for
@@ -25,7 +25,7 @@ _FILTERS = [seccomp_filter(everything=everything) for everything in (False, True
 _FILES_MAX = 16384
 
 
-class Command(msgspec.Struct, frozen=True):
+class GuestCommand(msgspec.Struct, frozen=True):
     """What to start. `user` has the ids of a user and a group; None: root."""
 
     arguments: Sequence[str]
@@ -57,7 +57,7 @@ def become_guest(*, everything: bool) -> None:
     call("syscall", NUMBERS["seccomp"], 1, 4, program)  # SET_MODE_FILTER, SPEC_ALLOW
 
 
-def start(node: Node, command: Command, *, everything: bool) -> int:
+def start(node: GuestNode, command: GuestCommand, *, everything: bool) -> int:
     """Return the id of a child that stops, and then executes `command` on the disk of `node`."""
     os.makedirs(shared_memory(node.name), exist_ok=True)
     if node.root is not None and not node.root.running:
@@ -73,7 +73,7 @@ def start(node: Node, command: Command, *, everything: bool) -> int:
     return pid
 
 
-def _execute(node: Node, command: Command, *, everything: bool) -> NoReturn:
+def _execute(node: GuestNode, command: GuestCommand, *, everything: bool) -> NoReturn:
     folder = f"{RUN}/nodes/{node.name}"
     try:
         output = command.output or f"{folder}/node.log"

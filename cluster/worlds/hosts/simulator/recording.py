@@ -14,28 +14,34 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from reprise.cluster.ledger import legible
-from reprise.cluster.masking.in_force import masked_sample
-from reprise.cluster.worlds.activity import ACTIVITY, DATA_BYTES, ActivityWriter, DiskCall, Message
+from reprise.cluster.masking.active_masks import masked_sample
+from reprise.cluster.worlds.activity import (
+    ACTIVITY,
+    DATA_BYTES,
+    ActivityWriter,
+    DiskCall,
+    MessageRecord,
+)
 from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN
 from reprise.cluster.worlds.hosts.simulator.links import Link
 from reprise.cluster.worlds.hosts.simulator.scheduler import NOW
 from reprise.cluster.worlds.log_times import LOG, TIMES, LogMarks
 
 
-class Recording:
+class ActivityRecorder:
     """The messages, disk calls and times of logs of one simulation."""
 
     def __init__(self, clock: memoryview, nodes: Iterable[str]) -> None:
         self._clock = clock
         self._activity = ActivityWriter()
         self._marks = {name: LogMarks() for name in nodes}
-        self._under_way: dict[int, deque[Message]] = {}
+        self._under_way: dict[int, deque[MessageRecord]] = {}
         """The number of a connection's sending end -> its messages that have not arrived."""
 
     def sent(self, end: int, link: Link, port: int, data: bytes) -> None:
         """Note a packet of TCP."""
         if link[0] != link[1]:
-            message = Message(
+            message = MessageRecord(
                 self._clock[NOW], *link, port, len(data), masked_sample(data, DATA_BYTES)
             )
             self._under_way.setdefault(end, deque()).append(message)
@@ -57,7 +63,9 @@ class Recording:
         if link[0] != link[1]:
             delay_ns = -1 if lost else self._clock[NOW] - sent_ns
             self._activity.add(
-                Message(sent_ns, *link, port, len(data), masked_sample(data, DATA_BYTES), delay_ns)
+                MessageRecord(
+                    sent_ns, *link, port, len(data), masked_sample(data, DATA_BYTES), delay_ns
+                )
             )
 
     def disk_call(  # noqa: PLR0917 - names would slow down every write

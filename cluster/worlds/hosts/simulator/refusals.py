@@ -15,7 +15,7 @@ from struct import pack
 
 from reprise.cluster.worlds.disks.file_controls import control
 from reprise.cluster.worlds.hosts.namespaces.namespaces import DEVICE
-from reprise.cluster.worlds.hosts.simulator.disk import Disk
+from reprise.cluster.worlds.hosts.simulator.disk import GuestDisk
 from reprise.cluster.worlds.hosts.simulator.guests import Thread
 from reprise.cluster.worlds.hosts.simulator.system_calls import (
     ABSENT,
@@ -38,10 +38,10 @@ _EXACT_EVENTS = "the exact events of inotify"
 _NO_LIMIT = (1 << 64) - 1
 
 
-class Refusals:
+class RefusedCalls:
     """The handlers. They take no simulated time, so a refused call does not change the run."""
 
-    def __init__(self, disks: dict[int, Disk]) -> None:
+    def __init__(self, disks: dict[int, GuestDisk]) -> None:
         """`disks` are by the number of their device."""
         self._disks = disks
 
@@ -112,7 +112,7 @@ class Refusals:
         self._note_on_disk(_EXACT_EVENTS, thread.path(AT_CWD, address))
 
 
-def _control_file(thread: Thread, disk: Disk, request: int, address: int) -> None:
+def _control_file(thread: Thread, disk: GuestDisk, request: int, address: int) -> None:
     given = thread.peek(address, 4).ljust(4, b"\0")
     try:
         answer = control(request, given, disk.volume.differences)

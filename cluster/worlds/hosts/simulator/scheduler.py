@@ -12,7 +12,7 @@ from heapq import heapify, heappop, heappush
 from typing import Any
 
 from reprise.cluster.worlds.hosts.simulator.clocks import EPOCH_NS, MILLISECOND_NS
-from reprise.cluster.worlds.hosts.simulator.guests import Node, Thread
+from reprise.cluster.worlds.hosts.simulator.guests import GuestNode, Thread
 
 NOW, READINGS_LEFT, MONOTONIC, WALL = 0, 1, 2, 3
 """Indexes in the clock: the time of the world, how often a thread may still read it before it must
@@ -54,14 +54,14 @@ def throw(error: Exception) -> None:
     raise error
 
 
-class Scheduler:
+class ThreadScheduler:
     """The threads that can run, and the timers. `draw` returns a number in [0, 1)."""
 
     def __init__(self, clock: memoryview, draw: Callable[[], float]) -> None:
         self.clock = clock
-        self.changed: dict[Node, None] = {}
+        self.changed: dict[GuestNode, None] = {}
         """Nodes whose descriptors may have become ready."""
-        self.always_polled: dict[Node, None] = {}
+        self.always_polled: dict[GuestNode, None] = {}
         """Nodes that others can reach without the network, so that nobody marks them as changed."""
         self._draw = draw
         self._ready: list[Thread] = []
@@ -69,7 +69,7 @@ class Scheduler:
         """A heap of time, number, action and argument; the action of a cancelled timer is None."""
         self._set = 0
         self._timers_max = _CANCELLED_MAX
-        self._skewed: Node | None = None
+        self._skewed: GuestNode | None = None
         self._stop_ns = NEVER
         self._stop = Exception()
         self._unread_ns = clock[NOW]
@@ -168,7 +168,7 @@ class Scheduler:
                 waiting.remove(thread)
         self.changed[thread.node] = None
 
-    def resume(self, node: Node) -> None:
+    def resume(self, node: GuestNode) -> None:
         """End the pause of a node."""
         node.paused = False
         self._ready += node.held

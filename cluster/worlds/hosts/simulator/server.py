@@ -36,13 +36,13 @@ from reprise.cluster.worlds.hosts.simulator.clocks import START_NS
 from reprise.cluster.worlds.hosts.simulator.debugging import hand_over
 from reprise.cluster.worlds.hosts.simulator.devices import make_network
 from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN, FixedWorld
-from reprise.cluster.worlds.hosts.simulator.logs import Logs
+from reprise.cluster.worlds.hosts.simulator.logs import GuestLogs
 from reprise.cluster.worlds.hosts.simulator.prepared import Kept
 from reprise.cluster.worlds.hosts.simulator.scheduler import NOW
 from reprise.cluster.worlds.hosts.simulator.supervisor import (
     RunnerEnded,
     Simulation,
-    Stopped,
+    SimulationStopped,
     Supervisor,
 )
 from reprise.cluster.worlds.hosts.simulator.system_calls import NotModelled
@@ -51,8 +51,8 @@ from reprise.cluster.worlds.linux.abi import call, libc, stand_for
 from reprise.cluster.worlds.platforms import no_simulator, why_no_namespaces
 
 POSITION = struct.Struct("=xqq")
-"""Sent during a simulation: `Ending.simulated_ns` and `Ending.load_ns` so far. Unlike a pickle it
-begins with a zero.
+"""Sent during a simulation: `SimulationEnd.simulated_ns` and `SimulationEnd.load_ns` so far. Unlike
+a pickle it begins with a zero.
 """
 _RUNNER_FAILED = 125
 _CHECK_S = 0.5
@@ -61,7 +61,7 @@ _SET_DEATH_SIGNAL = 1
 _LIMITS = {resource.RLIMIT_CORE: 0, resource.RLIMIT_NOFILE: 1 << 20, resource.RLIMIT_STACK: 8 << 20}
 
 
-class Ending(msgspec.Struct, kw_only=True):
+class SimulationEnd(msgspec.Struct, kw_only=True):
     """How a simulation has ended. At most one of the first three is set; none at
     `Simulation.until_ns`, or if the runner did not finish after `Simulation.cut_s`.
     """
@@ -114,7 +114,8 @@ def serve(runner: Callable[[], None]) -> NoReturn:
     """Make a simulation for each request on standard input, which is a socket, until that is
     closed.
 
-    A request is one byte, 1 if calls are logged, and a `Simulation`; the reply is an `Ending`.
+    A request is one byte, 1 if calls are logged, and a `Simulation`; the reply is an
+    `SimulationEnd`.
     """
     # Guests inherit signals, limits and the umask, which must not be those of the user's shell.
     signal.pthread_sigmask(signal.SIG_SETMASK, ())
@@ -155,10 +156,10 @@ def _isolate(runner: Callable[[], None], *, logged: bool) -> NoReturn:
         network = make_network(BRIDGE_ADDRESS)
         world = FixedWorld()
     except FileNotFoundError as error:
-        _reply(Ending(error=no_simulator(f"{error.filename} is missing")))
+        _reply(SimulationEnd(error=no_simulator(f"{error.filename} is missing")))
     except OSError as error:
         reason, remedy = why_no_namespaces(str(error.strerror), as_root=as_root)
-        _reply(Ending(error=no_simulator(reason, remedy)))
+        _reply(SimulationEnd(error=no_simulator(reason, remedy)))
     try:
         Path(RUN, "runner.log").touch(0o644)  # in the runner, its inode would be a matter of chance
         pid = libc.fork()  # before the request is read, whose paths would change its memory
@@ -169,9 +170,11 @@ def _isolate(runner: Callable[[], None], *, logged: bool) -> NoReturn:
             simulation = pickle.load(requests)  # noqa: S301 - from the harness
         ending = _supervise(simulation, world, outside, pid, network)
     except (WorldMissing, WorldFailed) as error:
-        ending = Ending(error=error)
+        ending = SimulationEnd(error=error)
     except BaseException:  # noqa: BLE001 - this copy of the server must not go on
-        ending = Ending(error=RuntimeError(f"the simulator has failed:\n{traceback.format_exc()}"))
+        ending = SimulationEnd(
+            error=RuntimeError(f"the simulator has failed:\n{traceback.format_exc()}")
+        )
     _reply(ending)
 
 
@@ -205,12 +208,14 @@ def _be_runner(runner: Callable[[], None], *, logged: bool) -> NoReturn:
         os._exit(_RUNNER_FAILED)
 
 
-def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner: int) -> Ending:
+def _supervise(
+    simulation: Simulation, world: FixedWorld, outside: str, *runner: int
+) -> SimulationEnd:
     """Run the simulation, end its guests and copy its files. `outside` leads to the real root
     folder.
     """
-    ending = Ending()
-    logs = Logs(simulation.nodes, outside, simulation.folder)
+    ending = SimulationEnd()
+    logs = GuestLogs(simulation.nodes, outside, simulation.folder)
     with open(outside + (simulation.calls or os.devnull), "w", encoding="utf-8") as calls:
         supervisor = Supervisor(simulation, world, calls if simulation.calls else None, logs)
         signal.signal(signal.SIGALRM, lambda *_: _check(supervisor))
@@ -220,7 +225,7 @@ def _supervise(simulation: Simulation, world: FixedWorld, outside: str, *runner:
         gc.enable()
         try:
             supervisor.run(*runner)
-        except Stopped as stopped:
+        except SimulationStopped as stopped:
             ending.result = stopped.args[0]
         except NotModelled as obstacle:
             ending.obstacle = str(obstacle)
@@ -290,7 +295,7 @@ def _copy_files(folder: int) -> None:
         subprocess.run(command, pass_fds=[folder], check=True, capture_output=True)
 
 
-def _reply(ending: Ending) -> NoReturn:
+def _reply(ending: SimulationEnd) -> NoReturn:
     with suppress(OSError), open(0, "wb") as replies:
         pickle.dump(ending, replies)
         replies.flush()

@@ -12,9 +12,9 @@ import signal
 from contextlib import suppress
 
 from reprise.cluster.worlds.hosts.simulator.children_and_locks import parent_of
-from reprise.cluster.worlds.hosts.simulator.guests import CALL, Node, Process, Thread
+from reprise.cluster.worlds.hosts.simulator.guests import CALL, GuestNode, Process, Thread
 from reprise.cluster.worlds.hosts.simulator.pending_signals import interrupt, taken_by_first
-from reprise.cluster.worlds.hosts.simulator.scheduler import NOW, Scheduler
+from reprise.cluster.worlds.hosts.simulator.scheduler import NOW, ThreadScheduler
 from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS, handles
 from reprise.cluster.worlds.hosts.simulator.tracer import Tracer
 from reprise.cluster.worlds.linux.abi import int32, read_file
@@ -27,7 +27,7 @@ class Signals:
     each other.
     """
 
-    def __init__(self, scheduler: Scheduler, tracer: Tracer) -> None:
+    def __init__(self, scheduler: ThreadScheduler, tracer: Tracer) -> None:
         self._scheduler, self._tracer = scheduler, tracer
 
     @handles("kill")
@@ -136,13 +136,13 @@ class Signals:
             sibling.signalled = True  # a signal may be older than the thread
 
 
-def _threads_of(node: Node, tid: int) -> list[Thread]:
+def _threads_of(node: GuestNode, tid: int) -> list[Thread]:
     """Return the threads of the process that has this one; the first is its first."""
     found = [process for process in node.processes.values() if tid in process.threads]
     return [*found[0].threads.values()] if found else []
 
 
-def _exists_without_threads(node: Node, pid: int) -> bool:
+def _exists_without_threads(node: GuestNode, pid: int) -> bool:
     """Return whether this is init, or a process that has ended and whose parent has not waited."""
     with suppress(OSError):
         return pid == _SUPERVISOR or parent_of(pid) in node.processes

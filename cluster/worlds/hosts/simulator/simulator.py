@@ -24,7 +24,7 @@ from msgspec.structs import replace
 from reprise.cluster.python_path import IMPORT_FOLDER
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.hosts.simulator.armed_calls import ARMED_CALL, ArmedCall
-from reprise.cluster.worlds.hosts.simulator.server import POSITION, Ending
+from reprise.cluster.worlds.hosts.simulator.server import POSITION, SimulationEnd
 from reprise.cluster.worlds.hosts.simulator.supervisor import Simulation
 from reprise.cluster.worlds.hosts.simulator.system_calls import PERSONALITY
 from reprise.cluster.worlds.look import Look
@@ -95,7 +95,7 @@ def simulate(
     at_crash: Callable[[ArmedCall], None] | None = None,
     *,
     at_look: Callable[[Look], None] | None = None,
-) -> Ending:
+) -> SimulationEnd:
     """Make a simulation whose runner is that of `module`. Raises WorldMissing and WorldFailed.
 
     `interrupt` is called now and then, and may raise to end the simulation. So is `progress`, with
@@ -142,7 +142,7 @@ def _ask(
     interrupt: Callable[[], None] | None,
     progress: Callable[[int, int], None] | None,
     viewers: Mapping[type, Any],
-) -> Ending:
+) -> SimulationEnd:
     try:
         server.sendall(bytes([bool(simulation.calls)]) + pickle.dumps(simulation))
         while True:
@@ -163,7 +163,7 @@ def _ask(
             if interrupt is not None:
                 interrupt()
         with server.makefile("rb") as replies:
-            ending: Ending = pickle.load(replies)  # noqa: S301 - from our server
+            ending: SimulationEnd = pickle.load(replies)  # noqa: S301 - from our server
     except (OSError, EOFError, pickle.UnpicklingError) as error:
         raise WorldFailed(f"the simulator has ended without a result ({error})") from None
     return ending

@@ -7,7 +7,7 @@ from __future__ import annotations
 from socket import AF_INET, AF_INET6, inet_ntop, inet_pton
 from struct import pack
 
-Address = tuple[bytes, int]
+Endpoint = tuple[bytes, int]
 """A host and a port. A host of IPv4 has four bytes, also if a socket of IPv6 names it."""
 ANY, LOOPBACK = bytes(4), bytes([127, 0, 0, 1])
 ANY_6, LOOPBACK_6 = bytes(16), bytes(15) + b"\1"
@@ -18,7 +18,7 @@ _MAPPED = bytes(10) + b"\xff\xff"
 _INET, _INET_6 = pack("H", AF_INET), pack("H", AF_INET6)
 
 
-def decoded(data: bytes) -> Address | None:
+def decoded(data: bytes) -> Endpoint | None:
     """Return the address in a sockaddr; None if that is not one of IP."""
     port = int.from_bytes(data[2:4], "big")
     if data[:2] == _INET and len(data) >= 8:
@@ -28,7 +28,7 @@ def decoded(data: bytes) -> Address | None:
     return None
 
 
-def encoded(address: Address, family: int) -> bytes:
+def encoded(address: Endpoint, family: int) -> bytes:
     """Return the sockaddr that a socket of this family gets."""
     host, port = address
     if family == AF_INET:

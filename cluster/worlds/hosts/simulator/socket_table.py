@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from socket import AF_INET, AF_INET6
 
-from reprise.cluster.worlds.hosts.simulator.socket_addresses import ANY, ANY_6, Address, encoded
+from reprise.cluster.worlds.hosts.simulator.socket_addresses import ANY, ANY_6, Endpoint, encoded
 from reprise.cluster.worlds.hosts.simulator.tcp_sockets import CLOSED, TcpSocket
 
 FAMILIES = {"tcp": AF_INET, "tcp6": AF_INET6}
@@ -39,7 +39,7 @@ def socket_table(
     return "".join(lines)
 
 
-def _in_hex(address: Address, family: int) -> str:
+def _in_hex(address: Endpoint, family: int) -> str:
     """The kernel prints a host as words of 32 bits, in the byte order of the processor."""
     whole = encoded(address, family)
     host = whole[4:8] if family == AF_INET else whole[8:24]

@@ -23,8 +23,8 @@ from reprise.cluster.worlds.hosts.simulator import messages
 from reprise.cluster.worlds.hosts.simulator import socket_addresses as addresses
 from reprise.cluster.worlds.hosts.simulator.borrowed_sockets import borrowed, is_udp, take_error
 from reprise.cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS
-from reprise.cluster.worlds.hosts.simulator.guests import Node, Thread
-from reprise.cluster.worlds.hosts.simulator.network import Network
+from reprise.cluster.worlds.hosts.simulator.guests import GuestNode, Thread
+from reprise.cluster.worlds.hosts.simulator.network import GuestNetwork
 from reprise.cluster.worlds.hosts.simulator.pending_signals import end_for_signal
 from reprise.cluster.worlds.hosts.simulator.scheduler import NEVER
 from reprise.cluster.worlds.hosts.simulator.socket_addresses import (
@@ -32,7 +32,7 @@ from reprise.cluster.worlds.hosts.simulator.socket_addresses import (
     ANY_6,
     LOOPBACK,
     LOOPBACK_6,
-    Address,
+    Endpoint,
 )
 from reprise.cluster.worlds.hosts.simulator.socket_kinds import leads_outside, refuses_socket
 from reprise.cluster.worlds.hosts.simulator.socket_options import (
@@ -50,7 +50,13 @@ from reprise.cluster.worlds.hosts.simulator.tcp_sockets import (
     SYN_SENT,
     TcpSocket,
 )
-from reprise.cluster.worlds.hosts.simulator.waits import PARKED, READY, SIGNALLED, TIMED_OUT, Waits
+from reprise.cluster.worlds.hosts.simulator.waits import (
+    PARKED,
+    READY,
+    SIGNALLED,
+    TIMED_OUT,
+    WaitCalls,
+)
 from reprise.cluster.worlds.linux.abi import int32, libc
 
 _DATAGRAM_MAX = 65507
@@ -64,7 +70,7 @@ class Sockets:
     sockets.
     """
 
-    def __init__(self, network: Network, waits: Waits) -> None:
+    def __init__(self, network: GuestNetwork, waits: WaitCalls) -> None:
         self.tcp = network.sockets
         self._connects_datagrams = False
         """Whether a guest has connected a UDP socket to another node."""
@@ -77,7 +83,7 @@ class Sockets:
         """Thread that will try again to connect a Unix socket -> when it gives up."""
 
     def block(self, thread: Thread, descriptor: int, event: int) -> int:
-        """Wait until a blocking call on any descriptor will not block, see `Waits.wait_for`.
+        """Wait until a blocking call on any descriptor will not block, see `WaitCalls.wait_for`.
 
         When the timeout of a socket ends, the call is answered.
         """
@@ -188,7 +194,7 @@ class Sockets:
         self._tell_sent(thread, targets[0])
         return True
 
-    def _other_node(self, thread: Thread, descriptor: int, pointer: int) -> Address | None:
+    def _other_node(self, thread: Thread, descriptor: int, pointer: int) -> Endpoint | None:
         """Return where a datagram goes, if this is one to another node."""
         sock = borrowed(thread, descriptor) if pointer or self._connects_datagrams else None
         if sock is None or not is_udp(sock):
@@ -203,7 +209,7 @@ class Sockets:
         return None if receiver in (None, thread.node) else target
 
     def _carry(
-        self, thread: Thread, descriptor: int, target: Address, data: bytes, header: int
+        self, thread: Thread, descriptor: int, target: Endpoint, data: bytes, header: int
     ) -> int:
         """Send a message of UDP; return its size, or the error as a negative number."""
         if len(data) > _DATAGRAM_MAX:
@@ -221,7 +227,7 @@ class Sockets:
             self._network.send_datagram(thread.node, port, target, part)
         return len(data)
 
-    def _tell_sent(self, thread: Thread, target: Address) -> None:
+    def _tell_sent(self, thread: Thread, target: Endpoint) -> None:
         watcher = thread.node.watcher
         if watcher and thread.result >= 0 and self._network.is_peer(target[0], thread.node):
             watcher(thread, "send")
@@ -359,7 +365,7 @@ class Sockets:
         else:
             thread.then = note_peer
 
-    def _begin(self, sock: TcpSocket, unix: socket.socket, target: Address) -> int:
+    def _begin(self, sock: TcpSocket, unix: socket.socket, target: Endpoint) -> int:
         """Begin to connect. Return the error, or 0."""
         host = {ANY: LOOPBACK, ANY_6: LOOPBACK_6}.get(target[0], target[0])
         is_4 = len(host) == len(ANY)
@@ -431,12 +437,12 @@ class Sockets:
         _give_address(thread, addresses.encoded(address, sock.family), pointer, length)
         thread.answer(0)
 
-    def _give_port(self, node: Node, sock: socket.socket) -> None:
+    def _give_port(self, node: GuestNode, sock: socket.socket) -> None:
         """Give a UDP socket a port, unless it has one. The kernel would choose a random one."""
         if not sock.getsockname()[1]:
             self._bind_udp(node, sock, (ANY if sock.family == socket.AF_INET else ANY_6, 0))
 
-    def _bind_udp(self, node: Node, sock: socket.socket, address: Address) -> int:
+    def _bind_udp(self, node: GuestNode, sock: socket.socket, address: Endpoint) -> int:
         """Bind a socket, to the next free port if `address` has none. Return the error, or 0."""
         host = addresses.as_text(address[0], sock.family)
         port = address[1]
@@ -489,14 +495,14 @@ def _refuse_unconnected(thread: Thread, *, reads: bool) -> None:
         libc.syscall(NUMBERS["tgkill"], thread.process.pid, thread.tid, SIGPIPE)
 
 
-def _udp_peer(sock: socket.socket) -> Address | None:
+def _udp_peer(sock: socket.socket) -> Endpoint | None:
     with suppress(OSError):
         host, port, *_ = sock.getpeername()
         return addresses.of_text(host, sock.family), port
     return None
 
 
-def _address_at(thread: Thread, pointer: int) -> Address | None:
+def _address_at(thread: Thread, pointer: int) -> Endpoint | None:
     return addresses.decoded(thread.peek(pointer, addresses.SIZE_MAX))
 
 

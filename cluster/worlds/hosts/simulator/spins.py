@@ -19,8 +19,8 @@ from struct import pack
 from reprise.cluster.worlds.hosts.simulator.clock_page import ClockPage
 from reprise.cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS, SECOND_NS
 from reprise.cluster.worlds.hosts.simulator.cycles import (
-    Count,
-    State,
+    LoopCounter,
+    ThreadState,
     counters,
     go_round,
     resting_state,
@@ -35,7 +35,7 @@ from reprise.cluster.worlds.hosts.simulator.guests import (
     RESULT,
     Thread,
 )
-from reprise.cluster.worlds.hosts.simulator.scheduler import NOW, Scheduler
+from reprise.cluster.worlds.hosts.simulator.scheduler import NOW, ThreadScheduler
 from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS, NotModelled, handles
 from reprise.cluster.worlds.linux import abi
 from reprise.cluster.worlds.linux.abi import call, read_file
@@ -61,7 +61,7 @@ class Spins:
     """
 
     def __init__(
-        self, scheduler: Scheduler, page: ClockPage, draw: Callable[[], float], limit_s: float
+        self, scheduler: ThreadScheduler, page: ClockPage, draw: Callable[[], float], limit_s: float
     ) -> None:
         self._scheduler, self._page, self._draw, self._limit_s = scheduler, page, draw, limit_s
         self._look_ns = _LOOKS_NS[1]
@@ -69,10 +69,10 @@ class Spins:
         """The thread that ran at the last look, its latest call, and the time of the world."""
         self._since_ns = self._due_ns = 0
         """The processor time of its process at the first such look, and until the next probe."""
-        self._counts: dict[int, list[Count]] = {}
+        self._counts: dict[int, list[LoopCounter]] = {}
         self._steps: dict[int, int] = {}
         """Id of a process -> the length of its latest cycle. It is probed early from then on."""
-        self._preempted: State = ()
+        self._preempted: ThreadState = ()
         """The registers of the thread that is on its way to `_rest`."""
         self._spinning: dict[int, tuple[int, int, int]] = {}
         """Id of a thread -> its `streak` at its latest rest, since when it has had that, and the
@@ -126,7 +126,7 @@ class Spins:
                 self._preempt(thread, cycle, counts)
         thread.request(abi.CONTINUE)
 
-    def _counters(self, thread: Thread, cycle: list[State]) -> list[Count] | None:
+    def _counters(self, thread: Thread, cycle: list[ThreadState]) -> list[LoopCounter] | None:
         """To find counters takes two readings of all memory, so the answer is kept: that there are
         none for all cycles of these instructions, their addresses for these registers.
         """
@@ -138,7 +138,7 @@ class Spins:
             self._counts[keys[bool(counts)]] = counts
         return counts
 
-    def _preempt(self, thread: Thread, cycle: list[State], counts: list[Count]) -> None:
+    def _preempt(self, thread: Thread, cycle: list[ThreadState], counts: list[LoopCounter]) -> None:
         """Let the thread make an invented call, which is a stop like any other to the tracer."""
         for _ in range(cycle.index(resting_state(cycle, self._draw()))):
             step(thread)

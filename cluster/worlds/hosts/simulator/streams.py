@@ -19,15 +19,15 @@ from termios import FIONREAD
 from reprise.cluster.worlds.hosts.simulator import messages
 from reprise.cluster.worlds.hosts.simulator.assertion_files import AssertionFiles
 from reprise.cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS
-from reprise.cluster.worlds.hosts.simulator.facts import is_random, read_random
-from reprise.cluster.worlds.hosts.simulator.files import Files
+from reprise.cluster.worlds.hosts.simulator.file_calls import FileCalls
 from reprise.cluster.worlds.hosts.simulator.fixed_world import FixedWorld
 from reprise.cluster.worlds.hosts.simulator.guests import Thread
 from reprise.cluster.worlds.hosts.simulator.kernel_messages import mend_on_return
-from reprise.cluster.worlds.hosts.simulator.logs import Logs
+from reprise.cluster.worlds.hosts.simulator.logs import GuestLogs
 from reprise.cluster.worlds.hosts.simulator.long_receives import LongReceives
-from reprise.cluster.worlds.hosts.simulator.recording import Recording
-from reprise.cluster.worlds.hosts.simulator.scheduler import NOW, WALL, Scheduler
+from reprise.cluster.worlds.hosts.simulator.machine_calls import is_random, read_random
+from reprise.cluster.worlds.hosts.simulator.recording import ActivityRecorder
+from reprise.cluster.worlds.hosts.simulator.scheduler import NOW, WALL, ThreadScheduler
 from reprise.cluster.worlds.hosts.simulator.sockets import Sockets
 from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS, handles
 from reprise.cluster.worlds.hosts.simulator.waits import READY, SIGNALLED, TIMED_OUT
@@ -58,15 +58,15 @@ class Streams:
 
     def __init__(
         self,
-        scheduler: Scheduler,
+        scheduler: ThreadScheduler,
         sockets: Sockets,
-        files: Files,
+        files: FileCalls,
         world: FixedWorld,
         *,
         long_receives: LongReceives,
-        logs: Logs,
+        logs: GuestLogs,
         assertions: AssertionFiles,
-        recording: Recording | None,
+        recording: ActivityRecorder | None,
     ) -> None:
         self._long_receives = long_receives
         self._logs = logs

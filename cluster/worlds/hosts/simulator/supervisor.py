@@ -25,41 +25,41 @@ import msgspec
 from reprise.cluster.systems.compose.deployment import Container, gateway_of
 from reprise.cluster.systems.compose.shared_networks import SharedNetworks
 from reprise.cluster.worlds.disks.mounted.backing import Losable
-from reprise.cluster.worlds.disks.mounted.first_files import Observer
+from reprise.cluster.worlds.disks.mounted.first_files import WriteContext
 from reprise.cluster.worlds.hosts.namespaces.namespaces import addresses, bridge_for
-from reprise.cluster.worlds.hosts.namespaces.program_host import Struck
+from reprise.cluster.worlds.hosts.namespaces.program_host import FiredCrash
 from reprise.cluster.worlds.hosts.simulator import programs
 from reprise.cluster.worlds.hosts.simulator.armed_calls import show_nodes, show_to_harness
 from reprise.cluster.worlds.hosts.simulator.assertion_files import AssertionFiles
 from reprise.cluster.worlds.hosts.simulator.asynchronous_io import AsynchronousIO
-from reprise.cluster.worlds.hosts.simulator.call_log import CallLog
+from reprise.cluster.worlds.hosts.simulator.call_log import SystemCallLog
 from reprise.cluster.worlds.hosts.simulator.children_and_locks import ChildrenAndLocks
 from reprise.cluster.worlds.hosts.simulator.clock_page import ClockPage, trapping_like_guests
 from reprise.cluster.worlds.hosts.simulator.clocks import SECOND_NS
 from reprise.cluster.worlds.hosts.simulator.devices import change_address, make_network
-from reprise.cluster.worlds.hosts.simulator.disk import Crashed, Disk
-from reprise.cluster.worlds.hosts.simulator.facts import Facts
+from reprise.cluster.worlds.hosts.simulator.disk import Crashed, GuestDisk
 from reprise.cluster.worlds.hosts.simulator.fifos import Fifos
+from reprise.cluster.worlds.hosts.simulator.file_calls import FileCalls
 from reprise.cluster.worlds.hosts.simulator.file_status import FileStatus
-from reprise.cluster.worlds.hosts.simulator.files import Files
 from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN, FixedWorld, shared_memory
 from reprise.cluster.worlds.hosts.simulator.futexes import Futexes
-from reprise.cluster.worlds.hosts.simulator.guests import Node, Program, Thread
+from reprise.cluster.worlds.hosts.simulator.guests import GuestNode, GuestProgram, Thread
 from reprise.cluster.worlds.hosts.simulator.image_roots import give_roots
-from reprise.cluster.worlds.hosts.simulator.links import CLIENTS, Links
-from reprise.cluster.worlds.hosts.simulator.logs import Logs
+from reprise.cluster.worlds.hosts.simulator.links import CLIENTS, SimLinks
+from reprise.cluster.worlds.hosts.simulator.logs import GuestLogs
 from reprise.cluster.worlds.hosts.simulator.long_receives import LongReceives
+from reprise.cluster.worlds.hosts.simulator.machine_calls import MachineCalls
 from reprise.cluster.worlds.hosts.simulator.moments import ArmedMoment
 from reprise.cluster.worlds.hosts.simulator.moved_folders import Move, MovedFolders
-from reprise.cluster.worlds.hosts.simulator.names import Names
-from reprise.cluster.worlds.hosts.simulator.network import Network
+from reprise.cluster.worlds.hosts.simulator.network import GuestNetwork
+from reprise.cluster.worlds.hosts.simulator.path_calls import PathCalls
 from reprise.cluster.worlds.hosts.simulator.pending_signals import interrupt
 from reprise.cluster.worlds.hosts.simulator.prepared import Archive, Prepared
 from reprise.cluster.worlds.hosts.simulator.processor_time import ProcessorTime
 from reprise.cluster.worlds.hosts.simulator.random_device import RandomDevice
-from reprise.cluster.worlds.hosts.simulator.recording import Recording
-from reprise.cluster.worlds.hosts.simulator.refusals import Refusals
-from reprise.cluster.worlds.hosts.simulator.scheduler import NOW, Scheduler, throw
+from reprise.cluster.worlds.hosts.simulator.recording import ActivityRecorder
+from reprise.cluster.worlds.hosts.simulator.refusals import RefusedCalls
+from reprise.cluster.worlds.hosts.simulator.scheduler import NOW, ThreadScheduler, throw
 from reprise.cluster.worlds.hosts.simulator.signals import Signals
 from reprise.cluster.worlds.hosts.simulator.socket_options import SocketOptions
 from reprise.cluster.worlds.hosts.simulator.sockets import Sockets
@@ -70,8 +70,8 @@ from reprise.cluster.worlds.hosts.simulator.system_calls import NotModelled, han
 from reprise.cluster.worlds.hosts.simulator.timers import Timers
 from reprise.cluster.worlds.hosts.simulator.tracer import Tracer
 from reprise.cluster.worlds.hosts.simulator.transfers import Transfers
-from reprise.cluster.worlds.hosts.simulator.waits import Waits
-from reprise.cluster.worlds.images.cache import Image
+from reprise.cluster.worlds.hosts.simulator.waits import WaitCalls
+from reprise.cluster.worlds.images.cache import CachedImage
 from reprise.cluster.worlds.images.resolver import Resolver, zone_of
 from reprise.cluster.worlds.linux.abi import CUT_SIGNAL, read_file
 from reprise.cluster.worlds.linux.left_running import HOOK_LEFT_RUNNING, LEFT_RUNNING
@@ -96,12 +96,12 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
     loses_only: tuple[Losable, ...] | None = None
     """If given, power losses keep everything else."""
     containers: dict[str, Container] = {}
-    images: dict[str, Image] = {}
+    images: dict[str, CachedImage] = {}
     """Both by node, for a compose file."""
     named: str = ""
     """Text with the paths that the runner needs, see `FixedWorld.show_named`."""
     folder: str = ""
-    """Gets the files of the run: logs, disks, and those of `Recording`."""
+    """Gets the files of the run: logs, disks, and those of `ActivityRecorder`."""
     calls: str = ""
     """A file for the system calls of `calls_of`, by default of all guests."""
     calls_of: str = ""
@@ -128,7 +128,7 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
     """
 
 
-class Stopped(Exception):
+class SimulationStopped(Exception):
     """The simulation has ended: with the result of the runner, or with None at
     `Simulation.until_ns` or `Simulation.cut_s`.
     """
@@ -150,7 +150,7 @@ class Supervisor:
     """
 
     def __init__(
-        self, simulation: Simulation, world: FixedWorld, calls: TextIO | None, logs: Logs
+        self, simulation: Simulation, world: FixedWorld, calls: TextIO | None, logs: GuestLogs
     ) -> None:
         self._simulation = simulation
         self._world = world
@@ -158,26 +158,28 @@ class Supervisor:
         self._moved = MovedFolders(simulation.moves, world)
         self._page = page = ClockPage()
         self.clock = page.clock
-        self._scheduler = scheduler = Scheduler(page.clock, self._draws("schedule"))
-        self._log = CallLog(calls, page.clock, simulation.calls_of) if calls else None
+        self._scheduler = scheduler = ThreadScheduler(page.clock, self._draws("schedule"))
+        self._log = SystemCallLog(calls, page.clock, simulation.calls_of) if calls else None
         self.tracer = Tracer(scheduler, page, self._log)
         ips = addresses(simulation.nodes, simulation.containers)
         world.name_hosts(ips)
-        self._nodes = {name: Node(name, ip, simulation.seed) for name, ip in ips.items()}
+        self._nodes = {name: GuestNode(name, ip, simulation.seed) for name, ip in ips.items()}
         self.disks = {
-            name: Disk(node, simulation.name_rule, simulation.loses_only, zeros=simulation.zeros)
+            name: GuestDisk(
+                node, simulation.name_rule, simulation.loses_only, zeros=simulation.zeros
+            )
             for name, node in self._nodes.items()
         }
         for disk in self.disks.values():
             world.add_device(disk.number)
         self.prepared = Prepared(simulation.archive, logs.outside, self.disks, page.clock)
         owner = SharedNetworks(simulation.containers).owner
-        self.links = Links(self._draws("network"), simulation.nodes, owner)
+        self.links = SimLinks(self._draws("network"), simulation.nodes, owner)
         bridge = bridge_for(simulation.containers)
-        self._clients = Node(CLIENTS, str(bridge.ip), simulation.seed)
+        self._clients = GuestNode(CLIENTS, str(bridge.ip), simulation.seed)
         self._make_networks(owner, str(bridge.netmask))
         self.processor_time = ProcessorTime(self._clients, self._nodes.values())
-        self.network = Network(scheduler, self.links, [self._clients, *self._nodes.values()])
+        self.network = GuestNetwork(scheduler, self.links, [self._clients, *self._nodes.values()])
         self.secrets = RunSecrets(Path(logs.outside + simulation.folder), is_guarded=False)
         self.recording = self._record() if simulation.folder else None
         self.assertions = AssertionFiles(page.clock)
@@ -191,8 +193,8 @@ class Supervisor:
         self.set_deadline(_FIRST_DEADLINE_S * SECOND_NS)
         self.fingerprint = self.began_ns = 0
         """When the load began."""
-        self._fired: Struck | None = None
-        self._silenced: set[Node] = set()
+        self._fired: FiredCrash | None = None
+        self._silenced: set[GuestNode] = set()
         """The nodes whose power losses are silent."""
         self._replies: dict[Thread, bytes] = {}
         self._running: Thread | None = None
@@ -216,9 +218,9 @@ class Supervisor:
         for node in self._nodes.values():
             node.network = node.network_owner.network
 
-    def _add_handlers(self, scheduler: Scheduler, page: ClockPage, world: FixedWorld) -> None:
-        waits = Waits(scheduler)
-        files = Files(scheduler, [*self.disks.values()])
+    def _add_handlers(self, scheduler: ThreadScheduler, page: ClockPage, world: FixedWorld) -> None:
+        waits = WaitCalls(scheduler)
+        files = FileCalls(scheduler, [*self.disks.values()])
         sockets = Sockets(self.network, waits)
         receives = LongReceives(page.clock, sockets, waits)
         streams = Streams(
@@ -234,9 +236,15 @@ class Supervisor:
         transfers = Transfers(sockets, files, streams.writes_outside)
         status = FileStatus(files, world, page.clock, sockets.tcp)
         fifos = Fifos(scheduler, waits)
-        self.names = Names(files, world, page, status=status, fifos=fifos, step=scheduler.step)
+        self.names = PathCalls(files, world, page, status=status, fifos=fifos, step=scheduler.step)
         parts = [streams, receives, transfers, SocketOptions(sockets.tcp)]
-        parts += [self.names, status, Facts(page.clock), Refusals(files.disks), self._timers]
+        parts += [
+            self.names,
+            status,
+            MachineCalls(page.clock),
+            RefusedCalls(files.disks),
+            self._timers,
+        ]
         parts += [Futexes(scheduler, waits), ChildrenAndLocks(scheduler, waits)]
         parts += [page, self._spins, AsynchronousIO(scheduler, waits, self.tracer.handler_of)]
         self.tracer.use([self, waits, files, sockets, Signals(scheduler, self.tracer), *parts])
@@ -252,7 +260,7 @@ class Supervisor:
             change_address(network, self._clients.address, self._clients.netmask)
         self._world.show_named(self._simulation.named)
         give_roots(self._nodes, self._simulation.containers, self._simulation.images)
-        self._page.install(self.tracer.adopt(runner, Program(self._clients, _runner_ended)))
+        self._page.install(self.tracer.adopt(runner, GuestProgram(self._clients, _runner_ended)))
         with trapping_like_guests(), self._spins.watching(lambda: self._running):
             self._run_threads(runner)
 
@@ -277,7 +285,7 @@ class Supervisor:
                 self.tracer.run(self._running)
             except Crashed as crashed:
                 self._at_crash(self._running)
-                self._fired = Struck(self.clock[NOW], *crashed.args)
+                self._fired = FiredCrash(self.clock[NOW], *crashed.args)
                 if self._fired.crash.power and self._running.node in self._silenced:
                     self.network.switch_off(self._running.node)
                 for process in [*self._running.node.processes.values()]:
@@ -294,7 +302,7 @@ class Supervisor:
         time_ns = self.clock[NOW] - self.began_ns
         is_due = wanted.armed_since_ns is not None and time_ns > wanted.armed_since_ns
         if is_due and thread.node.name == wanted.debugged:
-            raise Stopped(None)
+            raise SimulationStopped(None)
         if wanted.shows_armed_calls:
             show_to_harness(thread, time_ns, self.secrets.known, self.logs.outside)
 
@@ -304,7 +312,7 @@ class Supervisor:
         """
         now_s = time.time()
         if now_s > self._cut_s + _CUT_GRACE_S:
-            raise Stopped(None)
+            raise SimulationStopped(None)
         if self._simulation.cut_s <= now_s < self._cut_s:
             self._cut_s = now_s
             self._must_tell_runner = True
@@ -346,13 +354,13 @@ class Supervisor:
         if self._log is None:  # it must get each call, and once
             tracer.use([StatusShortcuts(page, status, self._world.devices)])
 
-    def _record(self) -> Recording:
-        self.network.recording = recording = Recording(self.clock, self._nodes)
+    def _record(self) -> ActivityRecorder:
+        self.network.recording = recording = ActivityRecorder(self.clock, self._nodes)
         for name, disk in self.disks.items():
             disk.watch(partial(recording.disk_call, name))
         return recording
 
-    def node(self, name: str) -> Node:
+    def node(self, name: str) -> GuestNode:
         """Return a node, or that of the clients."""
         return self._clients if name == CLIENTS else self._nodes[name]
 
@@ -406,12 +414,12 @@ class Supervisor:
 
     def finish(self, result: bytes) -> None:
         """End the simulation."""
-        raise Stopped(result)
+        raise SimulationStopped(result)
 
     def end_preparation(self) -> None:
         """Run all further commands, because they may talk to a node. An archive is complete now."""
         if self.prepared.fills:
-            raise Stopped(None)
+            raise SimulationStopped(None)
         self.prepared.kept = {}
 
     def begin_first_start(self, name: str) -> None:
@@ -422,7 +430,7 @@ class Supervisor:
                 return False
             return thread.node is self._clients or thread.process.program.is_hook
 
-        self.disks[name].volume.begin_first_start(Observer(lambda: self.clock[NOW], is_hook))
+        self.disks[name].volume.begin_first_start(WriteContext(lambda: self.clock[NOW], is_hook))
 
     def begin(self, began_ns: int) -> None:
         """Note when the load began."""
@@ -431,7 +439,7 @@ class Supervisor:
         if self._log is not None:
             self._log.began_ns = began_ns
         if self._simulation.until_ns is not None:
-            self._scheduler.stop_at(began_ns + self._simulation.until_ns, Stopped(None))
+            self._scheduler.stop_at(began_ns + self._simulation.until_ns, SimulationStopped(None))
 
     def end(self) -> None:
         """Keep the `fingerprint` as it is: Python ends threads and tasks in the order of their
@@ -450,9 +458,9 @@ class Supervisor:
         end_ns = self.clock[NOW] + duration_ns
         self._deadline = self._scheduler.at(end_ns, throw, NotModelled(late))
 
-    def start(self, name: str, command: programs.Command, report: int) -> int:
+    def start(self, name: str, command: programs.GuestCommand, report: int) -> int:
         """Start a program and return its id. The runner's pipe `report` gets its exit code and
-        `Struck`.
+        `FiredCrash`.
         """
         node = self._nodes[name]
         tell = self._report(report)
@@ -481,7 +489,7 @@ class Supervisor:
             command = self._moved.command_as_then(command)
             self._world.show_named(" ".join([*command.arguments, *command.environment.values()]))
             self.tracer.executed |= dict.fromkeys(command.arguments)
-        program = Program(node, ended, is_hook=command.is_hook)
+        program = GuestProgram(node, ended, is_hook=command.is_hook)
         pid = programs.start(node, command, everything=self._log is not None)
         return self.tracer.adopt(pid, program).tid
 

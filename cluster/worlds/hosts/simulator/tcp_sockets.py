@@ -15,9 +15,9 @@ from collections.abc import Callable
 from socket import IPPROTO_IPV6, SOL_SOCKET
 
 from reprise.cluster.worlds.hosts.simulator.clocks import SECOND_NS
-from reprise.cluster.worlds.hosts.simulator.guests import Node, Process, Thread
+from reprise.cluster.worlds.hosts.simulator.guests import GuestNode, Process, Thread
 from reprise.cluster.worlds.hosts.simulator.scheduler import NOW
-from reprise.cluster.worlds.hosts.simulator.socket_addresses import ANY, ANY_6, Address
+from reprise.cluster.worlds.hosts.simulator.socket_addresses import ANY, ANY_6, Endpoint
 
 ESTABLISHED, SYN_SENT, CLOSED, CLOSE_WAIT, LISTEN = 1, 2, 7, 8, 10
 """States, with the numbers of Linux. A socket that has only sent its FIN counts as established."""
@@ -37,10 +37,10 @@ _SWEEP_AFTER = 512
 class TcpSocket:
     """One socket of a guest."""
 
-    def __init__(self, node: Node, family: int) -> None:
+    def __init__(self, node: GuestNode, family: int) -> None:
         self.node, self.family, self.boots = node, family, node.boots
-        self.address: Address = (ANY if family == socket.AF_INET else ANY_6, 0)
-        self.peer: Address | None = None
+        self.address: Endpoint = (ANY if family == socket.AF_INET else ANY_6, 0)
+        self.peer: Endpoint | None = None
         self.state = CLOSED
         self.options: dict[Option, bytes] = {}
         """Those that were set, as they are read."""
@@ -97,14 +97,14 @@ class TcpSockets:
     way, and when there are many.
     """
 
-    def __init__(self, clock: memoryview, open_inodes: Callable[[Node], set[int]]) -> None:
+    def __init__(self, clock: memoryview, open_inodes: Callable[[GuestNode], set[int]]) -> None:
         self.by_inode: dict[int, TcpSocket] = {}
         self.have_timeouts = False
         """Whether any socket of any kind has got one. Asking for it would slow every wait."""
         self._clock, self._open_inodes = clock, open_inodes
-        self._bound: dict[tuple[Node, int], list[TcpSocket]] = {}
-        self._listeners: dict[tuple[Node, int], list[TcpSocket]] = {}
-        self._ports_given: Counter[Node] = Counter()
+        self._bound: dict[tuple[GuestNode, int], list[TcpSocket]] = {}
+        self._listeners: dict[tuple[GuestNode, int], list[TcpSocket]] = {}
+        self._ports_given: Counter[GuestNode] = Counter()
         self._until_sweep = _SWEEP_AFTER
 
     def of(self, thread: Thread, descriptor: int) -> TcpSocket | None:
@@ -127,12 +127,12 @@ class TcpSockets:
         if sock.address[1]:
             self._bound.setdefault((sock.node.network_owner, sock.address[1]), []).append(sock)
 
-    def next_port(self, node: Node) -> int:
+    def next_port(self, node: GuestNode) -> int:
         """Return the next port for a socket that asks for none. The kernel would draw one."""
         self._ports_given[node.network_owner] += 1
         return _FIRST_PORT + (self._ports_given[node.network_owner] - 1) % PORTS
 
-    def bind(self, sock: TcpSocket, address: Address) -> int:
+    def bind(self, sock: TcpSocket, address: Endpoint) -> int:
         """Give a socket its address, with a free port for port 0. Return the error, or 0."""
         before, sock.address = sock.address, address
         if not address[1]:
@@ -155,7 +155,7 @@ class TcpSockets:
         self._listeners.setdefault((sock.node.network_owner, sock.address[1]), []).append(sock)
         return 0
 
-    def listeners(self, node: Node, address: Address) -> list[TcpSocket]:
+    def listeners(self, node: GuestNode, address: Endpoint) -> list[TcpSocket]:
         """Return those that share the connections to an address. Some may be closed by now."""
         on_port = self._listeners.get((node.network_owner, address[1]), ())
         found = [
@@ -163,7 +163,7 @@ class TcpSockets:
         ]
         return [socket for socket in found if socket.address[0] not in (ANY, ANY_6)] or found
 
-    def open_at(self, node: Node) -> list[TcpSocket]:
+    def open_at(self, node: GuestNode) -> list[TcpSocket]:
         """Return the sockets that the guests of a node have, oldest first."""
         self._sweep()
         return [
@@ -207,6 +207,6 @@ class TcpSockets:
 
 
 def _only(
-    table: dict[tuple[Node, int], list[TcpSocket]], keeps: Callable[[TcpSocket], bool]
-) -> dict[tuple[Node, int], list[TcpSocket]]:
+    table: dict[tuple[GuestNode, int], list[TcpSocket]], keeps: Callable[[TcpSocket], bool]
+) -> dict[tuple[GuestNode, int], list[TcpSocket]]:
     return {key: kept for key, sockets in table.items() if (kept := [*filter(keeps, sockets)])}

@@ -21,7 +21,7 @@ from time import CLOCK_MONOTONIC, CLOCK_PROCESS_CPUTIME_ID
 
 from reprise.cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS, SECOND_NS, WALL_CLOCKS
 from reprise.cluster.worlds.hosts.simulator.cpu_clocks import ASKING_NS, use, user_of
-from reprise.cluster.worlds.hosts.simulator.guests import PAIR, Node, Process, Thread
+from reprise.cluster.worlds.hosts.simulator.guests import PAIR, GuestNode, Process, Thread
 from reprise.cluster.worlds.hosts.simulator.pending_signals import (
     FROM_TIMER,
     INFO,
@@ -29,7 +29,7 @@ from reprise.cluster.worlds.hosts.simulator.pending_signals import (
     queued,
     send,
 )
-from reprise.cluster.worlds.hosts.simulator.scheduler import NOW, Scheduler
+from reprise.cluster.worlds.hosts.simulator.scheduler import NOW, ThreadScheduler
 from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS, handles
 from reprise.cluster.worlds.hosts.simulator.waits import INVALID, time_at
 from reprise.cluster.worlds.linux.abi import int32, libc
@@ -68,7 +68,7 @@ class _Timer:
 class Timers:
     """The handlers of the system calls of timers."""
 
-    def __init__(self, scheduler: Scheduler) -> None:
+    def __init__(self, scheduler: ThreadScheduler) -> None:
         self._scheduler = scheduler
         self._armed: dict[_Timer, list[object]] = {}
         """Timer -> that of the scheduler."""
@@ -76,7 +76,7 @@ class Timers:
         """The timerfd that are set."""
         self._marks = count(_FIRST_MARK)
 
-    def follow_clocks(self, node: Node) -> None:
+    def follow_clocks(self, node: GuestNode) -> None:
         """Call it when a clock of `node` was set, or has got another rate."""
         for timer in [armed for armed in self._armed if armed.process.program.node is node]:
             self._arm(timer, timer.due_ns)

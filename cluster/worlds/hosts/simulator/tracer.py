@@ -23,19 +23,19 @@ from collections.abc import Iterable
 from contextlib import suppress
 from struct import Struct
 
-from reprise.cluster.worlds.hosts.simulator.call_log import CallLog
+from reprise.cluster.worlds.hosts.simulator.call_log import SystemCallLog
 from reprise.cluster.worlds.hosts.simulator.clock_page import ClockPage
 from reprise.cluster.worlds.hosts.simulator.futexes import thread_exited
 from reprise.cluster.worlds.hosts.simulator.guests import (
     AT_CALL,
     AT_RETURN,
     RESULT,
+    GuestProgram,
     Process,
-    Program,
     Thread,
 )
 from reprise.cluster.worlds.hosts.simulator.pending_signals import delivered, has_action, interrupt
-from reprise.cluster.worlds.hosts.simulator.scheduler import NEVER, NOW, Scheduler
+from reprise.cluster.worlds.hosts.simulator.scheduler import NEVER, NOW, ThreadScheduler
 from reprise.cluster.worlds.hosts.simulator.system_calls import (
     HARMLESS,
     NUMBERS,
@@ -63,7 +63,9 @@ _read_call = Struct("56x3q16x4q").unpack_from
 class Tracer:
     """All threads of a simulation."""
 
-    def __init__(self, scheduler: Scheduler, page: ClockPage, log: CallLog | None) -> None:
+    def __init__(
+        self, scheduler: ThreadScheduler, page: ClockPage, log: SystemCallLog | None
+    ) -> None:
         self.calls = self.fingerprint = 0
         """How many timed calls there were, and a hash of them."""
         self.executed: dict[str, None] = {}
@@ -91,7 +93,7 @@ class Tracer:
         """Return the handler of a call."""
         return self._handlers[NUMBERS[name]][0]
 
-    def adopt(self, pid: int, program: Program) -> Thread:
+    def adopt(self, pid: int, program: GuestProgram) -> Thread:
         """Take over a child that has asked to be traced and stops itself. Raises WorldMissing if it
         ends.
         """

@@ -16,7 +16,7 @@ from stat import S_IFIFO, S_IFMT, S_IFREG, S_IFSOCK
 from struct import pack
 
 from reprise.cluster.worlds.hosts.simulator.borrowed_sockets import borrowed, is_udp
-from reprise.cluster.worlds.hosts.simulator.files import Files
+from reprise.cluster.worlds.hosts.simulator.file_calls import FileCalls
 from reprise.cluster.worlds.hosts.simulator.guests import Thread
 from reprise.cluster.worlds.hosts.simulator.sockets import Sockets
 from reprise.cluster.worlds.hosts.simulator.system_calls import handles
@@ -56,7 +56,7 @@ class Transfers:
     def __init__(
         self,
         sockets: Sockets,
-        files: Files,
+        files: FileCalls,
         writes_outside: Callable[[Thread, os.stat_result], None],
     ) -> None:
         self._sockets, self._files, self._writes_outside = sockets, files, writes_outside

@@ -17,14 +17,20 @@ from reprise.cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS, SECOND
 from reprise.cluster.worlds.hosts.simulator.cpu_clocks import use, user_of
 from reprise.cluster.worlds.hosts.simulator.guests import PAIR, POINTER, RESULT, Thread
 from reprise.cluster.worlds.hosts.simulator.pending_signals import has_signal, signals_read
-from reprise.cluster.worlds.hosts.simulator.scheduler import MONOTONIC, NEVER, NOW, WALL, Scheduler
+from reprise.cluster.worlds.hosts.simulator.scheduler import (
+    MONOTONIC,
+    NEVER,
+    NOW,
+    WALL,
+    ThreadScheduler,
+)
 from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS, handles
 from reprise.cluster.worlds.linux.abi import int32
 
 INVALID = -1
 """What `time_at` returns for a time that the kernel refuses."""
 PARKED, SIGNALLED, TIMED_OUT, READY = range(4)
-"""What `Waits.wait` and `Waits.wait_for` return."""
+"""What `WaitCalls.wait` and `WaitCalls.wait_for` return."""
 
 _SLEEP_MIN_NS = MILLISECOND_NS
 """Shorter sleeps last this long: the runtime of Go would otherwise wake 50,000 times a second."""
@@ -46,10 +52,10 @@ def time_at(thread: Thread, address: int, unit_ns: int = 1) -> int:
     return int(min(NEVER, seconds * SECOND_NS + part * unit_ns))
 
 
-class Waits:
+class WaitCalls:
     """The handlers of these system calls, and `wait` for the handlers in other modules."""
 
-    def __init__(self, scheduler: Scheduler) -> None:
+    def __init__(self, scheduler: ThreadScheduler) -> None:
         self._scheduler = scheduler
         self._clock = scheduler.clock
 

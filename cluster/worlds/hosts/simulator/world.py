@@ -19,11 +19,11 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any, BinaryIO
 
-from reprise.cluster.masking.in_force import put_in_force
+from reprise.cluster.masking.active_masks import put_in_force
 from reprise.cluster.masking.mask import Secrets
 from reprise.cluster.systems.compose.deployment import secrets_of
 from reprise.cluster.trace import Event, Fault, Started
-from reprise.cluster.worlds.assertion_writes import Write
+from reprise.cluster.worlds.assertion_writes import AssertionWrite
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.hosts.simulator.assertion_files import file_of
 from reprise.cluster.worlds.hosts.simulator.clocks import SECOND_NS
@@ -32,14 +32,14 @@ from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN
 from reprise.cluster.worlds.hosts.simulator.hosts import SUPERVISOR
 from reprise.cluster.worlds.hosts.simulator.links import CLIENTS
 from reprise.cluster.worlds.linux.watchdog import TICK_S, WATCHDOG
-from reprise.cluster.worlds.message_points import Message
+from reprise.cluster.worlds.message_points import SampledMessage
 from reprise.cluster.worlds.real_time.event_loop import RunLoop, is_set_within
 from reprise.cluster.worlds.run_settings import RunSettings
 from reprise.cluster.worlds.system.hooks import hook_timeout_s
 from reprise.cluster.worlds.system.node import NodeSlot
 from reprise.cluster.worlds.system.progress import ExitRules
 from reprise.cluster.worlds.system.world import SystemWorld
-from reprise.cluster.worlds.world import Moment
+from reprise.cluster.worlds.world import FaultMoment
 
 _GRACE_NS = 60 * SECOND_NS
 _ALARM_NS = 5 * SECOND_NS
@@ -103,7 +103,7 @@ class SimulatedWorld(SystemWorld):
     given_secrets = Secrets()
     _no_leader: tuple[list[str], int, int] = ([], 0, 0)
     """The nodes that last had no leader, the messages until then, and how long that holds."""
-    _client_writes: Sequence[Write] = ()
+    _client_writes: Sequence[AssertionWrite] = ()
     """Those until `down`; what comes later differs from run to run."""
 
     def __init__(self, *arguments: Any, **more: Any) -> None:
@@ -166,7 +166,7 @@ class SimulatedWorld(SystemWorld):
     def _file_for_client(self) -> Path:
         return Path(file_of(CLIENTS))
 
-    def _writes_of_clients(self) -> Sequence[Write]:
+    def _writes_of_clients(self) -> Sequence[AssertionWrite]:
         return self._client_writes
 
     def _open_log(self, slot: NodeSlot) -> BinaryIO:
@@ -200,7 +200,7 @@ class SimulatedWorld(SystemWorld):
         for node in SUPERVISOR.network.hold_message(nodes):
             self._trace.record_fault("hold", node)
 
-    async def sample_messages(self, nodes: Sequence[str], time_ns: int) -> list[Message]:
+    async def sample_messages(self, nodes: Sequence[str], time_ns: int) -> list[SampledMessage]:
         """See `MessageCrashes`."""
         SUPERVISOR.moment.watch_messages(nodes)
         try:
@@ -209,7 +209,7 @@ class SimulatedWorld(SystemWorld):
             SUPERVISOR.moment.disarm()
         return list(SUPERVISOR.moment.sample())
 
-    async def strike_at(self, nodes: Sequence[str], moment: Moment, timeout_ns: int) -> str:
+    async def fire_at(self, nodes: Sequence[str], moment: FaultMoment, timeout_ns: int) -> str:
         """See `Moments`."""
         loop = asyncio.get_running_loop()
         reached = asyncio.Event()

@@ -17,7 +17,12 @@ from reprise.cluster.worlds.linux.cleanup import lists_directory
 from reprise.cluster.worlds.linux.clock_library import built_library
 from reprise.cluster.worlds.linux.control_group import ControlGroup
 from reprise.cluster.worlds.linux.programs import LocalRunner, elevation
-from reprise.cluster.worlds.linux.repair_journal import Change, ChangeLog, changes_directory, undo
+from reprise.cluster.worlds.linux.repair_journal import (
+    ChangeLog,
+    HostChange,
+    changes_directory,
+    undo,
+)
 from reprise.cluster.worlds.network.links import Matrix, render, render_removal
 from reprise.cluster.worlds.network.links_rates import has_netem
 from reprise.cluster.worlds.network.packet_queue import render_rules
@@ -56,7 +61,7 @@ def _check_bad_links() -> None:
         rules = render_rules(chain, 0, {("192.0.2.1", "192.0.2.2"): LinkFault()})
         _try(["iptables-restore", "--noflush"], rules)
     finally:
-        undo(Change("iptables-chain", chain))
+        undo(HostChange("iptables-chain", chain))
 
 
 def _check_limits() -> None:

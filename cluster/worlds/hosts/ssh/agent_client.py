@@ -21,8 +21,8 @@ from typing import Any
 
 from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
 from reprise.cluster.worlds.hosts.ssh.agent_messages import (
-    Answer,
-    Call,
+    AgentAnswer,
+    AgentCall,
     FileChunk,
     FrameDecoder,
     NodeExit,
@@ -139,7 +139,7 @@ class AgentClient:
             if self._broken:
                 raise WorldFailed(self._broken)
             self._open[number] = future
-        self._send(Call(number, act, arguments))
+        self._send(AgentCall(number, act, arguments))
         return future
 
     def _send(self, message: ToAgent) -> None:
@@ -162,7 +162,7 @@ class AgentClient:
         self._fail_calls(reason)
 
     def _take(self, message: ToHarness) -> None:
-        if not isinstance(message, Answer):
+        if not isinstance(message, AgentAnswer):
             self._hear(message)
             return
         with self._lock:

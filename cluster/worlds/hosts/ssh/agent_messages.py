@@ -2,8 +2,8 @@
 node on a remote host; and their encoding.
 
 Both ends use this module. A frame is a length of four bytes (big endian) and a message in
-MessagePack. The harness sends `Call` and `FileChunk`, the agent `Answer`, `FileChunk`, `NodeExit`
-and `ProgramEnd`. Messages arrive in order, so the output of a node comes before its end.
+MessagePack. The harness sends `AgentCall` and `FileChunk`, the agent `AgentAnswer`, `FileChunk`,
+`NodeExit` and `ProgramEnd`. Messages arrive in order, so the output of a node comes before its end.
 """
 
 from __future__ import annotations
@@ -19,7 +19,7 @@ _LENGTH_BYTES = 4
 _FRAME_BYTES_MAX = 64 << 20
 
 
-class Call(msgspec.Struct, frozen=True, tag="call"):
+class AgentCall(msgspec.Struct, frozen=True, tag="call"):
     """Run the command `act` of the agent with `arguments`. The answer has the same number."""
 
     number: int
@@ -27,7 +27,7 @@ class Call(msgspec.Struct, frozen=True, tag="call"):
     arguments: dict[str, Any] = {}
 
 
-class Answer(msgspec.Struct, frozen=True, tag="answer"):
+class AgentAnswer(msgspec.Struct, frozen=True, tag="answer"):
     """The result of a call: `value`, or an error in `failed`.
 
     `remedy` is set if the host lacks something.
@@ -61,8 +61,8 @@ class ProgramEnd(msgspec.Struct, frozen=True, tag="program-end"):
     """Whether an armed crash has killed it."""
 
 
-ToAgent = Call | FileChunk
-ToHarness = Answer | FileChunk | NodeExit | ProgramEnd
+ToAgent = AgentCall | FileChunk
+ToHarness = AgentAnswer | FileChunk | NodeExit | ProgramEnd
 
 
 class HostAbilities(msgspec.Struct, frozen=True, kw_only=True):

@@ -28,7 +28,7 @@ from reprise.cluster.worlds.hosts.ssh.addresses import (
     parse_host,
     parse_options,
 )
-from reprise.cluster.worlds.hosts.ssh.known_hosts import KnownKeys, Verdict, known_keys
+from reprise.cluster.worlds.hosts.ssh.known_hosts import KeyVerdict, KnownKeys, known_keys
 
 if TYPE_CHECKING:
     import paramiko
@@ -208,7 +208,7 @@ def _readable(files: Iterable[str]) -> list[str]:
 
 
 class _RefusedKeyError(Exception):
-    def __init__(self, verdict: Verdict, kind: str, fingerprint: str) -> None:
+    def __init__(self, verdict: KeyVerdict, kind: str, fingerprint: str) -> None:
         super().__init__(verdict, kind, fingerprint)
         self.verdict = verdict
         self.kind = kind

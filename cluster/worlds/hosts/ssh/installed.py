@@ -10,7 +10,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from reprise.cluster.worlds.linux.programs import LocalRunner, missing_programs
-from reprise.cluster.worlds.linux.repair_journal import Change, ChangeLog
+from reprise.cluster.worlds.linux.repair_journal import ChangeLog, HostChange
 from reprise.cluster.worlds.system.programs import search_path
 
 
@@ -26,9 +26,9 @@ def undoing_installation(changes: ChangeLog) -> Iterator[None]:
         yield
     finally:
         for program in sorted(_programs() - programs):
-            changes.open(Change("file", str(program)))
+            changes.open(HostChange("file", str(program)))
         if added := sorted(_packages() - packages):  # undone first, with the files that they own
-            changes.open(Change("packages", " ".join(added)))
+            changes.open(HostChange("packages", " ".join(added)))
 
 
 def _programs() -> set[Path]:

@@ -15,7 +15,7 @@ from typing import Literal
 
 import msgspec
 
-Verdict = Literal["known", "unknown", "changed", "revoked"]
+KeyVerdict = Literal["known", "unknown", "changed", "revoked"]
 
 _Line = tuple[str, str, bytes]
 """Marker, hosts, and the key in the wire format of SSH."""
@@ -43,7 +43,7 @@ class KnownKeys(msgspec.Struct, frozen=True, kw_only=True):
 
         return tuple(sorted(offered, key=rank))
 
-    def judge(self, key: bytes, certificate: bytes, now_s: float) -> Verdict:
+    def judge(self, key: bytes, certificate: bytes, now_s: float) -> KeyVerdict:
         """Judge the key of a host, and the certificate in which it came (``b""``: in none)."""
         signer = _signer(certificate, self.name, now_s) if certificate else b""
         if {key, signer} & {*self.revoked}:

@@ -19,7 +19,7 @@ from reprise.cluster.worlds.hosts.ssh.link_rules import (
     senders_in,
 )
 from reprise.cluster.worlds.linux.programs import LocalRunner, missing_programs
-from reprise.cluster.worlds.linux.repair_journal import Change, ChangeLog
+from reprise.cluster.worlds.linux.repair_journal import ChangeLog, HostChange
 from reprise.cluster.worlds.network.link_plan import Equipment, LinkPlan
 from reprise.cluster.worlds.network.links import Matrix
 from reprise.cluster.worlds.network.links_rates import has_netem, queue_drops, shape
@@ -50,11 +50,11 @@ class LocalLinks:
         self._table = LinksTable(f"reprise_{label}", self._run, family="inet")
         self._matrix: Matrix | None = None
         self._queue = PacketQueue(label, "", changes, seed=seed, hook="PREROUTING")
-        self._shut = Change("nft-table", f"ip reprise_{label}_clients")
-        self._senders = Change("nft-table", f"ip reprise_{label}_senders")
+        self._shut = HostChange("nft-table", f"ip reprise_{label}_clients")
+        self._senders = HostChange("nft-table", f"ip reprise_{label}_senders")
         self._counts_senders = False
         self._old_queue_drops = 0
-        self._shaped: dict[str, Change] = {}
+        self._shaped: dict[str, HostChange] = {}
         self._sent: tuple[dict[str, LinkFault], bool] = ({}, False)
         """The faults of tc by the address of a peer, and whether it uses netem."""
 
@@ -133,7 +133,7 @@ class LocalLinks:
             self._shape(device, faults, netem=netem)
 
     def _shape(self, device: str, faults: Mapping[str, LinkFault], *, netem: bool) -> None:
-        change = Change("queue", device)
+        change = HostChange("queue", device)
         if device in self._shaped:
             self._old_queue_drops += queue_drops(self._run, device, with_held=True)
         if not faults:

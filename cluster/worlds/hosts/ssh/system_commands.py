@@ -32,10 +32,10 @@ from reprise.cluster.worlds.hosts.ssh.node_commands import (
     repair_host,
 )
 from reprise.cluster.worlds.linux.guard import Guard
-from reprise.cluster.worlds.linux.repair_journal import Change, ChangeLog
+from reprise.cluster.worlds.linux.repair_journal import ChangeLog, HostChange
 from reprise.cluster.worlds.real_time.event_loop import ending_nodes
 from reprise.cluster.worlds.system.programs import missing_program, search_path, version_of, which
-from reprise.cluster.worlds.world import STRIKE_TIMEOUT_S, DiskCrash, DiskFault, Limits
+from reprise.cluster.worlds.world import ARMED_CRASH_TIMEOUT_S, DiskCrash, DiskFault, Limits
 
 _INSTALL_TIMEOUT_S = 600.0
 _APT_OPTIONS = """
@@ -194,7 +194,7 @@ class SystemCommands(NodeCommands):
         host = opened(self._host)
         await asyncio.to_thread(host.arm, wanted)
         if wanted is None and host.killed_by:  # the harness learns of a fired crash with the end
-            await host.wait(STRIKE_TIMEOUT_S)
+            await host.wait(ARMED_CRASH_TIMEOUT_S)
 
     async def disk_fault(self, **fault: Any) -> None:
         await opened(self._host).disk_fault(msgspec.convert(fault, prepared(DiskFault)))
@@ -234,7 +234,7 @@ def _install(program: str, install: str, changes: ChangeLog) -> None:
         raise WorldMissing(reason, f"install {program} there")
     options = HOME / "apt.conf"
     options.write_text(_APT_OPTIONS)
-    policy = Change("file", "/usr/sbin/policy-rc.d")
+    policy = HostChange("file", "/usr/sbin/policy-rc.d")
     script = f"{{ apt-get update || true; }} >/dev/null 2>&1; {install}"
     environment = {
         **os.environ,

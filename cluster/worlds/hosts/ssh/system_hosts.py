@@ -20,7 +20,12 @@ import msgspec
 from reprise.cluster.decoding import prepared
 from reprise.cluster.effects import DiskCounts
 from reprise.cluster.node_names import OWN
-from reprise.cluster.worlds.assertion_writes import MOUNTED_FILE, RECORD, Write, take_record
+from reprise.cluster.worlds.assertion_writes import (
+    MOUNTED_FILE,
+    RECORD,
+    AssertionWrite,
+    take_record,
+)
 from reprise.cluster.worlds.disks.mounted.messages import LostWork
 from reprise.cluster.worlds.disks.mounted.power_disk import NameRule
 from reprise.cluster.worlds.errors import WorldFailed
@@ -42,10 +47,10 @@ from reprise.cluster.worlds.world import DiskCrash, DiskFault, Limits, LinkFault
 
 _INSTALL_TIMEOUT_S = 700.0
 
-Ended = Callable[[int, int], None]
+RemoteExitCallback = Callable[[int, int], None]
 
 
-class Struck(msgspec.Struct, frozen=True):
+class RemoteFiredCrash(msgspec.Struct, frozen=True):
     """The armed crash that has killed a program."""
 
     crash: DiskCrash
@@ -147,7 +152,7 @@ class RemoteHost:
         self.address = ""
         self.folder = self.data = Path()
         self.log = folder / "node.log"
-        self.killed_by: Struck | None = None
+        self.killed_by: RemoteFiredCrash | None = None
         self.unset_variables: Sequence[str] = ()
         self.loop: asyncio.AbstractEventLoop
         self.listener = Listener(self._receive, self._lose)
@@ -157,7 +162,7 @@ class RemoteHost:
         self._sent: dict[str, str] = {}
         self._agent: AgentClient | None = None
         self._armed: DiskCrash | None = None
-        self._ended: Ended | None = None
+        self._ended: RemoteExitCallback | None = None
         self._exit_code: int | None = None
         self._gone = asyncio.Event()
         self._lost = ""
@@ -196,7 +201,7 @@ class RemoteHost:
     def expect_assertions(self) -> Path:
         return self.data / MOUNTED_FILE
 
-    def assertion_writes(self) -> Iterable[Write]:
+    def assertion_writes(self) -> Iterable[AssertionWrite]:
         return take_record(self._kept)
 
     def run(
@@ -219,7 +224,12 @@ class RemoteHost:
         )
 
     async def launch(
-        self, command: Sequence[str], *, user: str, environment: Mapping[str, str], ended: Ended
+        self,
+        command: Sequence[str],
+        *,
+        user: str,
+        environment: Mapping[str, str],
+        ended: RemoteExitCallback,
     ) -> None:
         self._ended, self.killed_by, self._exit_code = ended, None, None
         self._gone.clear()
@@ -327,9 +337,9 @@ class RemoteHost:
             with (self._kept / message.name).open("ab") as file:
                 file.write(message.data)
         elif isinstance(message, FileChunk) and message.name == RECORD:
-            self._keep_writes(map(Write.of, message.data.splitlines()))
+            self._keep_writes(map(AssertionWrite.of, message.data.splitlines()))
 
-    def _keep_writes(self, writes: Iterable[Write]) -> None:
+    def _keep_writes(self, writes: Iterable[AssertionWrite]) -> None:
         """Give each the latest time that it can have had here, so none precedes its cause."""
         with (self._kept / RECORD).open("ab") as record:
             for write in writes:
@@ -349,7 +359,7 @@ class RemoteHost:
         if ended is None:
             return
         if end.crash_fired and self._armed is not None:
-            self.killed_by, self._armed = Struck(self._armed), None
+            self.killed_by, self._armed = RemoteFiredCrash(self._armed), None
         self._exit_code = end.exit_code
         self._gone.set()
         ended(end.exit_code, round(self.loop.time() * 1e9))

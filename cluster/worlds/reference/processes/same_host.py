@@ -26,7 +26,7 @@ from reprise.cluster.worlds.disks.failing_disks import FailingDisks
 from reprise.cluster.worlds.linux.limits import limit_open_files
 from reprise.cluster.worlds.reference.processes.disks import MountedDisks, NodeDisk
 from reprise.cluster.worlds.reference.processes.host import ProcessHandle, Site
-from reprise.cluster.worlds.reference.processes.wall_clocks import WallClocks
+from reprise.cluster.worlds.reference.processes.wall_clocks import NodeWallClocks
 from reprise.cluster.worlds.reference.processes.world import ProcessOptions, ProcessWorld
 from reprise.cluster.worlds.world import DiskFault, FileDamage, Limits
 
@@ -51,7 +51,7 @@ class DisksAndClocks:
     def __init__(self, options: SameHostOptions, owner: tuple[int, int] | None = None) -> None:
         """`owner` (user, group) runs the nodes, if that is not the owner of this process."""
         self.disks = MountedDisks(owner)
-        self.clocks = WallClocks()
+        self.clocks = NodeWallClocks()
         self.has_mounted_disks = options.power_disk
         self._options = options
 
@@ -75,7 +75,7 @@ class DisksAndClocks:
 
     def environment(self, home: str) -> dict[str, str]:
         """Return the environment variables for a node that sees its folder as `home`."""
-        clocks = WallClocks.environment(home) if self._options.wall_clocks else {}
+        clocks = NodeWallClocks.environment(home) if self._options.wall_clocks else {}
         kek = self._options.kek
         return {**clocks, **({KEY_VARIABLE: b64encode(kek).decode()} if kek else {})}
 

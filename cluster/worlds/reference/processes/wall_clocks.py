@@ -15,7 +15,7 @@ from reprise.cluster.worlds.linux.cleanup import lists_directory
 from reprise.cluster.worlds.linux.clock_library import ClockFile, built_library, environment
 
 
-class WallClocks:
+class NodeWallClocks:
     """The wall clocks of a world's nodes, by name."""
 
     def __init__(self) -> None:

@@ -11,24 +11,28 @@ from collections.abc import Mapping
 from reprise.cluster.reference.node.node import Node
 from reprise.cluster.requests import Reply, Request, refused, unknown
 from reprise.cluster.worlds.reference.simulator.kernel import Future, Kernel
-from reprise.cluster.worlds.reference.simulator.network import Network
-from reprise.cluster.worlds.reference.simulator.node_slot import NodeSlot
-from reprise.cluster.worlds.reference.simulator.recorder import Recorder
-from reprise.cluster.worlds.reference.simulator.scheduler import Scheduler
+from reprise.cluster.worlds.reference.simulator.network import SimNetwork
+from reprise.cluster.worlds.reference.simulator.node_slot import SimSlot
+from reprise.cluster.worlds.reference.simulator.recorder import SimRecorder
+from reprise.cluster.worlds.reference.simulator.scheduler import NodeScheduler
 
 CLIENT = "client"
 
 
-class Clients:
+class SimClients:
     """Delivers requests to nodes and replies to clients.
 
     Set `scheduler` after creation: the two refer to each other.
     """
 
-    scheduler: Scheduler
+    scheduler: NodeScheduler
 
     def __init__(
-        self, kernel: Kernel, network: Network, slots: Mapping[str, NodeSlot], recorder: Recorder
+        self,
+        kernel: Kernel,
+        network: SimNetwork,
+        slots: Mapping[str, SimSlot],
+        recorder: SimRecorder,
     ) -> None:
         self.kernel = kernel
         self._network = network
@@ -46,22 +50,20 @@ class Clients:
         for time_ns in self._network.arrivals(CLIENT, node, self.kernel.now_ns):
             self.kernel.at(time_ns, self._deliver, slot, self.requests, request, future)
 
-    def answer(self, slot: NodeSlot, number: int, reply: Reply) -> None:
+    def answer(self, slot: SimSlot, number: int, reply: Reply) -> None:
         """Send the reply of a node to the client that waits for request `number`."""
         future = slot.waiting.pop(number, None)
         if future is not None:
             self._send(slot, future, reply)
 
-    def lost(self, slot: NodeSlot) -> None:
+    def lost(self, slot: SimSlot) -> None:
         """End all requests that a stopped node had received as ``unknown``."""
         pending, slot.waiting = slot.waiting, {}
         reply = unknown("Unavailable", f"{slot.name} died before it answered")
         for future in pending.values():
             self._send(slot, future, reply)
 
-    def _deliver(
-        self, slot: NodeSlot, number: int, request: Request, future: Future[Reply]
-    ) -> None:
+    def _deliver(self, slot: SimSlot, number: int, request: Request, future: Future[Reply]) -> None:
         node = slot.node
         if self._network.cuts and (CLIENT, slot.name) in self._network.cuts:
             self._network.dropped += 1
@@ -75,7 +77,7 @@ class Clients:
         self._recorder.delivered(slot, number)
         self.scheduler.act(slot, _do_request, node, number, request)
 
-    def _send(self, slot: NodeSlot, future: Future[Reply], reply: Reply) -> None:
+    def _send(self, slot: SimSlot, future: Future[Reply], reply: Reply) -> None:
         leaves_ns = self.kernel.now_ns + slot.disk.elapsed_ns
         for time_ns in self._network.arrivals(slot.name, CLIENT, leaves_ns):
             self.kernel.at(time_ns, future.resolve, reply)
@@ -91,7 +93,7 @@ class SimConnection:
 
     __slots__ = ("_clients", "node")
 
-    def __init__(self, clients: Clients, node: str) -> None:
+    def __init__(self, clients: SimClients, node: str) -> None:
         self._clients = clients
         self.node = node
 

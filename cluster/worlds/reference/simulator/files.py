@@ -10,13 +10,13 @@ from collections.abc import Iterator
 from contextlib import closing, contextmanager
 
 from reprise.cluster.reference.storage.sim_disk import SimDisk
-from reprise.cluster.worlds.reference.simulator.node_slot import NodeSlot
+from reprise.cluster.worlds.reference.simulator.node_slot import SimSlot
 
 
 class SimTree:
     """The files on the disk that is currently in a node's slot."""
 
-    def __init__(self, slot: NodeSlot) -> None:
+    def __init__(self, slot: SimSlot) -> None:
         self._slot = slot
         self._kept: dict[str, dict[str, bytes | None]] = {}
         """Path -> saved files at and below it: content by path, None for a directory."""

@@ -66,7 +66,7 @@ class _Link:
         self.ordered = model.ordered
 
 
-class Network:
+class SimNetwork:
     """Decides the arrival times of each message, whatever its content."""
 
     def __init__(self, model: LinkModel, tape: Tape) -> None:

@@ -17,7 +17,7 @@ from reprise.cluster.worlds.reference.simulator.kernel import Future
 NEVER_NS = 1 << 63
 
 
-class NodeSlot:
+class SimSlot:
     """One simulated node.
 
     Disk and clocks outlive its incarnations; `node` is None while it is stopped.

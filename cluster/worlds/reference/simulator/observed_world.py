@@ -14,7 +14,7 @@ from reprise.cluster.reference.node.replica import Outbox
 from reprise.cluster.reference.raft.messages import Message
 from reprise.cluster.reference.storage.sim_disk import SimDisk
 from reprise.cluster.requests import Reply
-from reprise.cluster.worlds.reference.simulator.node_slot import NodeSlot
+from reprise.cluster.worlds.reference.simulator.node_slot import SimSlot
 from reprise.cluster.worlds.reference.simulator.world import SimWorld
 
 
@@ -71,9 +71,9 @@ class ObservedWorld(SimWorld):
         costs = {"fsync_ns": self._options.fsync_ns, "write_ns": self._options.write_ns}
         return _ObservedDisk(self, node, **costs)
 
-    def make_outbox(self, slot: NodeSlot) -> Outbox:
+    def make_outbox(self, slot: SimSlot) -> Outbox:
         return _ObservedOutbox(super().make_outbox(slot), self.watcher)
 
-    def open_node(self, local_ns: int, slot: NodeSlot, config: NodeConfig) -> None:
+    def open_node(self, local_ns: int, slot: SimSlot, config: NodeConfig) -> None:
         self.configs[slot.name] = config
         super().open_node(local_ns, slot, config)

@@ -14,18 +14,18 @@ import msgspec
 
 from reprise.cluster.trace import DRIFT_ENDED, Applied, Event, Fault
 from reprise.cluster.worlds.reference.simulator.kernel import Kernel
-from reprise.cluster.worlds.reference.simulator.node_slot import NodeSlot
+from reprise.cluster.worlds.reference.simulator.node_slot import SimSlot
 
 _stamp = msgspec.structs.force_setattr
 
 
-class Recorder:
+class SimRecorder:
     """Stores the events in `trace` and passes each to the `observers`."""
 
     def __init__(
         self,
         kernel: Kernel,
-        slots: Mapping[str, NodeSlot],
+        slots: Mapping[str, SimSlot],
         observers: Sequence[Callable[[Event], None]],
     ) -> None:
         self.trace: list[Event] = []
@@ -60,7 +60,7 @@ class Recorder:
         self.record(fault)
         return fault
 
-    def delivered(self, slot: NodeSlot, what: int) -> None:
+    def delivered(self, slot: SimSlot, what: int) -> None:
         """Add the arrival of a message (`what`: its term) or request (its number) to the
         fingerprint only.
         """

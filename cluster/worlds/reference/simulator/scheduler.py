@@ -19,30 +19,34 @@ from reprise.cluster.reference.probe import Crash
 from reprise.cluster.reference.raft.messages import Message
 from reprise.cluster.trace import Stopped
 from reprise.cluster.worlds.reference.simulator.kernel import Kernel
-from reprise.cluster.worlds.reference.simulator.network import Network
-from reprise.cluster.worlds.reference.simulator.node_slot import NodeSlot
-from reprise.cluster.worlds.reference.simulator.recorder import Recorder
+from reprise.cluster.worlds.reference.simulator.network import SimNetwork
+from reprise.cluster.worlds.reference.simulator.node_slot import SimSlot
+from reprise.cluster.worlds.reference.simulator.recorder import SimRecorder
 
 
 class DebuggerQuit(KeyboardInterrupt):
     """The user has quit the debugger inside a node. Like Ctrl-C, this is no defect of the run."""
 
 
-class Scheduler:
+class NodeScheduler:
     """Runs the nodes.
 
     Calls `lost` with a slot whose node has just ended, to end its open requests.
     """
 
     def __init__(
-        self, kernel: Kernel, network: Network, recorder: Recorder, lost: Callable[[NodeSlot], None]
+        self,
+        kernel: Kernel,
+        network: SimNetwork,
+        recorder: SimRecorder,
+        lost: Callable[[SimSlot], None],
     ) -> None:
         self._kernel = kernel
         self._network = network
         self._recorder = recorder
         self._lost = lost
 
-    def deliver(self, slot: NodeSlot, group: int, message: Message) -> None:
+    def deliver(self, slot: SimSlot, group: int, message: Message) -> None:
         """Deliver a message that arrives now."""
         cuts = self._network.cuts
         if slot.node is None:
@@ -60,7 +64,7 @@ class Scheduler:
             # Other groups have no work because of this message.
             self.act(slot, replica.take, message)
 
-    def held(self, slot: NodeSlot, action: Callable[..., None], *arguments: Any) -> bool:
+    def held(self, slot: SimSlot, action: Callable[..., None], *arguments: Any) -> bool:
         """Postpone an event if the node is paused or busy; return whether it was postponed."""
         if slot.paused:
             slot.held.append((action, arguments))
@@ -70,7 +74,7 @@ class Scheduler:
             return True
         return False
 
-    def act(self, slot: NodeSlot, action: Callable[..., None], *arguments: Any) -> None:
+    def act(self, slot: SimSlot, action: Callable[..., None], *arguments: Any) -> None:
         """Run `action` on the node now, add its disk time, and record its end if it ended."""
         now_ns = self._kernel.now_ns
         local_ns = slot.clock.local_ns(now_ns)
@@ -103,7 +107,7 @@ class Scheduler:
             if deadline_ns < slot.wake_local_ns:
                 self._schedule_wake(slot, deadline_ns)
 
-    def end(self, slot: NodeSlot, *, cause: str, exit_code: int, message: str = "") -> None:
+    def end(self, slot: SimSlot, *, cause: str, exit_code: int, message: str = "") -> None:
         """End the node's process: drop its state, record the event, wake callers of `wait_exit`."""
         node, slot.node = slot.node, None
         if node is not None:
@@ -126,21 +130,21 @@ class Scheduler:
         for future in exits:
             future.resolve(exit_code)
 
-    def resume(self, slot: NodeSlot) -> None:
+    def resume(self, slot: SimSlot) -> None:
         """Let a paused node continue, and deliver in order what arrived meanwhile."""
         slot.paused = False
         held, slot.held = slot.held, []
         for action, arguments in held:
             self._kernel.at(self._kernel.now_ns, action, *arguments)
 
-    def clock_changed(self, slot: NodeSlot) -> None:
+    def clock_changed(self, slot: SimSlot) -> None:
         """Schedule the node's wake again after a change of its clock."""
         if slot.node is not None:
             slot.forget_wakes()
             local_ns = slot.clock.local_ns(self._kernel.now_ns)
             self._schedule_wake(slot, slot.node.deadline_ns(local_ns))
 
-    def _schedule_wake(self, slot: NodeSlot, deadline_ns: int) -> None:
+    def _schedule_wake(self, slot: SimSlot, deadline_ns: int) -> None:
         """Wake the node at its own time `deadline_ns`, which is earlier than any scheduled wake."""
         now_ns = self._kernel.now_ns
         wake_at_ns = max(slot.clock.world_ns(deadline_ns), slot.busy_until_ns, now_ns)
@@ -149,7 +153,7 @@ class Scheduler:
             slot.wake_at_ns = wake_at_ns
             self._kernel.at(wake_at_ns, self._wake, slot, slot.incarnation, wake_at_ns)
 
-    def _wake(self, slot: NodeSlot, incarnation: int, wake_at_ns: int) -> None:
+    def _wake(self, slot: SimSlot, incarnation: int, wake_at_ns: int) -> None:
         node = slot.node
         if node is None or incarnation != slot.incarnation or wake_at_ns != slot.wake_at_ns:
             return

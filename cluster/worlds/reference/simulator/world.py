@@ -28,14 +28,14 @@ from reprise.cluster.reference.storage.sim_faults import Rule
 from reprise.cluster.requests import CrashOrder, Reply
 from reprise.cluster.trace import DRIFT_ENDED, Armed, Event, Fault
 from reprise.cluster.worlds.damage import Damager, require_stopped
-from reprise.cluster.worlds.reference.simulator.clients import CLIENT, Clients, SimConnection
+from reprise.cluster.worlds.reference.simulator.clients import CLIENT, SimClients, SimConnection
 from reprise.cluster.worlds.reference.simulator.files import SimTree
 from reprise.cluster.worlds.reference.simulator.kernel import Future, Kernel, SimMailbox
 from reprise.cluster.worlds.reference.simulator.livelock import LivelockGuard
-from reprise.cluster.worlds.reference.simulator.network import LinkModel, Network
-from reprise.cluster.worlds.reference.simulator.node_slot import NodeSlot
-from reprise.cluster.worlds.reference.simulator.recorder import Recorder
-from reprise.cluster.worlds.reference.simulator.scheduler import Scheduler
+from reprise.cluster.worlds.reference.simulator.network import LinkModel, SimNetwork
+from reprise.cluster.worlds.reference.simulator.node_slot import SimSlot
+from reprise.cluster.worlds.reference.simulator.recorder import SimRecorder
+from reprise.cluster.worlds.reference.simulator.scheduler import NodeScheduler
 from reprise.cluster.worlds.tape import Tape
 from reprise.cluster.worlds.world import DiskError, DiskFault, FileDamage, LinkFault
 
@@ -68,13 +68,13 @@ class _Outbox:
 
     def __init__(
         self,
-        slot: NodeSlot,
+        slot: SimSlot,
         *,
-        slots: Mapping[str, NodeSlot],
+        slots: Mapping[str, SimSlot],
         kernel: Kernel,
-        network: Network,
-        scheduler: Scheduler,
-        clients: Clients,
+        network: SimNetwork,
+        scheduler: NodeScheduler,
+        clients: SimClients,
     ) -> None:
         self._slot = slot
         self._slots = slots
@@ -137,7 +137,7 @@ class SimWorld:
         self.groups = config.groups
         self.kernel = Kernel()
         self.tape = tape
-        self.network = Network(options.link, tape)
+        self.network = SimNetwork(options.link, tape)
         self.entry_writes: dict[tuple[str, int], EntryWrites] = {}
         """(node, incarnation) -> what its disk has seen."""
         self._disk_faults: list[tuple[Fault, Rule]] = []
@@ -147,7 +147,7 @@ class SimWorld:
         drift = tape.stream("clock.drift")
         ppm = options.drift_ppm_max
         self._slots = {
-            name: NodeSlot(
+            name: SimSlot(
                 name,
                 number,
                 self.make_disk(name),
@@ -156,11 +156,13 @@ class SimWorld:
             )
             for number, name in enumerate(self.nodes)
         }
-        self._recorder = Recorder(self.kernel, self._slots, observers)
+        self._recorder = SimRecorder(self.kernel, self._slots, observers)
         self._damagers = {name: Damager(SimTree(slot)) for name, slot in self._slots.items()}
-        self._client_network = Network(options.client_link, tape)
-        self._clients = Clients(self.kernel, self._client_network, self._slots, self._recorder)
-        self._scheduler = Scheduler(self.kernel, self.network, self._recorder, self._clients.lost)
+        self._client_network = SimNetwork(options.client_link, tape)
+        self._clients = SimClients(self.kernel, self._client_network, self._slots, self._recorder)
+        self._scheduler = NodeScheduler(
+            self.kernel, self.network, self._recorder, self._clients.lost
+        )
         self._clients.scheduler = self._scheduler
         LivelockGuard(
             self.kernel,
@@ -177,7 +179,7 @@ class SimWorld:
     def make_disk(self, node: str) -> SimDisk:
         return SimDisk(fsync_ns=self._options.fsync_ns, write_ns=self._options.write_ns)
 
-    def make_outbox(self, slot: NodeSlot) -> Outbox:
+    def make_outbox(self, slot: SimSlot) -> Outbox:
         """Return the outbox for the next incarnation of a node."""
         return _Outbox(
             slot,
@@ -188,7 +190,7 @@ class SimWorld:
             clients=self._clients,
         )
 
-    def open_node(self, local_ns: int, slot: NodeSlot, config: NodeConfig) -> None:
+    def open_node(self, local_ns: int, slot: SimSlot, config: NodeConfig) -> None:
         """Open a node for its next incarnation."""
         slot.node = Node.open(
             config,
@@ -425,12 +427,12 @@ class SimWorld:
         self._slots[node].disk.faults.heal()
         self._recorder.fault("disk-heal", node)
 
-    def _cut_power(self, slot: NodeSlot) -> None:
+    def _cut_power(self, slot: SimSlot) -> None:
         below = self.tape.stream(f"disk.power_loss/{slot.name}").below
         zeros = self.tape.stream(f"disk.zeros/{slot.name}").below if self._options.zeros else None
         slot.disk.power_loss(below, zeros)
 
-    def _fire(self, slot: NodeSlot, order: CrashOrder) -> None:
+    def _fire(self, slot: SimSlot, order: CrashOrder) -> None:
         if order.action == "stall":
             slot.disk.elapsed_ns += order.stall_ns
             return

@@ -14,7 +14,7 @@ from typing import Any
 import msgspec
 
 from reprise.cluster.ledger import legible
-from reprise.cluster.masking.in_force import masked
+from reprise.cluster.masking.active_masks import masked
 from reprise.cluster.worlds.disks.crash_images.crash_states import (
     Candidate,
     all_or_nothing,
@@ -28,7 +28,7 @@ from reprise.cluster.worlds.disks.crash_images.crash_states import (
 from reprise.cluster.worlds.disks.crash_images.image_files import opened_disk
 from reprise.cluster.worlds.disks.crash_images.losses import CrashState
 from reprise.cluster.worlds.disks.crash_images.replayed_disk import UNSYNCED_MAX, ReplayedDisk
-from reprise.cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN, Fault
+from reprise.cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN, WriteFault
 from reprise.cluster.worlds.disks.recording.calls import COPY_ACROSS, UNLIKE_EXT4
 from reprise.cluster.worlds.disks.recording.source_lines import SourceLines, missing_tools
 from reprise.cluster.worlds.masked_folder import RunSecrets
@@ -232,7 +232,7 @@ class Explorer:
         images = by_need_of_repair(recording, passed, self._stories.rough_kind_of)
         return [state for state in images if state not in self._run_again]
 
-    def _try_errors(self) -> list[Fault]:
+    def _try_errors(self) -> list[WriteFault]:
         """Let each write find the disk full and be short, and each sync fail; return the other
         faults of these calls.
         """
@@ -243,8 +243,8 @@ class Explorer:
             enumerate(recording.may_fail, 1), lambda call: self._stories.rough_kind_of(call[1])
         ):
             is_sync = recording.operations[index].kind in SYNCS
-            usual.append(Fault(number, errno.EIO if is_sync else errno.ENOSPC))
-            other.append(Fault(number, errno.ENOSPC if is_sync else errno.EIO))
+            usual.append(WriteFault(number, errno.EIO if is_sync else errno.ENOSPC))
+            other.append(WriteFault(number, errno.ENOSPC if is_sync else errno.EIO))
             if number in short:
                 usual.append(short[number])
                 other.append(msgspec.structs.replace(short[number], error=errno.ENOSPC))

@@ -11,9 +11,9 @@ from pathlib import Path
 import msgspec
 
 from reprise.cluster.worlds.disks.crash_images.image_files import differences, opened_disk
-from reprise.cluster.worlds.disks.crash_images.losses import CrashState, Image, image_of
-from reprise.cluster.worlds.disks.recorded_operations import Recording, TooLong
-from reprise.cluster.worlds.disks.recording.accesses import Accesses
+from reprise.cluster.worlds.disks.crash_images.losses import CrashImage, CrashState, image_of
+from reprise.cluster.worlds.disks.recorded_operations import FileRecording, TooLong
+from reprise.cluster.worlds.disks.recording.accesses import AccessWatch
 from reprise.cluster.worlds.disks.recording.calls import COPY_ACROSS, CURES, MOVE_ACROSS
 from reprise.commands.campaign.explore.program.late_imports import import_all, noting_imports
 from reprise.commands.campaign.explore.program.steps import Steps, filled
@@ -36,7 +36,7 @@ TRACED = (
 class FirstRun(msgspec.Struct, kw_only=True):
     """The recording, and how long the steps took."""
 
-    recording: Recording
+    recording: FileRecording
     run_s: float
     check_s: float
     unrecorded: list[str]
@@ -62,7 +62,7 @@ class FirstRun(msgspec.Struct, kw_only=True):
         """The files that the check has read, and the run has not written."""
         return sorted({*self.read} - {*self.recording.outside})
 
-    def outside_used(self, seen: Accesses) -> list[str]:
+    def outside_used(self, seen: AccessWatch) -> list[str]:
         """Return the files `outside` that a check has read or asked for.
 
         To ask for a folder in which the run has written tells nothing about what it wrote there.
@@ -74,14 +74,14 @@ class FirstRun(msgspec.Struct, kw_only=True):
             if seen.has_read(file) or (seen.has_asked_for(file) and file not in folders)
         ]
 
-    def outside_in_listings(self, seen: Accesses) -> list[str]:
+    def outside_in_listings(self, seen: AccessWatch) -> list[str]:
         """Return the files `outside` whose folders a check has listed, except temporary ones."""
         removed = {*self.recording.removed_outside}
         listed = filter(seen.has_listed, self.outside)
         return [file for file in listed if file in removed or os.path.lexists(file)]
 
 
-Watch = Callable[[Collection[str]], tuple[Ending, Accesses]]
+Watch = Callable[[Collection[str]], tuple[Ending, AccessWatch]]
 """Checks an image, with listings of folders as if these files had not been made or removed."""
 
 
@@ -94,11 +94,11 @@ def needed_names(listed: list[str], ending: Ending, watch: Watch) -> list[str]:
 
 def first_run(workplace: Workplace, steps: Steps, scratch: Path, budget_s: float) -> FirstRun:
     """Prepare, record, and check the undamaged result. Raises UserMistake."""
-    workplace.lay_out(Image())
+    workplace.lay_out(CrashImage())
     if steps.prepare:
         ending = workplace.carry_out(steps.prepare, budget_s)
         if ending.lacks_a_call:
-            workplace.lay_out(Image())
+            workplace.lay_out(CrashImage())
             ending = workplace.watch(steps.prepare, budget_s)[0]
         ending.require("--prepare fails")
     workplace.save_beside(scratch / PREPARED)
@@ -115,7 +115,7 @@ def first_run(workplace: Workplace, steps: Steps, scratch: Path, budget_s: float
     (imports := scratch / "imports").touch()
     limit_s = max(HANG_MIN_S, budget_s)
 
-    def watched(undone: Collection[str] = ()) -> tuple[Ending, Accesses]:
+    def watched(undone: Collection[str] = ()) -> tuple[Ending, AccessWatch]:
         workplace.lay_out(image, scratch / LOADED)
         return workplace.watch(steps.check, limit_s, output, undone)
 
@@ -157,7 +157,7 @@ def hang_s(usual_s: float) -> float:
     return max(HANG_MIN_S, SLOWER * usual_s)
 
 
-def _recorded(workplace: Workplace, steps: Steps, scratch: Path, budget_s: float) -> Recording:
+def _recorded(workplace: Workplace, steps: Steps, scratch: Path, budget_s: float) -> FileRecording:
     try:
         recording, ending = workplace.record(steps.run, str(scratch / "first"), budget_s)
     except TooLong as limit:
@@ -195,7 +195,7 @@ def _is_exempt(file: str, steps: Steps, work_folder: str) -> bool:
     )
 
 
-def _require_substance(recording: Recording) -> None:
+def _require_substance(recording: FileRecording) -> None:
     kinds = {operation.kind for operation in recording.operations[recording.start :]}
     if not kinds - {"output", "sync", "fsync", "fsync_dir", "chmod"}:
         raise UserMistake("--run writes nothing below {data}; let it keep its files there")

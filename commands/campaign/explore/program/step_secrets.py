@@ -5,7 +5,7 @@ from __future__ import annotations
 import os
 import re
 
-from reprise.cluster.masking.in_force import masked
+from reprise.cluster.masking.active_masks import masked
 from reprise.cluster.masking.mask import STARS, Secrets
 from reprise.cluster.masking.recognition import passwords_of
 from reprise.cluster.masking.variables import is_public

@@ -14,10 +14,10 @@ from pathlib import Path
 
 import msgspec
 
+from reprise.cluster.error_line import error_line_of
 from reprise.cluster.masking.mask import Secrets
 from reprise.cluster.masking.written import STAND_IN
 from reprise.cluster.systems.secrets_around import passwords_beside
-from reprise.cluster.telling_line import telling_line
 from reprise.cluster.worlds.masked_folder import masking
 from reprise.commands.campaign.explore.program.first_run import HANG_MIN_S
 from reprise.commands.campaign.explore.program.step_secrets import secrets_of_steps, with_values
@@ -133,7 +133,7 @@ def fails_alike(cause: CrashCause, ending: Ending) -> bool:
 
 
 def _has_not_started(ending: Ending) -> bool:
-    line = telling_line(ending.log)
+    line = error_line_of(ending.log)
     has_start_error = bool(_CANNOT_START.search(line)) and "{data}" not in line
     return has_start_error or ending.code in (126, 127)
 

@@ -13,7 +13,7 @@ from random import Random
 
 import msgspec
 
-from reprise.cluster.masking.in_force import put_in_force
+from reprise.cluster.masking.active_masks import put_in_force
 from reprise.cluster.masking.mask import Secrets
 from reprise.cluster.worlds.disks.crash_images.after_kill import after_kill
 from reprise.cluster.worlds.disks.crash_images.crash_states import (
@@ -26,10 +26,15 @@ from reprise.cluster.worlds.disks.crash_images.image_files import (
     remove,
     write_image,
 )
-from reprise.cluster.worlds.disks.crash_images.losses import CrashState, Image, image_of
+from reprise.cluster.worlds.disks.crash_images.losses import CrashImage, CrashState, image_of
 from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
-from reprise.cluster.worlds.disks.recorded_operations import NO_FAULT, Fault, Recording, TooLong
-from reprise.cluster.worlds.disks.recording.accesses import Accesses
+from reprise.cluster.worlds.disks.recorded_operations import (
+    NO_FAULT,
+    FileRecording,
+    TooLong,
+    WriteFault,
+)
+from reprise.cluster.worlds.disks.recording.accesses import AccessWatch
 from reprise.cluster.worlds.disks.recording.source_lines import SourceLines
 from reprise.commands.campaign.explore.callers import Callers
 from reprise.commands.campaign.explore.cause_stories import Stories
@@ -129,7 +134,7 @@ class Trials:
         """Return whether the check accepts the whole output with the disk at `point`, or none."""
         self._disk.seek(len(self._disk.operations))
         output = self._disk.output
-        image = Image() if point is None else image_of(self._disk, CrashState(point))
+        image = CrashImage() if point is None else image_of(self._disk, CrashState(point))
         return not self._check_image(image, output)[0].symptom
 
     def accepts_garbage(self) -> bool:
@@ -149,7 +154,7 @@ class Trials:
         """Check a copy of the image that `keep` has stored."""
 
         def lay_out() -> None:
-            self.workplace.lay_out(Image(), folder / "beside")
+            self.workplace.lay_out(CrashImage(), folder / "beside")
             copy_into(self.workplace.place, folder / "data")
 
         output = (folder / "output").read_bytes() if with_output else None
@@ -209,7 +214,7 @@ class Trials:
                 )
         return trial
 
-    def error_run(self, fault: Fault, known: list[Hashable], end_s: float) -> Trial:
+    def error_run(self, fault: WriteFault, known: list[Hashable], end_s: float) -> Trial:
         """Run from the start, let a write or sync fail, and cut the power."""
         recording, ending = self._record(CrashState(self._disk.recording.start), fault)
         faulty = (
@@ -231,7 +236,9 @@ class Trials:
                 self._add(trial, disk, cause, stories.after_error(cause, failed), known)
         return trial
 
-    def _record(self, state: CrashState, fault: Fault = NO_FAULT) -> tuple[Recording, Ending]:
+    def _record(
+        self, state: CrashState, fault: WriteFault = NO_FAULT
+    ) -> tuple[FileRecording, Ending]:
         beside = self._scratch / (PREPARED if fault.number else LOADED)
         self.workplace.lay_out(image_of(self._disk, state), beside)
         file, run_s = str(self._scratch / f"run-{os.getpid()}"), hang_s(self._first.run_s)
@@ -279,7 +286,7 @@ class Trials:
         # Such files are as after the whole run, so a failure says nothing about this crash.
         return Ending(0, "", 0) if outside else ending
 
-    def _check_image(self, image: Image, output: bytes) -> tuple[Ending, list[str]]:
+    def _check_image(self, image: CrashImage, output: bytes) -> tuple[Ending, list[str]]:
         """Also return the files outside the folder on which the check has depended."""
         check, limit_s = self._steps.check, hang_s(self._first.check_s)
         if not self._first.watches:
@@ -287,7 +294,7 @@ class Trials:
             if not (ending := self.workplace.carry_out(check, limit_s, output)).lacks_a_call:
                 return ending, []
 
-        def watched(undone: Collection[str] = ()) -> tuple[Ending, Accesses]:
+        def watched(undone: Collection[str] = ()) -> tuple[Ending, AccessWatch]:
             self.workplace.lay_out(image, self._loaded)
             return self.workplace.watch(check, limit_s, output, undone)
 

@@ -21,21 +21,21 @@ from pathlib import Path
 
 import msgspec
 
-from reprise.cluster.ledger import legible
-from reprise.cluster.masking.in_force import masked
-from reprise.cluster.telling_line import (
-    failure_told,
+from reprise.cluster.error_line import (
+    error_and_crash,
     rough_line,
     without_particulars,
 )
+from reprise.cluster.ledger import legible
+from reprise.cluster.masking.active_masks import masked
 from reprise.cluster.worlds.disks.crash_images.image_files import empty, remove, write_image
-from reprise.cluster.worlds.disks.crash_images.losses import Image
-from reprise.cluster.worlds.disks.recorded_operations import NO_FAULT, Fault, Recording
+from reprise.cluster.worlds.disks.crash_images.losses import CrashImage
+from reprise.cluster.worlds.disks.recorded_operations import NO_FAULT, FileRecording, WriteFault
 from reprise.cluster.worlds.disks.recording import stacks
-from reprise.cluster.worlds.disks.recording.accesses import Accesses
+from reprise.cluster.worlds.disks.recording.accesses import AccessWatch
 from reprise.cluster.worlds.disks.recording.allocation import punch
-from reprise.cluster.worlds.disks.recording.calls import Calls
-from reprise.cluster.worlds.disks.recording.files import Files
+from reprise.cluster.worlds.disks.recording.calls import CallRecorder
+from reprise.cluster.worlds.disks.recording.files import RecordedFiles
 from reprise.cluster.worlds.disks.recording.python_start.sitecustomize import answer_signals
 from reprise.cluster.worlds.disks.recording.tracer import install_filter
 from reprise.cluster.worlds.linux import abi, linux_calls
@@ -72,7 +72,7 @@ class Ending(msgspec.Struct, frozen=True):
         how = f"exit code {self.code}"
         if self.code < 0:
             how = f"ended by signal {-self.code} ({signal.strsignal(-self.code) or 'unknown'})"
-        line, crash = failure_told(self.log)
+        line, crash = error_and_crash(self.log)
         if not (rough := without_particulars(rough_line(line, crash))):
             return Symptom(how, how)
         message = shortened(line) if self.code > 0 else f"{how}: {shortened(line)}"
@@ -141,7 +141,7 @@ class Workplace:
         adopt_orphans()
         self._owns_children = True
 
-    def lay_out(self, image: Image, beside: Path | None = None) -> None:
+    def lay_out(self, image: CrashImage, beside: Path | None = None) -> None:
         """Let ``data`` hold `image`, with nothing around it but files of the folder `beside`."""
         for path in self._beside():
             remove(path)
@@ -205,14 +205,14 @@ class Workplace:
 
     def watch(
         self, step: Step, limit_s: float, output: bytes | None = None, undone: Collection[str] = ()
-    ) -> tuple[Ending, Accesses]:
+    ) -> tuple[Ending, AccessWatch]:
         """Do the same, more slowly, and also return what the step has used.
 
         Its listings of folders are as if the files `undone` had not been made or removed.
         """
         if output is not None:
             Path(self.place, "output").write_bytes(output)
-        seen, log = Accesses(self.place, undone), self._new_log()
+        seen, log = AccessWatch(self.place, undone), self._new_log()
         text = [] if output is None else [output.decode(errors="replace")]
 
         def start(be_traced: Callable[[], None]) -> None:
@@ -227,8 +227,8 @@ class Workplace:
         limit_s: float,
         *,
         printed: bytes = b"",
-        fault: Fault = NO_FAULT,
-    ) -> tuple[Recording, Ending]:
+        fault: WriteFault = NO_FAULT,
+    ) -> tuple[FileRecording, Ending]:
         """Run a step on ``data``, and record it with its bytes in `file`. Raises TooLong.
 
         `printed` is the output of an earlier run.
@@ -236,7 +236,7 @@ class Workplace:
         with ExitStack() as undo:
             data = undo.enter_context(Path(file).open("wb"))
             limits = undo.enter_context(_many_descriptors())
-            files = Files(self.data, data)
+            files = RecordedFiles(self.data, data)
             undo.callback(files.close)
             if printed:
                 files.add("output", None, printed)
@@ -246,7 +246,7 @@ class Workplace:
             undo.callback(taken.close)
             terminal, log = undo.enter_context(_terminal()), self._new_log()
             name = os.ttyname(terminal)
-            calls = Calls(files, taken, terminal=name, fault=fault, filtered=True)
+            calls = CallRecorder(files, taken, terminal=name, fault=fault, filtered=True)
             python = stacks.python_environment(tracebacks, os.environ.get("PYTHONPATH", ""))
 
             def start(be_traced: Callable[[], None]) -> None:
@@ -263,7 +263,10 @@ class Workplace:
             return calls.recording(file), ending
 
     def _trace(
-        self, calls: Calls | Accesses, start: Callable[[Callable[[], None]], None], limit_s: float
+        self,
+        calls: CallRecorder | AccessWatch,
+        start: Callable[[Callable[[], None]], None],
+        limit_s: float,
     ) -> Ending:
         """Fork, and `start` a step in the child. That calls its argument just before the step."""
         late, end_s = False, time.monotonic() + limit_s

@@ -21,7 +21,7 @@ from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from reprise.cluster.worlds.disks.file_kinds import kind_of_path
 from reprise.cluster.worlds.disks.mounted.spans import Span
 from reprise.cluster.worlds.disks.mounted.stream import Streamed
-from reprise.cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN, Recording
+from reprise.cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN, FileRecording
 from reprise.cluster.worlds.disks.written_files import IN_FOLDER
 from reprise.cluster.worlds.log_times import LogTimes
 from reprise.cluster.worlds.system.recorded_world import Setup
@@ -167,7 +167,7 @@ class Life(msgspec.Struct, frozen=True, kw_only=True, dict=True):
                     return IN_FOLDER + kind_of_path(legible(operation.path))
         return ""
 
-    def _recordings(self) -> list[Recording]:
+    def _recordings(self) -> list[FileRecording]:
         return [disk.recording for disk in (*self.disks.values(), *self.folders.values())]
 
     @cached_property

@@ -19,7 +19,7 @@ from typing import Final, Literal, NamedTuple
 from reprise.cluster.ledger import legible
 from reprise.cluster.trace import Started
 from reprise.cluster.worlds.disks.file_kinds import kind_of_path
-from reprise.cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN, Operation
+from reprise.cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN, FileOperation
 from reprise.commands.campaign.systems.lives.life import Life, Stage
 from reprise.nemesis.episodes.life import CATCHING_UP, SITUATIONS, UNDER_LOAD
 from reprise.nemesis.episodes.random_names import kinds_of_random_names
@@ -61,7 +61,7 @@ class MomentKind(NamedTuple):
 
 class _Change(NamedTuple):
     index_in_recording: int
-    operation: Operation
+    operation: FileOperation
     label: str
 
 

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 
 from reprise.cluster.masking.mask import Secrets
 from reprise.cluster.systems.system import System
-from reprise.cluster.worlds.linux.repair_journal import Change, ChangeLog, changes_directory
+from reprise.cluster.worlds.linux.repair_journal import ChangeLog, HostChange, changes_directory
 from reprise.cluster.worlds.masked_folder import mask_folder
 from reprise.cluster.worlds.system.resumed_world import ResumedWorld
 from reprise.commands.campaign.judge.run_record import CONTROL, ERROR, RunRecord, Seen, record_of
@@ -140,7 +140,7 @@ def _scratch_folder() -> Iterator[RunFolder]:
     """If this process is killed, the next run removes the folder."""
     path = Path(tempfile.gettempdir(), f"reprise-state-{secrets.token_hex(8)}")
     with closing(ChangeLog(changes_directory(), path.name)) as changes:
-        changes.open(Change("folder", str(path)))
+        changes.open(HostChange("folder", str(path)))
         path.mkdir(mode=0o711)  # nodes may run as another user
         yield RunFolder(path)
 

@@ -18,7 +18,7 @@ from msgspec.structs import replace
 from reprise.cluster.ledger import legible
 from reprise.cluster.trace import Event, Started, Stopped, WorkLost, ZerosLeft
 from reprise.cluster.worlds.disks.crash_images.crash_states import further_states, partial_losses
-from reprise.cluster.worlds.disks.crash_images.losses import CrashState, Image, image_of
+from reprise.cluster.worlds.disks.crash_images.losses import CrashImage, CrashState, image_of
 from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from reprise.cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN
 from reprise.cluster.worlds.hosts.namespaces.recorded_folder import PASSED_ON
@@ -211,7 +211,7 @@ def _partial_losses(disk: ReplayedDisk, crash: Crash) -> list[CrashState]:
     ]
 
 
-def _folder_at(folder: ReplayedDisk, at_ns: int) -> Image:
+def _folder_at(folder: ReplayedDisk, at_ns: int) -> CrashImage:
     """No power loss reaches it, as in a real run."""
     point = bisect_right(folder.operations, at_ns, key=lambda operation: operation.at_ns)
     image = image_of(folder, CrashState(point)).copy()
@@ -221,7 +221,7 @@ def _folder_at(folder: ReplayedDisk, at_ns: int) -> Image:
     return image
 
 
-def _around(disk: ReplayedDisk, image: Image) -> AroundCrash:
+def _around(disk: ReplayedDisk, image: CrashImage) -> AroundCrash:
     def words(indexes: Iterable[int]) -> list[str]:
         operations = (disk.operations[index] for index in indexes)
         return [
@@ -240,7 +240,11 @@ def _around(disk: ReplayedDisk, image: Image) -> AroundCrash:
 
 
 def _events(
-    last: Started | Stopped, crash: ClusterCrash, disk: ReplayedDisk, image: Image, loss: CrashState
+    last: Started | Stopped,
+    crash: ClusterCrash,
+    disk: ReplayedDisk,
+    image: CrashImage,
+    loss: CrashState,
 ) -> Iterator[Event]:
     """Yield what the trace of a real crash has about the node whose `last` event this is."""
     who: dict[str, Any] = {"at_ns": crash.at_ns, "node": last.node, "incarnation": last.incarnation}

@@ -19,7 +19,7 @@ from reprise.cluster.command_name import CALLED
 from reprise.cluster.decoding import prepared
 from reprise.cluster.masking.mask import Secrets
 from reprise.cluster.worlds.disks.crash_images.image_files import read_image, write_image
-from reprise.cluster.worlds.disks.crash_images.losses import Image
+from reprise.cluster.worlds.disks.crash_images.losses import CrashImage
 from reprise.cluster.worlds.masked_folder import mask_folder
 from reprise.cluster.worlds.system.resumed_world import CrashedCluster, CrashedNode
 from reprise.commands.campaign.systems.lives.states import ClusterState
@@ -94,7 +94,7 @@ def _node(top: Path, name: str, stored: _Stored) -> CrashedNode:
         path, files = top / name / folder, stored.files[f"{name}/{folder}"]
         expected = files.modified_ns.keys() - files.folders.keys() - {*fields.get("given", ())}
         is_empty = not path.exists() and not expected
-        image = Image() if is_empty else read_image(str(path))
+        image = CrashImage() if is_empty else read_image(str(path))
         about = asdict(files)
         for file, mode in about.pop("file_modes").items():
             number, _, content = image.files[file]

@@ -111,8 +111,8 @@ class Survey:
         return goal in self._earlier or self._goals[goal].is_in(self.covered)
 
     def take(self, recording: Life, *, repeats: bool = True, goes_further: bool = False) -> None:
-        """Plan the new kinds of `recording`, or those that its scenario aims at. Those of earlier nights
-        follow if it `repeats`, and other moments if it `goes_further`.
+        """Plan the new kinds of `recording`, or those that its scenario aims at. Those of earlier
+        nights follow if it `repeats`, and other moments if it `goes_further`.
         """
         self.note_stages(recording)
         if control := self._control_of(recording):

@@ -83,7 +83,7 @@ def test_the_image_holds_all_of_a_node_and_nothing_of_its_worlds():
         "old_disks.py",
         "python_path.py",
         "systems",
-        "telling_line.py",
+        "error_line.py",
         "user_cache.py",
         "weakness.py",
         "worlds",

@@ -7,7 +7,7 @@ import errno
 import pytest
 
 from reprise.cluster.worlds.disks.mounted.device import Device, DeviceFault
-from reprise.cluster.worlds.disks.mounted.recorder import Recorder
+from reprise.cluster.worlds.disks.mounted.recorder import LedgerRecorder
 
 
 def test_faults_hold_below_their_path():
@@ -54,7 +54,7 @@ def test_a_small_device_takes_what_fits():
 
 def test_a_file_keeps_its_number_through_renames_until_it_is_deleted():
     """Records name a file by a number of its own; an inode that comes back is another file."""
-    recorder = Recorder()
+    recorder = LedgerRecorder()
     recorder.record("create", "a", inode=5)
     recorder.record("rename", "b", source="a")
     recorder.record("write", "b", inode=5, offset=0, length=3)
@@ -67,7 +67,7 @@ def test_a_file_keeps_its_number_through_renames_until_it_is_deleted():
 
 def test_an_old_ledger_says_what_it_forgot():
     """Beyond the bound the oldest records go; the first number left tells how many."""
-    recorder = Recorder(records_max=3)
+    recorder = LedgerRecorder(records_max=3)
     for number in range(5):
         recorder.record("mark", f"point {number}")
 
@@ -76,7 +76,7 @@ def test_an_old_ledger_says_what_it_forgot():
 
 def test_what_was_written_has_a_bound_too():
     """Records go from the oldest on until what the others wrote is within it."""
-    recorder = Recorder(data_bytes_max=5)
+    recorder = LedgerRecorder(data_bytes_max=5)
     for data in (b"abc", b"de", b"f"):
         recorder.record("write", "a", inode=1, length=len(data), data=data)
 

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from reprise.cluster.worlds.disks.mounted.first_files import Observer
+from reprise.cluster.worlds.disks.mounted.first_files import WriteContext
 from tests.unit.worlds.host.test_name_rules import content, put, volume_in
 
 both_models = pytest.mark.parametrize("ext4", [True, False])
@@ -18,7 +18,9 @@ class Start:
 
     def __init__(self, folder: Path, *, ext4: bool = True) -> None:
         self.volume, self.now_s, self.is_hook = volume_in(folder, ext4=ext4), 100, False
-        self.volume.begin_first_start(Observer(lambda: self.now_s * 10**9, lambda: self.is_hook))
+        self.volume.begin_first_start(
+            WriteContext(lambda: self.now_s * 10**9, lambda: self.is_hook)
+        )
 
     def put(self, name: str, *, by_hook: bool = False, sync: bool = False) -> None:
         self.is_hook = by_hook

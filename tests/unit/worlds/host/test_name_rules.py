@@ -12,13 +12,17 @@ import pytest
 
 from reprise.cluster.worlds.disks.mounted.backing import Backing
 from reprise.cluster.worlds.disks.mounted.device import Device, DeviceFault
-from reprise.cluster.worlds.disks.mounted.recorder import Recorder
+from reprise.cluster.worlds.disks.mounted.recorder import LedgerRecorder
 from reprise.cluster.worlds.disks.mounted.volume import Volume
 
 
 def volume_in(folder: Path, *, ext4: bool, zeros: bool = True) -> Volume:
     return Volume(
-        Backing(folder / "source"), Recorder(), Device(), any_sync_stores_names=ext4, zeros=zeros
+        Backing(folder / "source"),
+        LedgerRecorder(),
+        Device(),
+        any_sync_stores_names=ext4,
+        zeros=zeros,
     )
 
 

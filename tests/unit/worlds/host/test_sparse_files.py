@@ -10,7 +10,7 @@ import pytest
 
 from reprise.cluster.worlds.disks.mounted.backing import Backing
 from reprise.cluster.worlds.disks.mounted.device import Device, DeviceFault
-from reprise.cluster.worlds.disks.mounted.recorder import Recorder
+from reprise.cluster.worlds.disks.mounted.recorder import LedgerRecorder
 from reprise.cluster.worlds.disks.mounted.volume import Volume
 
 SIZE = 1 << 30
@@ -33,7 +33,7 @@ def write_after_a_failed_fsync(volume: Volume, handle: int) -> None:
 
 
 def sparse_file(folder: Path, *, ext4: bool) -> tuple[Volume, int]:
-    volume = Volume(Backing(folder), Recorder(), Device(), any_sync_stores_names=ext4)
+    volume = Volume(Backing(folder), LedgerRecorder(), Device(), any_sync_stores_names=ext4)
     handle = volume.create("f", os.O_RDWR, 0o644, None)
     volume.allocate("f", handle, 0, 0, SIZE)
     volume.write("f", handle, b"head", 0)

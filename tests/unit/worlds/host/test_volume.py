@@ -10,7 +10,7 @@ import pytest
 
 from reprise.cluster.worlds.disks.mounted.backing import Backing
 from reprise.cluster.worlds.disks.mounted.device import Device
-from reprise.cluster.worlds.disks.mounted.recorder import Recorder
+from reprise.cluster.worlds.disks.mounted.recorder import LedgerRecorder
 from reprise.cluster.worlds.disks.mounted.volume import Volume
 
 NAMES = ["a", "b", "c", "d", "d/a", "d/b", "e", "e/a", "e/d"]
@@ -18,7 +18,7 @@ NAMES = ["a", "b", "c", "d", "d/a", "d/b", "e", "e/a", "e/d"]
 
 @pytest.fixture
 def volume(tmp_path):
-    made = Volume(Backing(tmp_path / "source"), Recorder(), Device())
+    made = Volume(Backing(tmp_path / "source"), LedgerRecorder(), Device())
     yield made
     made.power_loss(None)
 

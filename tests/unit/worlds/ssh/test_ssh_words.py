@@ -10,8 +10,8 @@ import pytest
 from reprise.cluster.trace import Appended, Committed, RoleChanged
 from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess, parse_host
 from reprise.cluster.worlds.hosts.ssh.agent_messages import (
-    Answer,
-    Call,
+    AgentAnswer,
+    AgentCall,
     FileChunk,
     FrameDecoder,
     HostAbilities,
@@ -128,7 +128,7 @@ def test_what_a_leader_commits_comes_after_what_others_made_durable():
 
 def test_frames_arrive_whole_however_they_were_cut():
     """Bytes come in any portions; what is no frame is refused, not waited for."""
-    message = [Call(1, "start", {"config": {"a": 1}}), FileChunk("disk.tar.gz", b"\0" * 300)]
+    message = [AgentCall(1, "start", {"config": {"a": 1}}), FileChunk("disk.tar.gz", b"\0" * 300)]
     data = b"".join(map(message_frame, message))
 
     frames = FrameDecoder(ToAgent)
@@ -136,7 +136,7 @@ def test_frames_arrive_whole_however_they_were_cut():
     with pytest.raises(ValueError, match="not a frame: b'bash: python3"):
         list(FrameDecoder(ToAgent).feed(b"bash: python3: command not found\n"))
     with pytest.raises(msgspec.ValidationError):
-        list(FrameDecoder(ToAgent).feed(message_frame(Answer(1))))
+        list(FrameDecoder(ToAgent).feed(message_frame(AgentAnswer(1))))
 
 
 def test_of_a_trace_only_whole_lines_are_reported(tmp_path):

@@ -17,7 +17,7 @@ _STEPS_MAX = 1 << 14
 """With more noted steps of one file, its waiting syncs count as written back."""
 
 
-class Step:
+class PendingChange:
     """A change of the un-synced bytes of `file`. One that `waits` has its position in the order,
     but no effect yet.
     """
@@ -28,12 +28,12 @@ class Step:
         self.file, self.action, self.waits = file, action, waits
 
 
-class Timeline:
+class SyncOrder:
     """The order of the steps of each file. Change `content` only through this."""
 
     def __init__(self, content: UnsyncedBytes) -> None:
         self._content = content
-        self._steps: dict[int, list[Step]] = {}
+        self._steps: dict[int, list[PendingChange]] = {}
         """File -> its steps from the oldest that waits."""
         self._before: dict[int, FileState] = {}
         """File -> its state before these steps, once one of them has changed it."""
@@ -44,16 +44,16 @@ class Timeline:
             action()
             return
         written_back = self._content.written_back
-        self._add(Step(file, action, waits=False))
+        self._add(PendingChange(file, action, waits=False))
         if len(self._steps[file]) > _STEPS_MAX or self._content.written_back > written_back:
             self.finish(self._steps[file])
 
-    def later(self, file: int, action: Callable[[], object]) -> Step:
+    def later(self, file: int, action: Callable[[], object]) -> PendingChange:
         """Reserve the present position for `action`, until `finish` or `cancel`."""
-        self._add(step := Step(file, action, waits=True))
+        self._add(step := PendingChange(file, action, waits=True))
         return step
 
-    def finish(self, steps: Iterable[Step]) -> None:
+    def finish(self, steps: Iterable[PendingChange]) -> None:
         """Carry out those of `steps` that still wait, each at its position."""
         files: dict[int, None] = {}
         for step in steps:
@@ -67,7 +67,7 @@ class Timeline:
                 self._add(step)
         self._content.written_back = written_back  # it was counted the first time
 
-    def cancel(self, steps: list[Step]) -> None:
+    def cancel(self, steps: list[PendingChange]) -> None:
         """Give up the positions of `steps`."""
         for step in steps:
             step.action = None if step.waits else step.action
@@ -80,7 +80,7 @@ class Timeline:
             for step in self._steps.pop(file):
                 step.waits = False
 
-    def _add(self, step: Step) -> None:
+    def _add(self, step: PendingChange) -> None:
         if step.waits:
             self._steps.setdefault(step.file, []).append(step)
         elif step.action is not None:

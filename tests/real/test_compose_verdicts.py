@@ -67,7 +67,7 @@ def verdict(tmp_path, require):
 
 
 @pytest.mark.long("variants")
-def test_a_valid_stack_has_ticks_and_a_history_for_each_store(verdict, tmp_path):
+def test_a_valid_compose_project_has_ticks_and_a_history_for_each_store(verdict, tmp_path):
     """Its worker ends with exit code 0 during the outage, and never opens the port it declares."""
     script = "sleep 0.5; while redis-cli -h a ping >/dev/null; do sleep 0.2; done"
     worker = {"command": ["sh", "-c", script], "restart": "always", "expose": [80]}

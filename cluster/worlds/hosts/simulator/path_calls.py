@@ -18,14 +18,14 @@ from contextlib import suppress
 from reprise.cluster.worlds.disks.mounted.volume import PASSING_NAME
 from reprise.cluster.worlds.hosts.simulator.bytecode import CACHE, Bytecode
 from reprise.cluster.worlds.hosts.simulator.clock_page import ClockPage
-from reprise.cluster.worlds.hosts.simulator.disk import Disk
+from reprise.cluster.worlds.hosts.simulator.disk import GuestDisk
 from reprise.cluster.worlds.hosts.simulator.fifos import Fifos
+from reprise.cluster.worlds.hosts.simulator.file_calls import FileCalls
 from reprise.cluster.worlds.hosts.simulator.file_status import (
     FileStatus,
     seen_from_here,
     with_folder,
 )
-from reprise.cluster.worlds.hosts.simulator.files import Files
 from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN, FixedWorld, passing_file
 from reprise.cluster.worlds.hosts.simulator.guests import CALL, Thread
 from reprise.cluster.worlds.hosts.simulator.scheduler import MONOTONIC, NOW
@@ -43,18 +43,18 @@ _OPENED_MAX = 50_000
 _OVERRIDES_MODES = 1 << 1
 """CAP_DAC_OVERRIDE."""
 
-Place = tuple[Disk, str]
+DiskPath = tuple[GuestDisk, str]
 """A disk, and a path relative to its root."""
 
 
-class Names:
+class PathCalls:
     """The handlers of these system calls. One whose name ends with ``at`` has a folder before each
     path.
     """
 
     def __init__(
         self,
-        files: Files,
+        files: FileCalls,
         world: FixedWorld,
         page: ClockPage,
         *,
@@ -66,7 +66,7 @@ class Names:
         self._bytecode = Bytecode()
         self._files, self._world, self._page = files, world, page
         self._status, self._fifos = status, fifos
-        self._nameless: dict[tuple[Disk, int], int] = {}
+        self._nameless: dict[tuple[GuestDisk, int], int] = {}
         """Disk and inode of a file from O_TMPFILE -> the boot in which it was made."""
         self.opened: dict[str, None] = {}
         """The paths outside the run's folder that guests have tried to open."""
@@ -137,7 +137,7 @@ class Names:
         at, shown = int(name == "openat"), self._page.show(os.fsencode(path) + b"\0")
         thread.rewrite({at: shown} if name == "creat" else {at: shown, at + 1: flags}, then)
 
-    def _open_nameless(self, thread: Thread, folder: Place, flags: int) -> None:
+    def _open_nameless(self, thread: Thread, folder: DiskPath, flags: int) -> None:
         """For O_TMPFILE, create a file and remove its name. The volume keeps it until it is closed,
         because it may get another.
         """
@@ -160,12 +160,12 @@ class Names:
         creating = flags & ~os.O_TMPFILE | os.O_CREAT | os.O_EXCL
         self._open_instead(thread, thread.node.inside(f"{disk.data}/{path}"), creating, returned)
 
-    def _forget_nameless(self, disk: Disk, inode: int) -> None:
+    def _forget_nameless(self, disk: GuestDisk, inode: int) -> None:
         disk.closes.seen_at.pop(inode, None)
         if self._nameless.pop((disk, inode)) == disk.node.boots:
             disk.volume.forget(_last_name(inode))
 
-    def _open_and_truncate(self, thread: Thread, location: Place, flags: int) -> None:
+    def _open_and_truncate(self, thread: Thread, location: DiskPath, flags: int) -> None:
         """Let the kernel open a file without O_TRUNC, and empty the file only if that succeeds."""
 
         def returned(descriptor: int) -> None:
@@ -267,7 +267,7 @@ class Names:
             self._status.changed(disk.number, inode)
             self._change(thread, end, lambda: disk.volume.rename(old[1], new[1]), old, new)
 
-    def _exchange(self, thread: Thread, old: Place, new: Place) -> None:
+    def _exchange(self, thread: Thread, old: DiskPath, new: DiskPath) -> None:
         disk, first, second = old[0], old[1], new[1]
         is_nested = f"{first}/".startswith(f"{second}/") or second.startswith(f"{first}/")
         if _mode(new) and not is_nested:
@@ -306,7 +306,11 @@ class Names:
             self._change(thread, disk.begin(thread.node, "link", new[1]), link, new)
 
     def _change(
-        self, thread: Thread, end: Callable[[], None], change: Callable[[], None], *locations: Place
+        self,
+        thread: Thread,
+        end: Callable[[], None],
+        change: Callable[[], None],
+        *locations: DiskPath,
     ) -> None:
         """Answer a call with the result of `change`, which modifies the folders of `locations`."""
 
@@ -317,7 +321,7 @@ class Names:
 
         self._files.carry_out(thread, end, carry_out)
 
-    def _locate(self, path: str, *, follow: bool = False) -> Place | None:
+    def _locate(self, path: str, *, follow: bool = False) -> DiskPath | None:
         """Return where a path leads, with `follow` also through its last name; None: to no disk."""
         folder, _, name = path.rstrip("/").rpartition("/")
         if not path.startswith("/") or (name in (".", "..") and not follow):
@@ -337,7 +341,7 @@ class Names:
                 return disk, real[len(disk.data) + 1 :]
         return None
 
-    def _let_create(self, thread: Thread, location: Place, operation: str) -> None:
+    def _let_create(self, thread: Thread, location: DiskPath, operation: str) -> None:
         """Let the kernel make a new file or directory, and record it."""
         disk, path = location
         end = disk.begin(thread.node, operation, path)
@@ -352,14 +356,14 @@ class Names:
 
         thread.then = returned
 
-    def _truncate(self, location: Place, size: int) -> None:
+    def _truncate(self, location: DiskPath, size: int) -> None:
         descriptor = os.open(f"{location[0].data}/{location[1]}", os.O_RDONLY)
         try:
             self._files.resize(location[0], descriptor, size)
         finally:
             os.close(descriptor)
 
-    def _touch_parent(self, location: Place) -> None:
+    def _touch_parent(self, location: DiskPath) -> None:
         disk, parent = location[0], location[1].rpartition("/")[0]
         if _mode((disk, parent)):
             self._files.touch(disk, disk.volume.attributes(parent).st_ino)
@@ -381,7 +385,7 @@ def _two_paths(thread: Thread) -> tuple[str, str]:
     return _named(thread, *arguments[:2]), _named(thread, *arguments[2:4])
 
 
-def _may_change(thread: Thread, *locations: Place) -> bool:
+def _may_change(thread: Thread, *locations: DiskPath) -> bool:
     """Return whether a thread may change the folders of these places."""
     modes = [_mode((disk, path.rpartition("/")[0])) for disk, path in locations]
     return all(mode & _CHANGING == _CHANGING for mode in modes) or _overrides_modes(thread)
@@ -392,7 +396,7 @@ def _overrides_modes(thread: Thread) -> bool:
     return bool(int(status.partition(b"CapEff:")[2].split()[0], 16) & _OVERRIDES_MODES)
 
 
-def _why_not_writable(thread: Thread, location: Place) -> int:
+def _why_not_writable(thread: Thread, location: DiskPath) -> int:
     """Return the error that a thread would get if it opened a file for writing, or 0.
 
     All files of a disk belong to the guest, so only the bits of the owner count.
@@ -406,7 +410,7 @@ def _why_not_writable(thread: Thread, location: Place) -> int:
     return 0
 
 
-def _mode(location: Place) -> int:
+def _mode(location: DiskPath) -> int:
     """Return type and mode of what has this name; 0: nothing has."""
     try:
         return location[0].volume.attributes(location[1]).st_mode

@@ -38,7 +38,7 @@ _STATUS_OF_IPC = (2, 13, 15, 18, 20)
 """IPC_STAT, and the two forms each of SHM_STAT and SEM_STAT."""
 
 
-class Facts:
+class MachineCalls:
     """The handlers of these system calls."""
 
     def __init__(self, clock: memoryview) -> None:

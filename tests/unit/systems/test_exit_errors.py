@@ -6,7 +6,7 @@ import sys
 import pytest
 
 from reprise.cluster.systems.caught_at_top import mark_caught
-from reprise.cluster.systems.last_words import failure_after_outage, reports_corruption
+from reprise.cluster.systems.exit_errors import failure_after_outage, reports_corruption
 from reprise.cluster.trace import Stopped
 from reprise.commands.campaign.systems.exit_rules import gives_up
 
@@ -34,9 +34,9 @@ UNRETRIEVED = "ERROR:asyncio:Future exception was never retrieved\nfuture: <Futu
 CHILD = UNCAUGHT.replace("<module>", "_bootstrap")
 
 
-def is_allowed(output, exit_code=1, *, was_struck=False):
+def is_allowed(output, exit_code=1, *, lost_a_process=False):
     ending = Stopped(at_ns=1, node="n1", incarnation=1, cause="error", exit_code=exit_code)
-    return gives_up(ending, output, was_struck=was_struck)
+    return gives_up(ending, output, lost_a_process=lost_a_process)
 
 
 @pytest.mark.parametrize(
@@ -261,7 +261,7 @@ def test_a_traceback_of_the_outage_does_not_excuse_a_later_crash(before, end, ex
 )
 def test_the_death_of_a_child_explains_an_exit_only_if_one_was_killed(output, exit_code):
     """A wrapper passes on the signal of its child."""
-    assert is_allowed(output, exit_code, was_struck=True)
+    assert is_allowed(output, exit_code, lost_a_process=True)
     assert not is_allowed(output, exit_code)
 
 

@@ -34,7 +34,7 @@ def _forget_the_groups():
     name_services({})
 
 
-def stack(services, **more):
+def compose_project(services, **more):
     services = {name: {"image": "shop", **keys} for name, keys in services.items()}
     project = without_left_out({"services": services})
     check(project)
@@ -60,7 +60,7 @@ def test_groups_follow_the_program(one, other, are_alike):
     """One image may serve several programs."""
     services = {"db": SQL, "a": {"command": one}, "b": {"command": other}}
 
-    assert (("a", "b") in named_groups(stack(services)).values()) == are_alike
+    assert (("a", "b") in named_groups(compose_project(services)).values()) == are_alike
 
 
 @pytest.mark.parametrize(
@@ -83,8 +83,10 @@ def test_groups_follow_the_code_that_one_image_runs(key, value, are_alike):
     apps = {name: {key: [value] if key == "volumes" else value} for name, value in given.items()}
     joined = {name: {**keys, "x-reprise": {"group": "web"}} for name, keys in apps.items()}
 
-    assert (("app1", "app2") in named_groups(stack({"db": SQL, **apps})).values()) == are_alike
-    assert named_groups(stack({"db": SQL, **joined}))["web"] == ("app1", "app2")
+    assert (
+        ("app1", "app2") in named_groups(compose_project({"db": SQL, **apps})).values()
+    ) == are_alike
+    assert named_groups(compose_project({"db": SQL, **joined}))["web"] == ("app1", "app2")
 
 
 @pytest.mark.parametrize(
@@ -100,18 +102,18 @@ def test_groups_follow_the_code_that_one_image_runs(key, value, are_alike):
 def test_the_hint_names_the_database(services, hint):
     """It is not misled by a larger group, or by a tool that is named after a database."""
     with pytest.raises(ValueError, match=hint):
-        stack(services)
+        compose_project(services)
 
 
 def test_a_refusal_shows_the_line_that_leaves_the_service_out():
     """With that line, nothing waits for it."""
     services = {"db": {**SQL, "depends_on": ["agent"]}, "agent": {"privileged": True}}
     with pytest.raises(ValueError, match=r"without agent, add to it .*\{leave_out: true\}"):
-        stack(services)
+        compose_project(services)
 
     services["agent"]["x-reprise"] = {"leave_out": True}
 
-    [left] = stack(services).deployment.containers.values()
+    [left] = compose_project(services).deployment.containers.values()
     assert (left.service, left.depends_on) == ("db", {})
 
 
@@ -120,7 +122,7 @@ def test_nodes_of_one_protocol_are_one_store_unless_the_file_says_otherwise():
     cache = {"x-reprise": {"protocol": "redis", "store": "cache"}}
     services = {"a": REDIS, "b": {**REDIS, "image": "valkey"}, "c": cache, "d": SQL}
 
-    assert stores_of(stack(services)) == {
+    assert stores_of(compose_project(services)) == {
         "redis": ("a", "b"),
         "cache": ("c",),
         "postgresql": ("d",),
@@ -130,7 +132,7 @@ def test_nodes_of_one_protocol_are_one_store_unless_the_file_says_otherwise():
 def test_each_store_runs_what_its_client_supports_under_its_own_promise():
     """A workload that none supports is refused."""
     cache = {"x-reprise": {"protocol": "redis", "promises": {"register": "durable"}}}
-    system = stack({"cache": cache, "db": SQL})
+    system = compose_project({"cache": cache, "db": SQL})
     methods = methods_of_stores(
         {"redis": ["read", "write"], "postgresql": ["read", "write", "txn"]}
     )
@@ -155,7 +157,7 @@ def test_a_restart_policy_excuses_exits_without_depends_on():
         "worker": {"command": "work", "deploy": {"restart_policy": {"condition": "any"}}},
     }
 
-    needs = needs_of(stack(services), [*services])
+    needs = needs_of(compose_project(services), [*services])
 
     assert needs == {"web": ["db"], "worker": ["db", "mail", "web"]}
 
@@ -181,7 +183,7 @@ def test_only_an_exit_that_docker_follows_with_a_start_is_excused(
     keys, exit_code, causes, is_excused
 ):
     """The worker ends once a second."""
-    system = stack({"db": REDIS, "worker": {"command": "work", **keys}})
+    system = compose_project({"db": REDIS, "worker": {"command": "work", **keys}})
     trace = [
         Stopped(at_ns=at * 10**9, node="worker", incarnation=at, cause=cause, exit_code=exit_code)
         for at, cause in enumerate(causes, 1)
@@ -190,13 +192,13 @@ def test_only_an_exit_that_docker_follows_with_a_start_is_excused(
     rules = RulesOfRun(resolve(Scenario(workload="set", nodes=1), system))
 
     assert rules.may_excuse(trace[-1], "", trace) is is_excused
-    assert rules.may_excuse(trace[-1], "", trace, was_struck=True)
+    assert rules.may_excuse(trace[-1], "", trace, lost_a_process=True)
 
 
 def test_a_restart_policy_without_a_condition_excuses_no_exit():
     """Compose never starts such a service again, and the policy overrides `restart`."""
     keys = {"restart": "always", "deploy": {"restart_policy": {"delay": "1s"}}}
-    system = stack({"db": REDIS, "worker": {"command": "work", **keys}})
+    system = compose_project({"db": REDIS, "worker": {"command": "work", **keys}})
     ending = Stopped(at_ns=1, node="worker", incarnation=1, cause="error", exit_code=1)
     scenario = Scenario(workload="set", nodes=1)
 

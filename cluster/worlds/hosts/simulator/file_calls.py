@@ -18,9 +18,9 @@ from reprise.cluster.power_loss import PAGE_BYTES
 from reprise.cluster.worlds.disks.mapped_files import MappedFile
 from reprise.cluster.worlds.disks.mounted.spans import Span
 from reprise.cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS
-from reprise.cluster.worlds.hosts.simulator.disk import Disk
+from reprise.cluster.worlds.hosts.simulator.disk import GuestDisk
 from reprise.cluster.worlds.hosts.simulator.guests import Thread
-from reprise.cluster.worlds.hosts.simulator.scheduler import NOW, WALL, Scheduler
+from reprise.cluster.worlds.hosts.simulator.scheduler import NOW, WALL, ThreadScheduler
 from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS, NotModelled, handles
 from reprise.cluster.worlds.linux.abi import int32, read_file
 
@@ -32,10 +32,10 @@ _SECTOR_BYTES, _SIZE_MAX = 512, (1 << 63) - 1
 _FSYNC = NUMBERS["fsync"]
 
 
-class Files:
-    """The handlers of calls on open files; `names` has those with paths."""
+class FileCalls:
+    """The handlers of calls on open files; `path_calls` has those with paths."""
 
-    def __init__(self, scheduler: Scheduler, disks: list[Disk]) -> None:
+    def __init__(self, scheduler: ThreadScheduler, disks: list[GuestDisk]) -> None:
         self.disks = {disk.number: disk for disk in disks}
         self._scheduler = scheduler
 
@@ -43,7 +43,7 @@ class Files:
         """Return whether a file is on a disk, or may be there again after a power loss."""
         return found.st_dev in self.disks and found.st_nlink > 0
 
-    def touch(self, disk: Disk, inode: int) -> None:
+    def touch(self, disk: GuestDisk, inode: int) -> None:
         """Note that a file or directory is modified now."""
         disk.modified_ns[inode] = self._scheduler.clock[NOW] + self._scheduler.clock[WALL]
 
@@ -51,7 +51,7 @@ class Files:
         self, thread: Thread, end: Callable[[], None], operation: Callable[[], int | None]
     ) -> None:
         """Answer the call with the result of `operation`, or its error; `end` is that of
-        `Disk.begin`.
+        `GuestDisk.begin`.
         """
         try:
             result = operation() or 0
@@ -105,7 +105,7 @@ class Files:
             self.carry_out(thread, end, lambda: self.resize(disk, copy, *change))
             disk.notice_open(thread, int32(descriptor), found.st_ino)
 
-    def resize(self, disk: Disk, descriptor: int, *change: int) -> None:
+    def resize(self, disk: GuestDisk, descriptor: int, *change: int) -> None:
         """Give a file a length, or with the three arguments of fallocate other blocks. Raises
         OSError.
         """
@@ -198,7 +198,7 @@ class Files:
         if address % PAGE_BYTES or int32(flags) not in (_MS_SYNC, _MS_SYNC | _MS_INVALIDATE):
             return  # the kernel refuses it, or has nothing to do
         length += -length % PAGE_BYTES
-        spans: dict[tuple[Disk, int], Span] = {}
+        spans: dict[tuple[GuestDisk, int], Span] = {}
         maps = _maps(thread)
         for disk, inode, (first, end) in self._mappings(maps, address, length):
             file = disk.mapped.get(inode)
@@ -217,7 +217,7 @@ class Files:
 
     def _mappings(
         self, maps: list[bytes], address: int, length: int
-    ) -> list[tuple[Disk, int, Span]]:
+    ) -> list[tuple[GuestDisk, int, Span]]:
         """Return disk, inode and bytes of the files that are shared at these addresses."""
         found = []
         for line in maps:
@@ -249,7 +249,7 @@ def _is_mapped(maps: list[bytes], address: int, length: int) -> bool:
     return False
 
 
-def _make_writable(disk: Disk, inode: int) -> None:
+def _make_writable(disk: GuestDisk, inode: int) -> None:
     file = disk.mapped.get(inode)
     if file is not None and not file.writable:
         file.writable = True

@@ -4,10 +4,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from reprise.cluster.telling_line import (
+from reprise.cluster.error_line import (
     MESSAGE_MAX,
     announced_error,
-    telling_line,
+    error_line_of,
     without_particulars,
 )
 
@@ -50,24 +50,24 @@ POSTGRES = "2026-03-02 10:00:01.123 UTC [77]"
 )
 def test_the_error_is_chosen_and_not_what_surrounds_it(before: str, line: str, after: str) -> None:
     """Backtraces, banners and farewells name failures too."""
-    assert telling_line(f"{before}\n{line}\n{after}") == line
+    assert error_line_of(f"{before}\n{line}\n{after}") == line
 
 
 def test_the_first_panic_of_rust_is_joined_with_its_message() -> None:
     """The second one only follows from it."""
     log = "thread 'a' panicked at a.rs:3:5:\ntoo small\n 0: core::panicking::panic\n"
     log += "thread 'main' panicked at a.rs:9:1:\nPoisonError\n"
-    assert telling_line(log) == "thread 'a' panicked at a.rs:3:5: too small"
+    assert error_line_of(log) == "thread 'a' panicked at a.rs:3:5: too small"
 
 
 def test_an_indented_finding_is_no_frame() -> None:
     """Its heading would be the same for every failure."""
-    assert telling_line("verifying:\n  record 3 is lost\n") == "record 3 is lost"
+    assert error_line_of("verifying:\n  record 3 is lost\n") == "record 3 is lost"
 
 
 def test_an_assert_without_a_message_is_known_by_its_statement() -> None:
     """Otherwise all of them would be one cause."""
-    assert telling_line(f"{TRACEBACK}    ^^^^\nAssertionError\n") == "AssertionError: assert rows"
+    assert error_line_of(f"{TRACEBACK}    ^^^^\nAssertionError\n") == "AssertionError: assert rows"
 
 
 LINES = {
@@ -100,7 +100,7 @@ def test_particulars_are_left_out(line: str, message: str) -> None:
 @given(st.lists(st.sampled_from([*LINES, *" ".join(LINES).split(), " ", "\n"]) | st.text()))
 def test_a_message_is_one_short_line_without_further_particulars(parts: list[str]) -> None:
     """A stored message can be passed in again."""
-    for line in ("".join(parts), telling_line("".join(parts))):
+    for line in ("".join(parts), error_line_of("".join(parts))):
         message = without_particulars(line)
         assert without_particulars(message) == message
         assert len(message) <= MESSAGE_MAX
@@ -119,7 +119,7 @@ def test_a_message_is_one_short_line_without_further_particulars(parts: list[str
 def test_the_reason_is_told_where_the_last_error_only_points_to_it(output):
     """Otherwise all bugs of such a program are one cause."""
     for reason in ("index is corrupt", "freelist is empty"):
-        assert telling_line(output.format(reason)).endswith(reason)
+        assert error_line_of(output.format(reason)).endswith(reason)
 
 
 def test_a_wrapped_exception_reads_the_same_in_the_log_and_in_the_exit():
@@ -127,5 +127,5 @@ def test_a_wrapped_exception_reads_the_same_in_the_log_and_in_the_exit():
     wrapper = ['Exception in thread "main" a.b.Failure: failed', "\tat A.main(A.java:3)"]
     root = "Caused by: java.io.IOException: index is corrupt"
 
-    assert announced_error([*wrapper, root]) == telling_line("\n".join([*wrapper, root])) == root
+    assert announced_error([*wrapper, root]) == error_line_of("\n".join([*wrapper, root])) == root
     assert announced_error([*wrapper, *wrapper, root]) == ""

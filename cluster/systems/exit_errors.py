@@ -10,16 +10,16 @@ from typing import Final, NamedTuple
 
 from reprise.cluster.backtraces import (
     TRACEBACK,
-    Crash,
+    LoggedCrash,
     crash_behind,
     is_caught,
     last_uncaught,
     members_of,
 )
-from reprise.cluster.telling_line import (
-    failure_told,
+from reprise.cluster.error_line import (
+    error_and_crash,
+    error_line_of,
     is_crash,
-    telling_line,
     without_ignored,
 )
 
@@ -116,20 +116,20 @@ def uncaught_in(output: str) -> list[Uncaught]:
     # Only the last one can be that of a supervisor, which stands for a crash above it.
     found = [error for earlier in backtraces[:-1] for error in _errors_of(earlier, earlier)]
     found += _errors_of(backtraces[-1], output) if backtraces else []
-    last = telling_line(_UNRETRIEVED.sub("", later))
+    last = error_line_of(_UNRETRIEVED.sub("", later))
     # The line of a supervisor stands for the crash of its child.
     if last and (is_crash(last) or crash_behind(last, output)) and not is_caught(last, output):
         found.append(Uncaught(_with_causes(last, output), later, may_abort=is_crash(last)))
     return found
 
 
-def failure_after_outage(output: str, *, of_child: bool) -> tuple[str, Crash | None]:
-    """Return the telling line and the crash with which to sign an exit after an outage.
+def failure_after_outage(output: str, *, of_child: bool) -> tuple[str, LoggedCrash | None]:
+    """Return the error line and the crash with which to sign an exit after an outage.
 
     An uncaught error of the program's own counts, even if errors of the connection follow it.
     Otherwise, to accept those would accept the bug too.
     """
-    line, crash = failure_told(output)
+    line, crash = error_and_crash(output)
     own = [
         uncaught
         for uncaught in uncaught_in(output)
@@ -137,18 +137,18 @@ def failure_after_outage(output: str, *, of_child: bool) -> tuple[str, Crash | N
     ]
     if not own or any((crash.error if crash else line) in uncaught.errors for uncaught in own):
         return line, crash
-    return failure_told(own[-1].output)
+    return error_and_crash(own[-1].output)
 
 
 def _errors_of(backtrace: str, output: str) -> list[Uncaught]:
     """Return the error of `backtrace`, or each error of its group."""
     if members := members_of(backtrace):
         errors = {
-            member: _with_causes(telling_line(member, counts_caught=True), member)
+            member: _with_causes(error_line_of(member, counts_caught=True), member)
             for member in members
         }
     else:
-        errors = {backtrace: _with_causes(telling_line(backtrace), output)}
+        errors = {backtrace: _with_causes(error_line_of(backtrace), output)}
     may_abort = TRACEBACK not in backtrace
     return [Uncaught(causes, part, may_abort) for part, causes in errors.items()]
 
@@ -178,7 +178,7 @@ def is_about_outage(errors: Sequence[str], *, of_child: bool = False) -> bool:
 
 
 def _error_in(output: str) -> str:
-    return telling_line(_without_leaks(output), counts_caught=True)
+    return error_line_of(_without_leaks(output), counts_caught=True)
 
 
 def _without_leaks(output: str) -> str:

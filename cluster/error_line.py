@@ -17,7 +17,13 @@ from enum import IntEnum
 from itertools import pairwise, takewhile
 from typing import NamedTuple
 
-from reprise.cluster.backtraces import TRACEBACK, Crash, after_caught_error, crash_behind, is_caught
+from reprise.cluster.backtraces import (
+    TRACEBACK,
+    LoggedCrash,
+    after_caught_error,
+    crash_behind,
+    is_caught,
+)
 from reprise.cluster.log_record import LogRecord, plain_text, read_record
 from reprise.cluster.random_tokens import without_tokens
 
@@ -121,7 +127,7 @@ _TROUBLE = _any_of(
 )
 
 
-def telling_line(output: str, *, counts_caught: bool = False) -> str:
+def error_line_of(output: str, *, counts_caught: bool = False) -> str:
     """Return the line that tells the error, from the last `output` of a program that has failed.
 
     The line is verbatim, but for colours. A message that stands in two lines is joined. Pass the
@@ -140,7 +146,7 @@ def telling_line(output: str, *, counts_caught: bool = False) -> str:
         # A program that says more than goodbye may have survived the error that it caught.
         rest = after_caught_error(output)
         if near[-1].text in rest:
-            return telling_line(rest)
+            return error_line_of(rest)
     if best.weight < _Weight.ERROR:
         # With no error above them, indented lines are a list of findings and no backtrace.
         listed = (row.strip() for row in reversed(rows[-_NEAR_LINES:]) if row[0].isspace())
@@ -148,24 +154,24 @@ def telling_line(output: str, *, counts_caught: bool = False) -> str:
     return best.text
 
 
-def failure_told(output: str, *, has_ended: bool = True) -> tuple[str, Crash | None]:
-    """Return the telling line, and the crash with which to sign it if there is a backtrace.
+def error_and_crash(output: str, *, has_ended: bool = True) -> tuple[str, LoggedCrash | None]:
+    """Return the error line, and the crash with which to sign it if there is a backtrace.
 
     The log does not tell whether an error that was caught just before that line has caused the
     exit, and each of them alone may be the same for two bugs. So the crash then names both. For a
     program that still runs, only the error counts.
     """
     output = without_ignored(output)
-    error = telling_line(output, counts_caught=True)
-    line = telling_line(output) if has_ended else error
+    error = error_line_of(output, counts_caught=True)
+    line = error_line_of(output) if has_ended else error
     crash = crash_behind(line, output)
     if not crash and line != error and (caught := crash_behind(error, output)):
-        crash = Crash(f"{read_record(line).message}{CAUGHT}{caught.error}", caught.place)
+        crash = LoggedCrash(f"{read_record(line).message}{CAUGHT}{caught.error}", caught.place)
     return line, crash
 
 
-def rough_line(line: str, crash: Crash | None) -> str:
-    """Return the text for the rough signature of what `failure_told` has returned.
+def rough_line(line: str, crash: LoggedCrash | None) -> str:
+    """Return the text for the rough signature of what `error_and_crash` has returned.
 
     It keeps a caught error, or to accept an exit with `line` alone would accept that error too.
     """
@@ -188,7 +194,7 @@ def tells_of_trouble(text: str) -> bool:
 
 
 def is_crash(line: str) -> bool:
-    """Return whether a telling line has the form in which a runtime ends a program."""
+    """Return whether an error line has the form in which a runtime ends a program."""
     return _line(line).weight == _Weight.CRASH or bool(_UNCAUGHT.match(line))
 
 
@@ -197,7 +203,7 @@ def announced_error(lines: Sequence[str]) -> str:
     ``""`` if that line tells it.
     """
     if _GOES_ON.search(lines[0]):
-        return telling_line("\n".join(lines[:2]))
+        return error_line_of("\n".join(lines[:2]))
     backtrace = takewhile(lambda line: line.startswith(("\t", _WRAPPED)), lines[1:])
     if wrapped := [line for line in backtrace if line.startswith(_WRAPPED)]:
         return wrapped[-1]
