@@ -110,9 +110,9 @@ def survey_of(system: str, *, power: bool, **options: object) -> Survey:
     size = subject.usual_size("local")
     scenario = Scenario(workload="append", system=system, world="local", options=options, **size)
     with tempfile.TemporaryDirectory() as folder:
-        life = subject.searching.lives(scenario, ["append"]).scenario(0, seed=1)
+        life = subject.searching.recording_plan(scenario, ["append"]).scenario(0, seed=1)
         recorded.execute(life, RunFolder(Path(folder)))
-    survey.take(recorded.life)
+    survey.take(recorded.recording)
     return survey
 
 

@@ -57,9 +57,7 @@ OF_PROMISES: Final = {
 
 
 def failure_of(guarantee: str, checker: str) -> str:
-    """Return what has gone wrong if a finding of `checker` breaks the tick with these
-    `guarantee`.
-    """
+    """Return what has gone wrong if a finding of `checker` breaks this `guarantee`."""
     if guarantee.startswith(_OF_ISOLATION):
         return f"{_OF_ISOLATION}not {guarantee.removeprefix(_OF_ISOLATION)}"
     return _OF_TICKS.get(guarantee, f"a rule of “{checker}” was broken")

@@ -65,7 +65,7 @@ def explore_life(
     workloads = subject.searching.workloads(scenario, probe)
     scenario = replace(scenario, workload=workloads[0])
     subject.check(scenario)
-    plan = subject.searching.lives(scenario, workloads)
+    plan = subject.searching.recording_plan(scenario, workloads)
     if plan is None or plan.obstacle:
         reason = plan.obstacle if plan else "they need one version, and kill among its faults"
         other = "search" if containers_of(kind) else "--phase cluster"

@@ -22,6 +22,7 @@ from reprise.cluster.worlds.disks.mounted.power_disk import NameRule
 from reprise.cluster.worlds.world import DiskCrash, DiskOperation
 from reprise.commands.campaign.explore.operation_crashes import (
     Bounds,
+    CrashFinding,
     OperationCrashes,
     explore_system,
 )
@@ -288,18 +289,17 @@ def _describe(
     return [Block(Need.ALWAYS, [verdict]), Block(Need.CONTEXT, lines), *_finding_blocks(found)]
 
 
+def _finding_line(finding: CrashFinding) -> str:
+    crash = finding.crash
+    return f"  ! before {crash.operation} {crash.number} ({finding.path}): {finding.what}"
+
+
 def _finding_blocks(found: OperationCrashes) -> list[Block]:
     """Return the first causes, or the first findings of a phase that names no causes."""
     descriptions = [
         [*cause_lines(cause, ""), Verbatim(f"    image:     {cause.image}")]
         for cause in found.causes
-    ] or [
-        [
-            f"  ! before {finding.crash.operation} {finding.crash.number} "
-            f"({finding.path}): {finding.what}"
-        ]
-        for finding in found.findings
-    ]
+    ] or [[_finding_line(finding)] for finding in found.findings]
     most = _CAUSES_SHOWN if found.causes else _SHOWN
     blocks = [
         Block(Need.EVIDENCE if number else Need.ALWAYS, lines)

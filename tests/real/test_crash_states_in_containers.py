@@ -112,7 +112,7 @@ def states_of(stage, system, world, store, **options):
     subject = subject_of(str(system))
     size = subject.usual_size(world)
     given = Scenario(workload="append", system=str(system), world=world, options=options, **size)
-    life = subject.searching.lives(given, ["append"]).scenario(0, seed=1)
+    life = subject.searching.recording_plan(given, ["append"]).scenario(0, seed=1)
     faults = [
         fault for fault in life.faults if fault.value["stage"] in (UNDER_LOAD, CRASH_OF_ALL, stage)
     ]

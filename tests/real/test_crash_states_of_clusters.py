@@ -38,7 +38,7 @@ def states_of(stage, store, *, system=DEFECTIVE, workload="append", loss="kill",
     subject = subject_of(system)
     size = subject.usual_size("local")
     given = Scenario(workload=workload, system=system, world="local", options=options, **size)
-    life = subject.searching.lives(given, [workload]).scenario(0, seed=1)
+    life = subject.searching.recording_plan(given, [workload]).scenario(0, seed=1)
     faults = [fault for fault in life.faults if fault.value["stage"] in stages]
     drawn = replace(life.drawn, states=StateAim(stage=stage, loss=loss, **dict(aim)))
     scenario = dump_scenario(replace(life, faults=faults, drawn=drawn, accept=[*accept]))

@@ -137,7 +137,7 @@ class Observer:
             if cause.state in FAILING and cause.first_seen.night != night.name
         ]
         self._signs: list[Sequence[Sign]] = []
-        self._places = [memory_folder(store, plan) / "runs", store]
+        self._stores = [memory_folder(store, plan) / "runs", store]
         known = [self._contents, *(cause.program.contents for cause in self._known)]
         self._gatherer = Gatherer(
             [*filter(None, known)],
@@ -167,7 +167,7 @@ class Observer:
         for cause in self._known:
             if cause.example.can_run:
                 with suppress(HarnessError, OSError):
-                    failures.append((cause, reproducer_of(cause, self._places).read_results()))
+                    failures.append((cause, reproducer_of(cause, self._stores).read_results()))
         return failures
 
     def add_own_run(self, record: RunRecord) -> None:

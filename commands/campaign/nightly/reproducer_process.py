@@ -70,7 +70,7 @@ def run_reproducers(
         step,
         causes,
         observation_file(folder, part),
-        places=stores,
+        stores=stores,
         end_s=time.time() + share_s,
         are_seen=part == RATES,
         files=registered_files(),
@@ -94,20 +94,20 @@ def try_reproducers(
     causes: Sequence[KnownCause],
     file: Path,
     *,
-    places: Sequence[Path],
+    stores: Sequence[Path],
     end_s: float,
     are_seen: bool,
     files: tuple[list[str], list[str], dict[str, str]],
 ) -> None:
     """Run the reproducers of `causes` until `end_s`, and write the observation to `file`.
 
-    They are looked for in `places`, the last of which is the store. For `are_seen`, see
+    They are looked for in `stores`, the last of which is the store. For `are_seen`, see
     `Reproducers.try_all`.
     """
     lead_session(file.with_name(REPRODUCERS_LOG))
     today = step.scenarios[0]
     if any(subject_of(today.system).needs_namespaces(cause.example.world) for cause in causes):
-        again = partial(try_reproducers, step, causes, file, places=places, end_s=end_s)
+        again = partial(try_reproducers, step, causes, file, stores=stores, end_s=end_s)
         restart_as_root(partial(again, are_seen=are_seen, files=files))
     reload(*files)
     if step.all_workloads:  # the system of another entry may have a workload of the same name
@@ -115,10 +115,10 @@ def try_reproducers(
     reproducers = Reproducers(
         today=today,
         causes=causes_of_step(step.name, file.parent),
-        places=places,
+        stores=stores,
         known=known(),
-        runner=Runner(Store(places[-1]), start_time_now()),
-        observer=Observer(step, today, file, places[-1]),
+        runner=Runner(Store(stores[-1]), start_time_now()),
+        observer=Observer(step, today, file, stores[-1]),
         end_s=end_s,
     )
     with suppress(KeyboardInterrupt):

@@ -97,7 +97,7 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
     today: Scenario
     causes: Sequence[KnownCause]
     """All causes that the entry has."""
-    places: Sequence[Path]
+    stores: Sequence[Path]
     """The folders in which to look for a reproducer."""
     known: Known
     runner: Runner
@@ -125,7 +125,7 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
     def _runs(self, cause: KnownCause, *, is_seen: bool) -> Iterator[RunRecord]:
         """Run the reproducer of `cause` as often as it needs, and yield after each run."""
         cause = cause.with_release(release())
-        run = reproducer_of(cause, self.places)
+        run = reproducer_of(cause, self.stores)
         failed = run.read_results()
         original, repeatable = self._attempts(cause, run)
         if not is_seen:

@@ -225,9 +225,7 @@ def _words(value: object) -> list[str]:
 
 
 def _first_named(arguments: Sequence[str]) -> Path | None:
-    """Return the first file of the user among `arguments`, such as the program of a
-    Maelstrom node.
-    """
+    """Return the first file of the user in `arguments`, such as a Maelstrom node's program."""
     found = References(Path.cwd(), ())
     found.add_command(arguments)
     return next(iter(found.files), None)

@@ -36,7 +36,7 @@ class AttemptResult(msgspec.Struct, frozen=True):
     took_s: float = 0.0
     archive: bytes = b""
     """The files of a run that is on its way from another machine."""
-    life: Life | None = None
+    recording: Life | None = None
 
     def with_record(self, **changes: Any) -> AttemptResult:
         """Return a copy whose record has these `changes`."""

@@ -317,7 +317,7 @@ class SearchLoop:
         result = end.value if end.error is None else self._result_of_error(end)
         if result is None:  # it was too late to begin
             return
-        recording, result = result.life, self._runner.receive(replace(result, life=None))
+        recording, result = result.recording, self._runner.receive(replace(result, recording=None))
         took_s = time.time() - (seed.started_s or 0.0)  # with the start of its process
         if seed.attempt.state:
             self._waiting.learn(seed.attempt.state, result.record, took_s, seed.standing)

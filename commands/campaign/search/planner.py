@@ -147,7 +147,7 @@ class Planner:
             self._controls.learn(workload, record)
         self.states = StateTurns(self._life_plan(), self._budget_s, mode.only_states, ages)
         self.states.survey.recall(attempts)
-        self._lives: dict[int, int] = {}
+        self._recording_turns: dict[int, int] = {}
         """The number of each recorded seed -> its turn among these."""
         first, every = self.searching.listed_seeds(scenario)
         self.checklist = Checklist(
@@ -167,7 +167,7 @@ class Planner:
         mode = self.mode
         workloads = mode.workloads or [self.scenario.workload]
         names = {name for workload in workloads for name in workloads_in(workload)}
-        plan = self.searching.lives(self.scenario, names)
+        plan = self.searching.recording_plan(self.scenario, names)
         if not plan or plan.obstacle or mode.only_states or (mode.profiles and mode.is_long):
             return plan
         return replace(plan, obstacle="they need ten seeds" if mode.profiles else CHOSEN_FAULTS)
@@ -205,7 +205,7 @@ class Planner:
         return _attempt_at(self.searching, given, position, self.mode)
 
     def _place(self, number: int) -> Place:
-        listed = sum(other < number for other in (*self._listed, *self._lives))
+        listed = sum(other < number for other in (*self._listed, *self._recording_turns))
         turn = self.checklist.transfer_turn
         return Place(number, is_long=self.mode.is_long, listed=listed, transfer_turn=turn)
 
@@ -216,7 +216,7 @@ class Planner:
         planned = self.states.next_life(number, seed, left_s) if may_record else None
         if planned is None:
             return None
-        self._lives[number], attempt = planned
+        self._recording_turns[number], attempt = planned
         self._number += 1
         return attempt
 
@@ -279,8 +279,8 @@ class Planner:
         is_reserved = scenario.kind == CRASH and bool(scenario.drawn.entries)
         if (number := result.attempt.number) in self._listed or is_reserved:
             self.checklist.learn(number, result.record)
-        if number in self._lives:
-            self.checklist.learn_from_life(self._lives[number], result.record)
+        if number in self._recording_turns:
+            self.checklist.learn_from_life(self._recording_turns[number], result.record)
         self._controls.learn(scenario.workload, result.record)
         if has_passed:
             self.passed[scenario.workload] = result.checkers

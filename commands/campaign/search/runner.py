@@ -104,7 +104,7 @@ class Runner(msgspec.Struct, frozen=True):
             if attempt.state:
                 return self._try_state(order, attempt.state)
             found = run(attempt.scenario, self._store, self.start_time)
-        return replace(result_of(attempt, found, found.run), life=recorded.life)
+        return replace(result_of(attempt, found, found.run), recording=recorded.recording)
 
     def _try_state(self, order: Order, state: StateOrder) -> AttemptResult:
         with ExitStack() as stack:

@@ -140,11 +140,11 @@ class StateTurns:
         """Whether a life or a state would go before another seed now."""
         if not self.is_on:
             return False
-        is_first_round = self._lives < len(self._turns) or (
-            self._lives == len(self._turns) and not self._needs_life
+        is_first_round = self._recordings_begun < len(self._turns) or (
+            self._recordings_begun == len(self._turns) and not self._needs_life
         )
         if self._only:
-            is_cheap = self._lives < len(self._turns) or self.survey.has_new_and_cheap
+            is_cheap = self._recordings_begun < len(self._turns) or self.survey.has_new_and_cheap
             goes_on = is_first_round and (is_cheap or self._own_s < _EXPLORATION_S)
             return self._begun < self._only.states_max and (goes_on or bool(self._budget_s))
         all_s = sum(self.spent_s.values())
@@ -158,7 +158,9 @@ class StateTurns:
         is_short = not self._only and 0 < (self._budget_s or 0) < _LONG_BUDGET_S
         if is_short and sum(self.spent_s.values()) < _FOR_SEEDS_S:
             return False
-        is_recording = self._lives > self._lives_taken or (self._needs_life and not self._is_late)
+        is_recording = self._recordings_begun > self._lives_taken or (
+            self._needs_life and not self._is_late
+        )
         return not (self.survey.is_done or is_recording)
 
     def spend(self, seconds: float, running: Sequence[Kind]) -> None:
@@ -169,11 +171,13 @@ class StateTurns:
     def next_life(self, number: int, seed: int, left_s: float) -> tuple[int, Attempt] | None:
         """Return the run to record now, if any, after its turn."""
         needed_s = 2 * self._life_s
-        if self._lives >= len(self._turns) and not self._only:  # it brings goals, which need time
-            needed_s = max(needed_s, self._own_s / max(1, self._lives))
+        if (
+            self._recordings_begun >= len(self._turns) and not self._only
+        ):  # it brings goals, which need time
+            needed_s = max(needed_s, self._own_s / max(1, self._recordings_begun))
         if self._budget_s and not self._only:
             left_s = min(left_s, 2 * (STATES_SHARE_MAX * self._budget_s - self._own_s))
-        self._is_late = left_s < needed_s and not (self._only and not self._lives)
+        self._is_late = left_s < needed_s and not (self._only and not self._recordings_begun)
         if self._is_late or not (self._plan and self.has_turn and self._needs_life):
             return None
         unused = (turn for turn in chain(self._turns, count()) if turn not in self._used)
@@ -197,11 +201,11 @@ class StateTurns:
         if recording:
             if any(INSTALLED in stage.effects for stage in recording.stages):
                 # The draws are varied to get snapshots. One life with other values is enough then.
-                del self._turns[max(2, self._lives) :]
+                del self._turns[max(2, self._recordings_begun) :]
             self._life_s = took_s
-            is_last = not self._missing(self._turns[self._lives :])
+            is_last = not self._missing(self._turns[self._recordings_begun :])
             self.survey.take(
-                recording, repeats=is_last, goes_further=self._lives > len(self._turns)
+                recording, repeats=is_last, goes_further=self._recordings_begun > len(self._turns)
             )
             self._crashes[self._used[-1]] = self.survey.newest
 
@@ -219,7 +223,7 @@ class StateTurns:
         return [name for name in names if name not in self._earlier]
 
     @property
-    def _lives(self) -> int:
+    def _recordings_begun(self) -> int:
         return len(self._used)
 
     @property
@@ -228,5 +232,5 @@ class StateTurns:
 
     @property
     def _needs_life(self) -> bool:
-        is_due = self._lives < len(self._turns) and not self.survey.has_new_and_cheap
-        return (is_due or self.survey.is_done) and self._lives == self._lives_taken
+        is_due = self._recordings_begun < len(self._turns) and not self.survey.has_new_and_cheap
+        return (is_due or self.survey.is_done) and self._recordings_begun == self._lives_taken

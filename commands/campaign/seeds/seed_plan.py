@@ -246,24 +246,24 @@ def _leaves_backlog(scenario: Scenario) -> bool:
 
 
 def _kind_at(
-    place: Place, given: Scenario, system: System, chosen: AbstractSet[str]
+    position: Place, given: Scenario, system: System, chosen: AbstractSet[str]
 ) -> tuple[str, int]:
-    """Return the kind of run at `place`, and how many seeds of that kind come before it."""
-    number = place.number - place.listed
+    """Return the kind of run at `position`, and how many seeds of that kind come before it."""
+    number = position.number - position.listed
     may_crash = not given.nemesis and not {"kill", "power"}.isdisjoint(nemeses_in(system.faults))
     may_be_short = given.workload != TEST_COMMANDS and not chosen & {"rate", "time_limit_s"}
     # Starts and elections make a simulated cluster's crash cost almost as much as a whole seed.
     is_cheap = _is_single(given, system) or not (given.simulated or _leaves_backlog(given))
-    if place.is_long and may_crash and may_be_short and is_cheap:
-        if not place.number and place.left_s >= SPARE_MIN_S:
+    if position.is_long and may_crash and may_be_short and is_cheap:
+        if not position.number and position.left_s >= SPARE_MIN_S:
             return kinds.CRASH, 0
         number = max(0, number - 1)
-    if place.due:
-        return EVERYDAY, place.listed
-    order = _rotated(in_turns(_shares(given, system, chosen)), given, place)
-    rounds, position = divmod(number, len(order))
-    kind = order[position]
-    return kind, rounds * order.count(kind) + order[:position].count(kind)
+    if position.due:
+        return EVERYDAY, position.listed
+    order = _rotated(in_turns(_shares(given, system, chosen)), given, position)
+    rounds, index = divmod(number, len(order))
+    kind = order[index]
+    return kind, rounds * order.count(kind) + order[:index].count(kind)
 
 
 def _rotated(order: Sequence[str], given: Scenario, position: Place) -> list[str]:

@@ -45,7 +45,7 @@ class Searching(Protocol):
         """
         return {}
 
-    def lives(self, scenario: Scenario, workloads: Collection[str]) -> LifePlan | None:
+    def recording_plan(self, scenario: Scenario, workloads: Collection[str]) -> LifePlan | None:
         """Return the runs that a search records for their crash states, if it has any."""
         return None
 

@@ -61,7 +61,7 @@ class SystemSearching(Searching):
     ) -> Mapping[str, float]:
         return listed_faults(scenario, self.system(scenario), seen, has_states=has_states)
 
-    def lives(self, scenario: Scenario, workloads: Collection[str]) -> LifePlan | None:
+    def recording_plan(self, scenario: Scenario, workloads: Collection[str]) -> LifePlan | None:
         return plan_lives(scenario, self.system(scenario), workloads)
 
     def listed_seeds(self, scenario: Scenario) -> tuple[int, int]:

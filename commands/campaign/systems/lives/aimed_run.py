@@ -64,13 +64,13 @@ def execute_scenario(
         return execute_system(scenario, folder, reach, system=system)
     recorded = RecordedRun()
     finished = recorded.execute(scenario, folder)
-    if recorded.life is None or finished.results.valid is not True:
+    if recorded.recording is None or finished.results.valid is not True:
         return finished
     survey, attempts = Survey(power=aim.loss != "kill"), list[RunRecord]()
-    survey.take(recorded.life)
+    survey.take(recorded.recording)
     try:
         kept = _try_states(survey, aim, attempts, folder.path / _KEPT)
-        verdict = judge(_goals_of(aim, survey, recorded.life.stages), attempts)
+        verdict = judge(_goals_of(aim, survey, recorded.recording.stages), attempts)
         shown = next((attempt for attempt in attempts if _shows(attempt, aim)), verdict.first)
         if shown and shown.run and shown.outcome != "cut off" and shown.kind != CONTROL:
             _replace_files(folder.path, Path(shown.run))

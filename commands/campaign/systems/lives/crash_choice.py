@@ -16,7 +16,7 @@ class CrashChoice:
     """Its `kinds` are those of `life`, or of `only_stage`, the rare ones first."""
 
     def __init__(self, recording: Life, only_stage: str, *, power: bool) -> None:
-        self._life, self._has_power = recording, power
+        self._recording, self._has_power = recording, power
         self._draw = Random(recording.scenario.seed)  # noqa: S311 - it must repeat
         self.kinds = {
             str(kind): own for kind, own in moments_by_kind(recording, only_stage).items()
@@ -44,7 +44,7 @@ class CrashChoice:
 
     def ways(self, kind: str) -> tuple[Way, ...]:
         """Return those in which `kind` can be tried."""
-        zeros = self._life.scenario.zeros
+        zeros = self._recording.scenario.zeros
         kills, upgrades = bool(self._kills[kind]), bool(self._before_an_upgrade(kind))
         return ways_for(kills=kills, power=self._has_power, zeros=zeros, upgrades=upgrades)
 
@@ -62,13 +62,13 @@ class CrashChoice:
             moment = self._in_stage(self._before_an_upgrade(kind), -1)
         else:
             moment = self._firsts.setdefault(kind, self._in_stage(moments, 0))
-        return crash_at(self._life, moment, kind, way, 0 if way == ZEROS else self._number())
+        return crash_at(self._recording, moment, kind, way, 0 if way == ZEROS else self._number())
 
     def any(self, kind: str, way: Way) -> Crash:
         """Return a crash at any moment of `kind`."""
         moments = (self._kills if way.loss == "kill" else self.kinds)[kind]
         moments = self._before_an_upgrade(kind) if way.name == UPGRADE_AFTER_CRASH else moments
-        return crash_at(self._life, self._draw.choice(moments), kind, way, self._number())
+        return crash_at(self._recording, self._draw.choice(moments), kind, way, self._number())
 
     def _before_an_upgrade(self, kind: str) -> list[Moment]:
         """Return the moments of stages that have begun and ended with one older version."""
@@ -80,7 +80,7 @@ class CrashChoice:
     def _in_stage(self, moments: Sequence[Moment], index: int) -> Moment:
         """Draw a moment of the stage that has this `index` among theirs."""
         own = {moment.stage for moment in moments}
-        stage = [stage.name for stage in self._life.stages if stage.name in own][index]
+        stage = [stage.name for stage in self._recording.stages if stage.name in own][index]
         return self._draw.choice([moment for moment in moments if moment.stage == stage])
 
     def _number(self) -> int:

@@ -36,7 +36,7 @@ class RecordedRun:
     """One run. It has its `life` after `execute`, unless it was cut off."""
 
     def __init__(self) -> None:
-        self.life: Life | None = None
+        self.recording: Life | None = None
 
     def execute(self, scenario: Scenario, folder: RunFolder) -> Finished:
         """Run `scenario` in real time. Raises RunFailed and UserMistake."""
@@ -48,7 +48,7 @@ class RecordedRun:
         world, observed = self._testbed.world, self._testbed.observation
         if world.disks and not observed.is_cut_off:
             recording = _life_of(run.scenario, world, observed, folder.path / "nodes")
-            self.life = replace(
+            self.recording = replace(
                 recording, used=finished.used, causes=record_of(finished.results).seen
             )
         return finished

@@ -37,7 +37,7 @@ class StateQueue:
     """Builds the states of `life` a batch at a time."""
 
     def __init__(self, recording: Life, planned: Iterable[Planned]) -> None:
-        self.life = recording
+        self.recording = recording
         self.planned = deque(sorted(planned, key=lambda crash: crash.turn))
         self.digests: set[str] = set()
         """Those of the states that were handed out."""
@@ -46,8 +46,8 @@ class StateQueue:
     def take(self) -> tuple[Planned, ClusterState]:
         """Return the next crash, and its state."""
         if not self._built:
-            size = sum(len(disk.data) for disk in self.life.disks.values())
+            size = sum(len(disk.data) for disk in self.recording.disks.values())
             count = min(_BUILT_MAX, _BUILT_BYTES // (size + 1) + 1)
             crashes = [planned.crash for planned in [*self.planned][:count]]
-            self._built += build_states(self.life, crashes)
+            self._built += build_states(self.recording, crashes)
         return self.planned.popleft(), self._built.popleft()

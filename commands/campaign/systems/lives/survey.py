@@ -268,7 +268,7 @@ class Survey:
     def _order_from(self, queue: StateQueue) -> StateOrder | None:
         """Take the next state of `queue`; None if that has given an equal one before."""
         (_, name, _), state = queue.take()
-        recording, digest = queue.life, f"state {state.digest}"
+        recording, digest = queue.recording, f"state {state.digest}"
         if state.crash.kind == CONTROL:
             self._unproven = queue
         elif digest in queue.digests:
