@@ -34,7 +34,7 @@ from reprise.harness.checkers.linearizable.jit_driver import (
     linearize_just_in_time,
 )
 from reprise.harness.checkers.linearizable.judge import judge
-from reprise.harness.checkers.linearizable.search import Budget, search
+from reprise.harness.checkers.linearizable.search import SearchLimits, search
 from reprise.harness.checkers.linearizable.search_driver import search_each_key
 from reprise.harness.checkers.linearizable.sequential import MODELS
 from reprise.harness.checkers.linearizable.verify import problem_with
@@ -55,7 +55,7 @@ has one.
 """
 
 BATCH = 500
-BUDGET = Budget()
+BUDGET = SearchLimits()
 
 
 def batch(rng: random.Random, model: str, *, unique: bool, size: int) -> dict[str, int]:

@@ -20,9 +20,9 @@ from typing import Any
 
 import numpy as np
 
-from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Kind
-from reprise.harness.checkers.linearizable.judge import Judgement, judge
-from reprise.harness.checkers.linearizable.search import Budget
+from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, CallKind, Calls
+from reprise.harness.checkers.linearizable.judge import LinearizabilityResult, judge
+from reprise.harness.checkers.linearizable.search import SearchLimits
 
 SIZES = (
     (1000, 10, 0.05, 20),
@@ -36,10 +36,10 @@ SIZES = (
 
 WRONGS = ("stale read", "lost write", "double cas")
 MODELS = {
-    "register": (Kind.READ, Kind.WRITE),
-    "cas-register": (Kind.READ, Kind.WRITE, Kind.CAS),
-    "kv": (Kind.READ, Kind.WRITE),
-    "kv with append": (Kind.READ_LIST, Kind.WRITE, Kind.APPEND),
+    "register": (CallKind.READ, CallKind.WRITE),
+    "cas-register": (CallKind.READ, CallKind.WRITE, CallKind.CAS),
+    "kv": (CallKind.READ, CallKind.WRITE),
+    "kv with append": (CallKind.READ_LIST, CallKind.WRITE, CallKind.APPEND),
 }
 """Model -> what clients do."""
 
@@ -67,8 +67,8 @@ class Draft:
         state = self._states[-1]
         kind = self._rng.choice(self._kinds)
         value = self._rng.randint(1, self._values)
-        if kind == Kind.APPEND and len(state) >= LIST_MOST:
-            kind = Kind.WRITE
+        if kind == CallKind.APPEND and len(state) >= LIST_MOST:
+            kind = CallKind.WRITE
         row, after = self._done(kind, value, state)
         due = self.wrong_row < 0 and len(self.rows) >= self._wrong_at and definite
         if due:
@@ -77,26 +77,26 @@ class Draft:
         self._states.append(after if happened else state)
 
     def _done(
-        self, kind: Kind, value: int, state: State
+        self, kind: CallKind, value: int, state: State
     ) -> tuple[tuple[int, int, int, State], State]:
         top = state[-1] if state else NIL
-        if kind == Kind.READ:
+        if kind == CallKind.READ:
             return (kind, top, NIL, ()), state
-        if kind == Kind.READ_LIST:
+        if kind == CallKind.READ_LIST:
             return (kind, NIL, NIL, state), state
-        if kind == Kind.CAS:
+        if kind == CallKind.CAS:
             return (kind, top, value, ()), (value,)
-        return (kind, value, NIL, ()), (*state, value) if kind == Kind.APPEND else (value,)
+        return (kind, value, NIL, ()), (*state, value) if kind == CallKind.APPEND else (value,)
 
     def _spoiled(
-        self, kind: Kind, value: int, row: tuple[int, int, int, State], after: State
+        self, kind: CallKind, value: int, row: tuple[int, int, int, State], after: State
     ) -> tuple[tuple[int, int, int, State], State]:
         state = self._states[-1]
         old = self._states[max(len(self._states) - 1 - self._back, 0)]
         fits = {
-            "stale read": kind in (Kind.READ, Kind.READ_LIST) and old != state,
-            "lost write": kind in (Kind.WRITE, Kind.APPEND) and after != state,
-            "double cas": kind == Kind.CAS and old != state,
+            "stale read": kind in (CallKind.READ, CallKind.READ_LIST) and old != state,
+            "lost write": kind in (CallKind.WRITE, CallKind.APPEND) and after != state,
+            "double cas": kind == CallKind.CAS and old != state,
         }
         if not fits[self._wrong]:
             return row, after
@@ -151,7 +151,7 @@ def model_of(name: str) -> str:
     return name.split(" ", maxsplit=1)[0]
 
 
-def measure(count: int, budget: Budget) -> list[dict[str, Any]]:
+def measure(count: int, budget: SearchLimits) -> list[dict[str, Any]]:
     """Judge `count` histories of each model, size and wrong."""
     lines = []
     for name in MODELS:
@@ -165,7 +165,7 @@ def measure(count: int, budget: Budget) -> list[dict[str, Any]]:
 
 
 def _line(
-    name: str, size: tuple[int, int, float, int], wrong: str, count: int, budget: Budget
+    name: str, size: tuple[int, int, float, int], wrong: str, count: int, budget: SearchLimits
 ) -> dict[str, Any]:
     rng = random.Random(f"{name} {size} {wrong}")  # noqa: S311 - histories, no secrets
     windows: list[int] = []
@@ -175,7 +175,7 @@ def _line(
     for _ in range(count):
         calls = drawn(rng, name, wrong, size)
         began_s = time.process_time()
-        found: Judgement = judge(calls, model_of(name), budget)
+        found: LinearizabilityResult = judge(calls, model_of(name), budget)
         took_s = time.process_time() - began_s
         spent_s, worst_s = spent_s + took_s, max(worst_s, took_s)
         unknown += found.valid == "unknown"
@@ -202,10 +202,10 @@ def main() -> None:
     """Measure, and print a table or one JSON object."""
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("--count", type=int, default=5, help="histories of each kind")
-    parser.add_argument("--budget", type=int, default=Budget().steps_max, help="steps")
+    parser.add_argument("--budget", type=int, default=SearchLimits().steps_max, help="steps")
     parser.add_argument("--json", action="store_true")
     arguments = parser.parse_args()
-    lines = measure(arguments.count, Budget(steps_max=arguments.budget))
+    lines = measure(arguments.count, SearchLimits(steps_max=arguments.budget))
     if arguments.json:
         print(json.dumps({"cases": lines}))
         return

@@ -18,7 +18,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from reprise.cluster.error_line import error_and_crash
-from reprise.harness.checkers.signature import error_and_place, signed_fields, with_place
+from reprise.harness.checkers.signature import error_and_location, signed_fields, with_location
 
 ROOT = Path(__file__).resolve().parents[1]
 RECORDED = ROOT / "tests/corpora/crash_logs.json.gz"
@@ -80,7 +80,7 @@ def crashes(program: Program, *, is_edited: bool) -> Iterator[tuple[str, str]]:
 
 def message_of(log: str) -> str:
     """Return the message in the signature of a node that has ended with this `log`."""
-    return with_place(*error_and_place(signed_fields(*error_and_crash(log), ())))
+    return with_location(*error_and_location(signed_fields(*error_and_crash(log), ())))
 
 
 def main() -> None:

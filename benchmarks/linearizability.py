@@ -21,8 +21,8 @@ from typing import Any
 
 import numpy as np
 
-from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Kind
-from reprise.harness.checkers.linearizable.judge import Judgement, judge
+from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, CallKind, Calls, Column
+from reprise.harness.checkers.linearizable.judge import LinearizabilityResult, judge
 
 SEED = 7
 RUNS = 3
@@ -107,7 +107,7 @@ def unique_writes(count: int, clients: int, keys: int, crashed: float, *, stale:
     value = np.where(writes, number, latest(key, writes & happened, number))
     if stale:
         spoil(key, called, returned, writes, value)
-    kind = np.where(writes, Kind.WRITE, Kind.READ)
+    kind = np.where(writes, CallKind.WRITE, CallKind.READ)
     return columns(
         key=key,
         called=called,
@@ -139,17 +139,17 @@ def cas_register(
     total = count * histories
     called, returned, happened = overlapping(rng, total, clients, crashed)
     key = np.arange(total) // count
-    kind = rng.choice([Kind.READ, Kind.WRITE, Kind.CAS], total)
+    kind = rng.choice([CallKind.READ, CallKind.WRITE, CallKind.CAS], total)
     written = rng.integers(1, 6, total)
-    held = latest(key, (kind != Kind.READ) & happened, written)
-    value = np.where(kind == Kind.WRITE, written, held)
+    held = latest(key, (kind != CallKind.READ) & happened, written)
+    value = np.where(kind == CallKind.WRITE, written, held)
     return columns(
         key=key,
         called=called,
         returned=returned,
         kind=kind,
         value=value,
-        value_to=np.where(kind == Kind.CAS, written, NIL),
+        value_to=np.where(kind == CallKind.CAS, written, NIL),
     )
 
 
@@ -168,11 +168,15 @@ def container(count: int, model: str, flaw: str) -> Calls:
             value[row] = taken if returned[row] < INFINITY else NIL
     ending: list[tuple[int, int]] = []
     if flaw == "wrongly empty":
-        ending = [(Kind.INSERT, count + 1), (Kind.REMOVE, NIL), (Kind.REMOVE, count + 1)]
+        ending = [
+            (CallKind.INSERT, count + 1),
+            (CallKind.REMOVE, NIL),
+            (CallKind.REMOVE, count + 1),
+        ]
     elif flaw == "elements lost":
         unknown = int((~inserts & (returned == INFINITY)).sum())
-        ending = [(Kind.INSERT, count + 1 + number) for number in range(unknown + 1)]
-        ending.append((Kind.REMOVE, NIL))
+        ending = [(CallKind.INSERT, count + 1 + number) for number in range(unknown + 1)]
+        ending.append((CallKind.REMOVE, NIL))
     last_kinds, last_values = np.array(ending, dtype=np.int64).reshape(-1, 2).T
     last_calls = 2 * (count + np.arange(len(ending)))
     zeros = np.zeros(count + len(ending), dtype=np.int64)
@@ -180,13 +184,13 @@ def container(count: int, model: str, flaw: str) -> Calls:
         key=zeros,
         called=np.append(called, last_calls),
         returned=np.append(returned, last_calls + 1),
-        kind=np.append(np.where(inserts, Kind.INSERT, Kind.REMOVE), last_kinds),
+        kind=np.append(np.where(inserts, CallKind.INSERT, CallKind.REMOVE), last_kinds),
         value=np.append(value, last_values),
         value_to=zeros,
     )
 
 
-def timed(calls: Calls, model: str) -> tuple[float, Judgement]:
+def timed(calls: Calls, model: str) -> tuple[float, LinearizabilityResult]:
     """Return the best time of some runs, and the verdict."""
     found = judge(calls, model)
     best_s = float("inf")

@@ -53,7 +53,7 @@ from reprise.commands.campaign.run.outcome import Finished
 from reprise.harness.generator import PENDING, SECOND_NS, Answer, Context, Generator, sleep
 from reprise.harness.history.operation import Operation
 from reprise.harness.runner.test import arrange, exact_faults
-from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.scenario import At, ExactFault, Scenario
 from reprise.nemesis.partition import GRUDGES
 from reprise.workloads.catalogue import WORKLOADS
 
@@ -108,7 +108,7 @@ class _Paced(msgspec.Struct, frozen=True):
         return _Paced(self.inner.update(context, event), self.next_ns)
 
 
-def faults(draw: Stream) -> list[FaultEntry]:
+def faults(draw: Stream) -> list[ExactFault]:
     """Three partitions and a kill, whom they strike drawn."""
 
     def order() -> list[str]:
@@ -119,10 +119,10 @@ def faults(draw: Stream) -> list[FaultEntry]:
     for at_s in PARTITIONS_AT_S:
         grudge = list(GRUDGES)[draw.below(len(GRUDGES))]
         value = {"grudge": grudge, "around_leader": draw.below(2) == 1, "order": order()}
-        found.append(FaultEntry(f="start-partition", when=At(time_s=at_s), value=value))
-        found.append(FaultEntry(f="stop-partition", when=At(time_s=at_s + PARTITION_S)))
+        found.append(ExactFault(f="start-partition", when=At(time_s=at_s), value=value))
+        found.append(ExactFault(f="stop-partition", when=At(time_s=at_s + PARTITION_S)))
     value = {"target": "one", "order": order(), "duration_ns": DOWN_NS}
-    return [*found, FaultEntry(f="kill", when=At(time_s=KILL_AT_S), value=value)]
+    return [*found, ExactFault(f="kill", when=At(time_s=KILL_AT_S), value=value)]
 
 
 def plan_of(seed: int) -> tuple[Plan, Tape]:

@@ -22,7 +22,7 @@ from reprise.cluster.reference.node.crash_points import CATALOGUE, FAILURE_POINT
 from reprise.cluster.worlds.tape import Stream
 from reprise.commands.campaign.run.outcome import Finished
 from reprise.commands.campaign.subjects.known_names import known
-from reprise.harness.scenario import At, FaultEntry, Scenario, load_scenario
+from reprise.harness.scenario import At, ExactFault, Scenario, load_scenario
 
 FAULT_MODEL = EXAMPLES / "fault-model"
 
@@ -121,7 +121,7 @@ def runs(options: argparse.Namespace) -> Iterator[Case]:
 def power_losses(options: argparse.Namespace) -> Iterator[Case]:
     """One run in which nodes lose their power one after the other, all of them every tenth time."""
     faults = [
-        FaultEntry(
+        ExactFault(
             f="power-loss",
             targets=["all"] if number % 10 == 9 else [NODES[number % len(NODES)]],
             value={"duration_ns": 50_000_000},
@@ -167,7 +167,7 @@ def points(options: argparse.Namespace) -> Iterator[Case]:
 def _points(world: str, seed: int, chosen: list[str], pause_s: float) -> Scenario:
     """Power losses at the `chosen` points, one every `pause_s`."""
     faults = [
-        FaultEntry(
+        ExactFault(
             f="crash-point",
             value={
                 "point": point,

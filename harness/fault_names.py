@@ -10,7 +10,7 @@ import re
 from collections.abc import Container, Iterable
 from typing import Any, Final, Literal, NamedTuple
 
-Place = Literal["nemesis", "operation", "step", "event"]
+RecordKind = Literal["nemesis", "operation", "step", "event"]
 
 
 class _Stored(NamedTuple):
@@ -64,12 +64,12 @@ def listed_needs(abilities: Iterable[str]) -> str:
     return listed_faults(_OF_ABILITIES.get(ability, ability) for ability in abilities)
 
 
-def shown_word(word: str, record: Place) -> str:
+def shown_word(word: str, record: RecordKind) -> str:
     """Return the name for a `word` that `record` stores. Any other may be the user's own."""
     return fault_name(word) if stored_word(word, record) == word else word
 
 
-def stored_word(word: str, record: Place) -> str:
+def stored_word(word: str, record: RecordKind) -> str:
     """Return what `record` stores for the fault that `word` stands for."""
     stored = STORED.get(fault_name(word))
     return (getattr(stored, record) if stored else "") or word

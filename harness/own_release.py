@@ -9,7 +9,7 @@ from reprise.harness.git import GitFailed, git_text
 from reprise.harness.version import VERSION
 
 
-def release_words() -> str:
+def describe_release() -> str:
     """Return ``0.3.0 (commit 1832cac)``, or only the number."""
     commit = _commit_of_checkout() if IN_CHECKOUT else installed_commit()
     return f"{VERSION} (commit {commit[:7]})" if commit else VERSION

@@ -80,7 +80,7 @@ class RunResult(msgspec.Struct, frozen=True, kw_only=True):
     sightings: list[Sighting] = []
     """All its causes, accepted or not."""
     accepted: list[dict[str, Any]] = []
-    """The fields of a `harness.records.cause_groups.Group` for each accepted cause."""
+    """The fields of a `harness.records.cause_groups.CauseGroup` for each accepted cause."""
     is_read_back: bool = True
     """Of a run with causes: whether its data was read after its faults."""
     not_exercised: list[str] = []
@@ -116,7 +116,7 @@ class RunResult(msgspec.Struct, frozen=True, kw_only=True):
     """How many real seconds each second of the run took, because its machine was slow."""
     events: int = 0
     faults_struck: list[dict[str, Any]] | None = None
-    """The fields of a `harness.checkers.run.struck_faults.StruckFault` for each fault that took
+    """The fields of a `harness.checkers.run.fired_faults.FiredFault` for each fault that took
     effect; None if that was not recorded.
     """
     stimuli: list[dict[str, Any]] = []
@@ -292,7 +292,7 @@ class Summary(RunResult, frozen=True, kw_only=True):
     seeds_unknown: int = 0
     seeds_not_valid: list[int] = []
     causes: list[dict[str, Any]] = []
-    """The fields of a `harness.records.cause_groups.Group` for each cause that is not accepted."""
+    """The fields of a `harness.records.cause_groups.CauseGroup` for each cause that is not accepted."""
     violations: list[dict[str, Any]] = []
     """Each rule that a search has broken, also as a consequence, with a seed and its run."""
     cells: dict[str, int] = {}

@@ -129,7 +129,7 @@ class InOrder(_When, frozen=True, kw_only=True, tag="order"):
     delay_s: Seconds = 0.0
 
 
-class FaultEntry(
+class ExactFault(
     msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True, omit_defaults=True
 ):
     """One fault: the nemesis operation `f` on `targets` with the arguments `value`, at the moment
@@ -176,7 +176,7 @@ class Drawn(
     episodes: tuple[str, ...] = ()
     """The kinds of its first episodes; further ones are random."""
     entries: tuple[str, ...] = ()
-    """In place of these: the names of its planned faults, see `nemesis.episodes.everyday`."""
+    """In place of these: the names of its planned faults, see `nemesis.episodes.planned_faults`."""
     is_repeat: bool = False
     """Whether these have had their turn, so that their details are left to chance."""
     messages_tried: dict[str, tuple[str, ...]] = {}
@@ -212,7 +212,7 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     if the run passes. Without `keep_program` the run keeps no copies of the user's files.
     With `zeros` a power loss can keep the new length of a file without its new bytes.
     With `must_strike` a run passes only if each of its exact faults took effect.
-    `accept` has the entries of the accepted causes (`harness.checkers.entries`).
+    `accept` has the entries of the accepted causes (`harness.checkers.accept_entries`).
     """
 
     workload: str
@@ -236,7 +236,7 @@ class Scenario(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=
     options: dict[str, Any] = {}
     stimuli: dict[str, Count] = {}
     drawn: Drawn = Drawn()
-    faults: list[FaultEntry] = []
+    faults: list[ExactFault] = []
 
     @property
     def kind(self) -> str:

@@ -1,4 +1,4 @@
-"""`Record`: typed attributes for what is stored and printed as a JSON object."""
+"""`TypedRecord`: typed attributes for what is stored and printed as a JSON object."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from typing import Any, Self, dataclass_transform
 
 
 @dataclass_transform(kw_only_default=True, frozen_default=True)
-class Record(dict[str, Any]):
+class TypedRecord(dict[str, Any]):
     """A dict whose keys a subclass declares as typed, read-only attributes.
 
     It holds the keys that it was given, in their order. An attribute whose key is missing or null
@@ -30,7 +30,7 @@ class Record(dict[str, Any]):
 
 
 def _attribute(name: str, default: Any) -> property:
-    def read(record: Record) -> Any:
+    def read(record: TypedRecord) -> Any:
         if default is ...:
             return record[name]
         return copy(default) if record.get(name) is None else record[name]

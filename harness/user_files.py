@@ -31,9 +31,9 @@ def load_module(path: Path) -> ModuleType:
     except OSError as error:
         raise UserMistake(f"cannot read {path}: {error.strerror or error}") from None
     except SyntaxError as error:
-        raise UserMistake(f"{path}:{error.lineno}: {words_of(error)}") from error
+        raise UserMistake(f"{path}:{error.lineno}: {describe_error(error)}") from error
     except ValueError as error:  # a null byte
-        raise UserMistake(f"{path}: {words_of(error)}") from error
+        raise UserMistake(f"{path}: {describe_error(error)}") from error
     try:
         with with_remedy():
             exec(code, vars(module))  # noqa: S102 - the user asked for it
@@ -57,7 +57,9 @@ def mistake_in_file(error: BaseException) -> str:
         error = error.exceptions[0]
     for frame, line in reversed([*walk_tb(error.__traceback__)]):
         if source := source_of(frame):
-            return f"{frame.f_code.co_filename}:{line}: {words_of(error)}{_hint(error, source)}"
+            return (
+                f"{frame.f_code.co_filename}:{line}: {describe_error(error)}{_hint(error, source)}"
+            )
     return ""
 
 
@@ -72,6 +74,6 @@ def _hint(error: BaseException, source: UserSource) -> str:
     return f"; Python, Reprise or a library has a module {name}: rename {hidden}" if hidden else ""
 
 
-def words_of(error: BaseException) -> str:
+def describe_error(error: BaseException) -> str:
     """Return the type and the text of an exception in one line."""
     return f"{type(error).__name__}: {' '.join(str(error).split())}"

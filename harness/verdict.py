@@ -57,7 +57,7 @@ __all__ = [
     "OWN",
     "STIMULI",
     "FactCollision",
-    "Judgement",
+    "RunJudgement",
     "Stimulus",
     "judge",
     "results",
@@ -88,7 +88,7 @@ class Stimulus(msgspec.Struct, frozen=True, kw_only=True):
         return self.seen >= self.needed
 
 
-class Judgement(msgspec.Struct, frozen=True, kw_only=True):
+class RunJudgement(msgspec.Struct, frozen=True, kw_only=True):
     """The verdict of a run; `verdicts` are by checker, in the order in which the checkers were
     given. `user_defined` names those from files or packages of users.
     """
@@ -113,7 +113,7 @@ def judge(
     acceptance: Acceptance = NOTHING_ACCEPTED,
     explain: Explain | None = None,
     annotate: Annotate | None = None,
-) -> Judgement:
+) -> RunJudgement:
     """Check `run` and return its judgement. Raises FactCollision, unless the `checkers` come from
     `harness.checkers.composition.compose_checkers`.
 
@@ -158,7 +158,7 @@ def judge(
         verdicts[MASKED] = masked
         traits[MASKED] = MASKED_TRAITS
     user_defined = frozenset(checker.name for checker in checkers if is_user_defined(checker))
-    return Judgement(
+    return RunJudgement(
         valid=valid,
         verdicts=verdicts,
         facts=facts,
@@ -245,7 +245,7 @@ def _name_groups(verdicts: Iterable[Verdict]) -> None:
                 found["what"] = f"group {found['group']}: {found['what']}"
 
 
-def results(judgement: Judgement, **about_the_run: Any) -> RunResult:
+def results(judgement: RunJudgement, **about_the_run: Any) -> RunResult:
     """Return the content of ``results.json``.
 
     `about_the_run` are further fields of `RunResult`: at least workload, world, seed and

@@ -17,7 +17,7 @@ import msgspec
 from reprise.harness.fault_names import (
     stored_nemeses,
 )
-from reprise.harness.scenario import FaultEntry
+from reprise.harness.scenario import ExactFault
 from reprise.nemesis.clients import ClientsNemesis, clients
 from reprise.nemesis.clock import ClockNemesis, clock
 from reprise.nemesis.disk import DiskNemesis, disk, short_reads
@@ -64,7 +64,7 @@ def _episodes(options: Mapping[str, Any]) -> Package:
     return package
 
 
-class Row(msgspec.Struct, frozen=True):
+class CatalogueRow(msgspec.Struct, frozen=True):
     """A nemesis class, and its random `schedule` under the `name` that ``--nemesis`` takes.
 
     Without these two, only scenario files can use its operations. The options of a schedule are
@@ -90,48 +90,48 @@ class Row(msgspec.Struct, frozen=True):
 
 def _reference_row(
     nemesis: type[ListedNemesis] | str, name: str = "", schedule: str = "", **fields: Any
-) -> Row:
+) -> CatalogueRow:
     """Return the row of a nemesis that only the reference cluster can have."""
     deferred = _deferred(schedule) if schedule else None
-    return Row(nemesis, name, deferred, reference_only=True, **fields)
+    return CatalogueRow(nemesis, name, deferred, reference_only=True, **fields)
 
 
 CATALOGUE = (
-    Row(ClientsNemesis, "clients", clients),
-    Row(ClockNemesis, "clock", clock),
+    CatalogueRow(ClientsNemesis, "clients", clients),
+    CatalogueRow(ClockNemesis, "clock", clock),
     _reference_row("crash_replay:CrashReplayNemesis", "crash-replay", "crash_replay:crash_replay"),
-    Row(DiskNemesis, "disk", disk, {"disk-fault"}, survivable=False),
-    Row(DiskCrashNemesis, "disk-crash", disk_crash),
-    Row(UpgradeNemesis, "downgrade", downgrade, {"downgrade"}, survivable=False),
-    Row(ProcessNemesis, "kill", kill, {"kill"}),
+    CatalogueRow(DiskNemesis, "disk", disk, {"disk-fault"}, survivable=False),
+    CatalogueRow(DiskCrashNemesis, "disk-crash", disk_crash),
+    CatalogueRow(UpgradeNemesis, "downgrade", downgrade, {"downgrade"}, survivable=False),
+    CatalogueRow(ProcessNemesis, "kill", kill, {"kill"}),
     _reference_row(
         "membership:MembershipNemesis",
         "membership",
         "membership:membership",
         ending="settle-membership",
     ),
-    Row(PacketNemesis, "packet", packet),
-    Row(PartitionNemesis, "partition", partition, {"start-partition"}),
-    Row(ProcessNemesis, "pause", pause, {"pause"}),
-    Row(ProcessNemesis, "power", power, {"power-loss"}),
-    Row(RealtimeNemesis, "realtime", realtime, {"bump-clock", "strobe-clock"}),
+    CatalogueRow(PacketNemesis, "packet", packet),
+    CatalogueRow(PartitionNemesis, "partition", partition, {"start-partition"}),
+    CatalogueRow(ProcessNemesis, "pause", pause, {"pause"}),
+    CatalogueRow(ProcessNemesis, "power", power, {"power-loss"}),
+    CatalogueRow(RealtimeNemesis, "realtime", realtime, {"bump-clock", "strobe-clock"}),
     _reference_row(
         ProcessNemesis, "reconfigure", "reconfigure:reconfigure", fault_operations={"reconfigure"}
     ),
-    Row(ProcessNemesis, "restart-loop", restart_loop, {"restart-loop"}),
-    Row(DiskNemesis, "short-reads", short_reads, {"short-reads"}),
+    CatalogueRow(ProcessNemesis, "restart-loop", restart_loop, {"restart-loop"}),
+    CatalogueRow(DiskNemesis, "short-reads", short_reads, {"short-reads"}),
     _reference_row("snapshot:SnapshotNemesis", "snapshot", "snapshot:snapshot"),
-    Row(TimedNemesis, "timed", timed),
-    Row(UpgradeNemesis, "upgrade", upgrade, {"upgrade"}),
-    Row(EpisodeNemesis, "damage", damage, survivable=False),
-    Row(EpisodeNemesis, EPISODES, _episodes),
+    CatalogueRow(TimedNemesis, "timed", timed),
+    CatalogueRow(UpgradeNemesis, "upgrade", upgrade, {"upgrade"}),
+    CatalogueRow(EpisodeNemesis, "damage", damage, survivable=False),
+    CatalogueRow(EpisodeNemesis, EPISODES, _episodes),
     _reference_row("catch_up:CatchUpNemesis"),
     _reference_row("episode_steps:EpisodeNemesisOnReference"),
     _reference_row("exact:ExactNemesis"),
-    Row(CrashCleanup),
-    Row(ExactSteps),
-    Row(FilesNemesis),
-    Row(LimitsNemesis),
+    CatalogueRow(CrashCleanup),
+    CatalogueRow(ExactSteps),
+    CatalogueRow(FilesNemesis),
+    CatalogueRow(LimitsNemesis),
 )
 """Seeds draw the members of ``all`` and ``survivable`` in this order."""
 
@@ -141,7 +141,7 @@ NEED_NOT_SURVIVE = frozenset(row.name for row in CATALOGUE if not row.survivable
 REFERENCE_ONLY = frozenset(row.name for row in CATALOGUE if row.name and row.reference_only)
 
 
-def classes_of(rows: Iterable[Row]) -> tuple[type[ListedNemesis], ...]:
+def classes_of(rows: Iterable[CatalogueRow]) -> tuple[type[ListedNemesis], ...]:
     """Return the classes of `rows`; a subclass replaces its base.
 
     They are sorted by name. A run with exact faults undoes them in this order, so fingerprints
@@ -196,7 +196,7 @@ def nemeses_in(faults: Iterable[str]) -> list[str]:
     return stored_nemeses(faults, NEMESES)
 
 
-def strikes_of(name: str, options: Mapping[str, Any]) -> frozenset[str]:
+def fault_operations_of(name: str, options: Mapping[str, Any]) -> frozenset[str]:
     """Return the operations that are faults of a nemesis: all operations of a user's own."""
     for row in CATALOGUE:
         if row.name == name:
@@ -204,12 +204,12 @@ def strikes_of(name: str, options: Mapping[str, Any]) -> frozenset[str]:
     return frozenset(NEMESES[name](options).nemesis.fs)
 
 
-def needs_of_fault(fault: FaultEntry) -> frozenset[str]:
+def needs_of_fault(fault: ExactFault) -> frozenset[str]:
     """Return the abilities that a world must have for `fault`, which was checked."""
     return OPERATIONS[fault.f] | needs_of(fault.value.get("steps", ()))
 
 
-def check_fault(fault: FaultEntry, nodes: Sequence[str], groups: int = 1) -> None:
+def check_fault(fault: ExactFault, nodes: Sequence[str], groups: int = 1) -> None:
     """Raise UserMistake if `fault` has wrong targets or arguments for a cluster of `nodes` with so
     many Raft `groups`.
     """
@@ -219,6 +219,6 @@ def check_fault(fault: FaultEntry, nodes: Sequence[str], groups: int = 1) -> Non
         _reference("point_names:check_step_points")(steps)
 
 
-def check_trigger(fault: FaultEntry, nodes: Sequence[str]) -> None:
+def check_trigger(fault: ExactFault, nodes: Sequence[str]) -> None:
     """Raise UserMistake if the trigger of `fault` can never fire in a cluster of `nodes`."""
     check_trigger_names(fault, nodes, _deferred("point_names:check_trigger_point"))

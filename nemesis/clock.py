@@ -13,7 +13,7 @@ from typing import Any, ClassVar, cast
 from reprise.cluster.worlds.world import ClockFaults, World
 from reprise.harness.generator import SECOND_NS, Context, Generatorish
 from reprise.harness.history.operation import Operation
-from reprise.nemesis.fault_arguments import Drawn, DriftPpm, Duration, FaultKind, Nanoseconds
+from reprise.nemesis.fault_arguments import DrawnTargets, DriftPpm, Duration, FaultKind, Nanoseconds
 from reprise.nemesis.package import ListedNemesis, Package, random_faults
 from reprise.nemesis.targets import shuffled, targets_of
 
@@ -22,7 +22,7 @@ class _Skew(Duration, kw_only=True):
     drift_ppm: DriftPpm
 
 
-class _DrawnSkew(Drawn, kw_only=True):
+class _DrawnSkew(DrawnTargets, kw_only=True):
     drift_ppm: DriftPpm
     duration_ns: Nanoseconds
 

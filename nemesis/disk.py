@@ -19,7 +19,7 @@ from typing import Any, ClassVar, Literal, cast
 from reprise.cluster.worlds.world import DiskError, DiskErrors, DiskFault, DiskFaults, World
 from reprise.harness.generator import SECOND_NS, Context, Generatorish
 from reprise.harness.history.operation import Operation
-from reprise.nemesis.fault_arguments import Drawn, FaultKind, Nanoseconds, PathAndCount
+from reprise.nemesis.fault_arguments import DrawnTargets, FaultKind, Nanoseconds, PathAndCount
 from reprise.nemesis.package import ListedNemesis, Package, random_faults
 from reprise.nemesis.targets import shuffled, targets_of
 
@@ -29,7 +29,7 @@ _START_NS = SECOND_NS // 10
 """How long a node may run on a disk that returns too little, if it starts at all."""
 
 
-class _DrawnDiskFault(Drawn, kw_only=True):
+class _DrawnDiskFault(DrawnTargets, kw_only=True):
     kind: Literal["eio", "full", "slow"]
     path: str
     extra_ns: Nanoseconds
@@ -37,7 +37,7 @@ class _DrawnDiskFault(Drawn, kw_only=True):
     power: bool = True
 
 
-class _DrawnShortReads(Drawn, kw_only=True):
+class _DrawnShortReads(DrawnTargets, kw_only=True):
     path: str
     count: int
 

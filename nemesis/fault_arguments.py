@@ -19,7 +19,7 @@ from reprise.harness.errors import UserMistake, allowed_names
 from reprise.harness.fault_names import (
     fault_name,
 )
-from reprise.harness.scenario import SECONDS_MAX, THERE, FaultEntry
+from reprise.harness.scenario import SECONDS_MAX, THERE, ExactFault
 from reprise.harness.typed_values import WrongValue, converted
 from reprise.nemesis.targets import DOWN, TARGETS, service_words
 
@@ -47,19 +47,19 @@ class Duration(Arguments):
     duration_ns: Nanoseconds = 0
 
 
-class Path(Arguments, kw_only=True):
+class PathArguments(Arguments, kw_only=True):
     """A file or folder below the data folder of a node."""
 
     path: str = ""
 
 
-class PathAndCount(Path, kw_only=True):
+class PathAndCount(PathArguments, kw_only=True):
     """A path, and a number of bytes or bits."""
 
     count: Annotated[int, msgspec.Meta(ge=1, le=2**53)] = 1
 
 
-class Drawn(Arguments, kw_only=True):
+class DrawnTargets(Arguments, kw_only=True):
     """The targets that a random schedule drew."""
 
     target: Target
@@ -67,8 +67,8 @@ class Drawn(Arguments, kw_only=True):
 
 
 def drawn(shape: Shape) -> Shape:
-    """Return `shape` with the arguments of `Drawn`."""
-    fields = [(field.name, field.type) for field in msgspec.structs.fields(Drawn)]
+    """Return `shape` with the arguments of `DrawnTargets`."""
+    fields = [(field.name, field.type) for field in msgspec.structs.fields(DrawnTargets)]
     return msgspec.defstruct(f"Drawn{shape.__name__}", fields, bases=(shape,), kw_only=True)
 
 
@@ -89,7 +89,7 @@ class FaultKind(msgspec.Struct, frozen=True):
     check: Callable[[Mapping[str, Any], Sequence[str]], None] | None = None
 
 
-def check_arguments(kind: FaultKind, fault: FaultEntry, nodes: Sequence[str], groups: int) -> None:
+def check_arguments(kind: FaultKind, fault: ExactFault, nodes: Sequence[str], groups: int) -> None:
     """Raise UserMistake if the targets or arguments of `fault` do not fit its `kind`."""
     f = fault_name(fault.f)
     shape = kind.targeted if fault.targets else kind.untargeted

@@ -15,8 +15,8 @@ from reprise.nemesis.fault_arguments import (
     Arguments,
     Count,
     FaultKind,
-    Path,
     PathAndCount,
+    PathArguments,
     check_word,
 )
 from reprise.nemesis.package import ListedNemesis
@@ -50,11 +50,11 @@ class FilesNemesis(ListedNemesis):
 
     faults: ClassVar = {
         "bitflip": FaultKind({"file-faults"}, targeted=_BitFlip),
-        "keep": FaultKind({"file-faults"}, targeted=Path),
-        "stale": FaultKind({"file-faults"}, targeted=Path),
+        "keep": FaultKind({"file-faults"}, targeted=PathArguments),
+        "stale": FaultKind({"file-faults"}, targeted=PathArguments),
         "swap-disks": FaultKind({"file-faults"}, targeted=_Swap, check=_check_other),
         "truncate": FaultKind({"file-faults"}, targeted=PathAndCount),
-        "wipe": FaultKind({"file-faults"}, targeted=Path),
+        "wipe": FaultKind({"file-faults"}, targeted=PathArguments),
     }
 
     async def invoke(self, world: World, operation: Operation) -> Operation:

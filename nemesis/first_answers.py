@@ -14,11 +14,11 @@ from reprise.cluster.node_names import service_of
 from reprise.cluster.worlds.run_signals import outage, signals_of
 from reprise.cluster.worlds.world import World
 from reprise.harness.checkers.run.first_answers import IS_EARLY, UNANSWERED
-from reprise.harness.checkers.run.kinds import is_answer
+from reprise.harness.checkers.run.operation_kinds import is_answer
 from reprise.harness.generator import SECOND_NS
 from reprise.harness.history.joint import plain_name
 from reprise.harness.history.operation import NEMESIS, Operation
-from reprise.harness.history.promised import is_call
+from reprise.harness.history.promise_calls import is_call
 from reprise.nemesis.episodes.refusals import READS, WRITES
 
 _POLL_NS: Final = 50_000_000

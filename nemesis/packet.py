@@ -14,7 +14,14 @@ from typing import Any, ClassVar
 from reprise.cluster.worlds.world import LinkFault, World
 from reprise.harness.generator import SECOND_NS, Context, Generatorish
 from reprise.harness.history.operation import Operation
-from reprise.nemesis.fault_arguments import Count, Drawn, Duration, FaultKind, Nanoseconds, Percent
+from reprise.nemesis.fault_arguments import (
+    Count,
+    DrawnTargets,
+    Duration,
+    FaultKind,
+    Nanoseconds,
+    Percent,
+)
 from reprise.nemesis.package import ListedNemesis, Package, random_faults
 from reprise.nemesis.targets import shuffled, targets_of
 
@@ -28,7 +35,7 @@ class _Degrade(Duration, kw_only=True):
     bandwidth_bps: Count = 0
 
 
-class _DrawnDegrade(Drawn, kw_only=True):
+class _DrawnDegrade(DrawnTargets, kw_only=True):
     delay_ns: Nanoseconds
     loss_percent: Percent
     duplication_percent: Percent

@@ -9,13 +9,13 @@ from reprise.harness.errors import UserMistake
 from reprise.harness.fault_names import (
     fault_name,
 )
-from reprise.harness.scenario import THERE, FaultEntry, OnEvent
+from reprise.harness.scenario import THERE, ExactFault, OnEvent
 from reprise.harness.triggers import ROLES, Trigger, chain_of
 from reprise.nemesis.fault_arguments import check_word
 
 
 def check_trigger_names(
-    fault: FaultEntry, nodes: Sequence[str], check_point: Callable[[Trigger], None]
+    fault: ExactFault, nodes: Sequence[str], check_point: Callable[[Trigger], None]
 ) -> None:
     """Raise UserMistake if the trigger of `fault` can never fire in a cluster of `nodes`.
 

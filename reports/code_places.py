@@ -6,7 +6,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from reprise.cluster.trace import Event
-from reprise.harness.records.explanation import CodePlaces, Frame
+from reprise.harness.records.explanation import CodePlaces, StackFrame
 
 CALLED_IN: Final = ", called "
 CALLS_SHOWN: Final = 2
@@ -15,7 +15,7 @@ CALLS_SHOWN: Final = 2
 
 def frames_of_events(
     locations: CodePlaces, trace: Sequence[Event], wanted: Collection[int]
-) -> dict[int, Sequence[Frame]]:
+) -> dict[int, Sequence[StackFrame]]:
     """Return the stacks of the events with the `wanted` ids; none for places of another trace."""
     if len(locations.of_events) != len(trace):
         return {}
@@ -29,6 +29,6 @@ def frames_of_events(
     }
 
 
-def place_phrase(frames: Sequence[Frame]) -> str:
+def place_phrase(frames: Sequence[StackFrame]) -> str:
     """Return the innermost calls in one line, ``""`` if there are none."""
     return CALLED_IN.join(frame.words for frame in frames[:CALLS_SHOWN])

@@ -21,7 +21,7 @@ import msgspec
 
 from reprise.harness.fault_names import fault_name, shown_value
 from reprise.harness.history.operation import NEMESIS, Operation
-from reprise.harness.history.promised import is_call
+from reprise.harness.history.promise_calls import is_call
 from reprise.reports.operation_keys import keys_of
 from reprise.reports.wording import compact
 

@@ -11,7 +11,7 @@ from reprise.cluster.command_name import CALLED
 from reprise.harness.records.explanation import (
     EXPLANATION_FILE,
     CrashStack,
-    Frame,
+    StackFrame,
     read_explanation,
 )
 from reprise.harness.run_result import RunResult
@@ -95,7 +95,7 @@ def _place(stack: CrashStack) -> str:
     return f"{stack.node} at {calls}" + (f" ({stack.why_missing})" if stack.why_missing else "")
 
 
-def _call(frame: Frame) -> str:
+def _call(frame: StackFrame) -> str:
     if not frame.line:
         return frame.function
     return f"{Path(frame.file).name}:{frame.line} in {frame.function}"

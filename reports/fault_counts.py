@@ -1,14 +1,14 @@
 """The faults that runs and searches went through, counted and in words.
 
 All counts come from the record of the faults that took effect, see
-`harness.checkers.run.struck_faults`.
+`harness.checkers.run.fired_faults`.
 """
 
 from collections import Counter
 from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
-from reprise.harness.checkers.run.struck_faults import AT_POINTS, CRASHES, struck_counts
+from reprise.harness.checkers.run.fired_faults import AT_POINTS, CRASHES, fired_counts
 from reprise.harness.fault_names import fault_name
 from reprise.harness.run_result import RunResult
 from reprise.reports.wording import counted
@@ -59,7 +59,7 @@ FAULT_NAMES: Final = {fault: noun for fault, (noun, _) in _NOUNS.items()}
 def faults_phrase(results: Iterable[RunResult]) -> str:
     """Return the faults of runs or searches: ``3 kills (1 at a crash point), 1 pause``."""
     facts = [run.facts for run in results]
-    fired, at_points = _summed(map(struck_counts, facts)), _table(facts, AT_POINTS)
+    fired, at_points = _summed(map(fired_counts, facts)), _table(facts, AT_POINTS)
     phrases = []
     for fault in filter(fired.get, _NOUNS):
         where = "a crash point" if at_points[fault] == 1 else "crash points"
@@ -74,13 +74,13 @@ def faults_phrase(results: Iterable[RunResult]) -> str:
 
 def crashes_phrase(runs: Iterable[RunResult]) -> str:
     """Return ``3 kills and 1 power loss``; ``""`` if the `runs` had neither."""
-    fired = _summed(struck_counts(run.facts) for run in runs)
+    fired = _summed(fired_counts(run.facts) for run in runs)
     return " and ".join(counted(fired[fault], *_NOUNS[fault]) for fault in CRASHES if fired[fault])
 
 
 def fault_count(results: RunResult) -> int:
     """Return how many faults `faults_phrase` lists for a run."""
-    return struck_counts(results.facts).total() or _table([results.facts], "named_faults").total()
+    return fired_counts(results.facts).total() or _table([results.facts], "named_faults").total()
 
 
 def _table(facts: Iterable[Mapping[str, Any]], name: str) -> Counter[str]:

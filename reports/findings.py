@@ -31,7 +31,7 @@ from reprise.harness.checkers.run.circumstances import (
     steps_of_loss,
     where_it_showed,
 )
-from reprise.harness.checkers.run.struck_faults import CRASHES
+from reprise.harness.checkers.run.fired_faults import CRASHES
 from reprise.harness.history.operation import NEMESIS
 from reprise.harness.records.explanation import Excerpt
 from reprise.harness.records.stuck_nodes import WAITS

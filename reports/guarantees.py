@@ -10,7 +10,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from typing import Any, Final
 
 from reprise.harness.checkers.checker_result import CheckerResult
-from reprise.harness.checkers.run.accounts import unanswered_kinds, used_up_kinds
+from reprise.harness.checkers.run.answer_counts import unanswered_kinds, used_up_kinds
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.checkers.stored_traits import stored_traits
 from reprise.harness.checkers.traits import Tick

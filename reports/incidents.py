@@ -9,7 +9,7 @@ from typing import Any, NamedTuple
 
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.finding_order import FindingKind
-from reprise.harness.checkers.signature import cause_in, error_and_place
+from reprise.harness.checkers.signature import cause_in, error_and_location
 from reprise.harness.records.cause_groups import signature_of
 from reprise.reports.wording import counted
 
@@ -77,7 +77,7 @@ def _signature(kind: FindingKind) -> str:
 def _nearness(cause: FindingKind, consequence: Finding, down: set[str]) -> tuple[bool, bool, bool]:
     """Return whether a cause has the same error, the same node, and a node that stayed `down`."""
     nodes = {finding.node for finding in findings_of(cause)}
-    has_same_error = error_and_place(cause.first) == error_and_place(consequence)
+    has_same_error = error_and_location(cause.first) == error_and_location(consequence)
     return (
         bool(consequence.message) and has_same_error,
         consequence.node in nodes,

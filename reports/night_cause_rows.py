@@ -22,7 +22,7 @@ from reprise.cluster.command_name import REPRISE, as_called
 from reprise.cluster.crash_points import point_phrase
 from reprise.cluster.masking.written import with_stand_ins
 from reprise.cluster.python_path import IN_CHECKOUT
-from reprise.harness.checkers.entries import without_covered
+from reprise.harness.checkers.accept_entries import without_covered
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.finding_order import after_meaning, summary
 from reprise.harness.checkers.signature import Cause
@@ -33,7 +33,7 @@ from reprise.harness.fault_names import (
     shown_step,
 )
 from reprise.harness.records.bisection import Bisection
-from reprise.harness.records.changes import Changes
+from reprise.harness.records.changes import CodeChanges
 from reprise.harness.records.crash_causes import read_cause
 from reprise.harness.records.explanation import read_explanation
 from reprise.harness.records.failure_cause import signatures_of
@@ -42,9 +42,9 @@ from reprise.harness.records.night_causes import (
     FAILING,
     MARKS_KEPT,
     STATES,
+    CauseMemory,
     KnownCause,
-    Memory,
-    Moment,
+    NightStamp,
     State,
     needed_of_reproducer,
     needed_of_search,
@@ -52,7 +52,7 @@ from reprise.harness.records.night_causes import (
 from reprise.harness.records.night_evidence import Sample, digest
 from reprise.harness.records.night_folder import NightFolder
 from reprise.harness.records.night_memory import read_memory
-from reprise.harness.records.night_plan import NightPlan, Step
+from reprise.harness.records.night_plan import NightPlan, PlanEntry
 from reprise.harness.records.project import read_project
 from reprise.harness.records.shrunk import TEST_FILE, shrunk_for
 from reprise.harness.store import RunFolder
@@ -95,16 +95,16 @@ class CauseRow(msgspec.Struct, frozen=True, kw_only=True):
     """Sentences that explain its state."""
     consequences: tuple[Cause, ...] = ()
     """The other signatures of the same bug."""
-    first_seen: Moment
-    last_seen: Moment
-    fixed: Moment | None
+    first_seen: NightStamp
+    last_seen: NightStamp
+    fixed: NightStamp | None
     search: Sample
     reproducer: Sample
     nights: dict[str, str]
     """The last nights with their marks, oldest first; ``before`` until it was first seen."""
     good_commit: str = ""
     """The last commit that its entry tested before it came, or came back."""
-    changes: Changes | None = None
+    changes: CodeChanges | None = None
     planted: str = ""
     accept_lines: tuple[str, ...] = ()
     accept_file: str = ""
@@ -265,7 +265,7 @@ def _card_facts(row: CauseRow, store: Path) -> CardFacts:
     )
 
 
-def _row(cause: KnownCause, memory: Memory, night: str, step: Step | None) -> CauseRow:
+def _row(cause: KnownCause, memory: CauseMemory, night: str, step: PlanEntry | None) -> CauseRow:
     nights = memory.nights[-MARKS_KEPT:]
     marks = ["before"] * (len(nights) - len(cause.marks)) + [*cause.marks]
     is_long_fixed = (
@@ -301,7 +301,7 @@ def _row(cause: KnownCause, memory: Memory, night: str, step: Step | None) -> Ca
     )
 
 
-def _status(cause: KnownCause, step: Step | None, *, is_seen: bool) -> list[str]:
+def _status(cause: KnownCause, step: PlanEntry | None, *, is_seen: bool) -> list[str]:
     if step is None:
         return [f"“{cause.entry}” is no longer in the plan."]
     if cause.state == "fixed":

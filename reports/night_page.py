@@ -21,7 +21,7 @@ from reprise.cluster.command_name import REPRISE, as_called
 from reprise.harness import code_version
 from reprise.harness.errors import UserMistake
 from reprise.harness.history.shown import printable
-from reprise.harness.own_release import release_words
+from reprise.harness.own_release import describe_release
 from reprise.harness.records.night_folder import NightFolder, nights_of
 from reprise.harness.records.night_plan import NightPlan
 from reprise.harness.records.night_progress import RunLine
@@ -234,7 +234,7 @@ def _results(view: NightView, night: NightFolder) -> dict[str, Any]:
     return {
         "format": FORMAT,
         "code": code_version.environment()["code"],
-        "release": release_words(),
+        "release": describe_release(),
         "night": str(night.path),
         "name": view.name,
         "started": view.started,

@@ -14,8 +14,8 @@ import msgspec
 
 from reprise.harness.checkers.checker import verdict_word
 from reprise.harness.records.night_evidence import Commit
-from reprise.harness.records.night_plan import NightPlan, Step
-from reprise.harness.records.night_progress import Outcome, Progress, RunLine, grade
+from reprise.harness.records.night_plan import NightPlan, PlanEntry
+from reprise.harness.records.night_progress import EntryOutcome, NightProgress, RunLine, grade
 from reprise.harness.run_result import Summary
 from reprise.reports.accounts import runs_phrase, thin_phrase
 from reprise.reports.night_cause_rows import CauseRow
@@ -88,7 +88,7 @@ class NightView(msgspec.Struct, frozen=True, kw_only=True):
 
 def night_view(
     plan: NightPlan,
-    progress: Progress,
+    progress: NightProgress,
     *,
     started: str,
     past: Sequence[Past],
@@ -142,8 +142,8 @@ def verdict_of(run: RunLine) -> str:
 
 def _row(
     number: int,
-    step: Step,
-    outcome: Outcome | None,
+    step: PlanEntry,
+    outcome: EntryOutcome | None,
     past: Sequence[Past],
     causes: Sequence[CauseRow],
 ) -> NightRow:
@@ -191,7 +191,7 @@ def _flaky(grades: Sequence[str]) -> str:
     return f"not passed in {failed} of {len(finished)} ({failed / len(finished):.0%})"
 
 
-def _words(step: Step, outcome: Outcome | None) -> str:
+def _words(step: PlanEntry, outcome: EntryOutcome | None) -> str:
     """Return why the entry did not finish, or the run with an unexpected verdict, or that all is as
     expected.
     """

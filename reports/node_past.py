@@ -9,9 +9,9 @@ from reprise.cluster.error_line import signed_message, tells_of_trouble
 from reprise.cluster.log_record import plain_text, read_record
 from reprise.cluster.trace import Event, Fault, Repaired, Restored, Started, Stopped, VersionStarted
 from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.run.fired_faults import CRASHES
 from reprise.harness.checkers.run.paired_faults import paired_faults
 from reprise.harness.checkers.run.recovery import is_about_recovery
-from reprise.harness.checkers.run.struck_faults import CRASHES
 from reprise.harness.checkers.trace_views import once_per_trace, rare_events
 from reprise.harness.fault_names import fault_name
 from reprise.harness.log_gist import gist

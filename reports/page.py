@@ -22,11 +22,11 @@ from reprise.cluster.worlds.activity import Activity
 from reprise.harness.checkers.checker import verdict_word
 from reprise.harness.checkers.checker_result import CheckerResult
 from reprise.harness.checkers.finding_order import after_meaning, summary
-from reprise.harness.checkers.run.struck_faults import STRUCK
+from reprise.harness.checkers.run.fired_faults import FIRED
 from reprise.harness.history.operation import Operation
 from reprise.harness.history.shown import printable
 from reprise.harness.manual import with_installed_pages
-from reprise.harness.own_release import release_words
+from reprise.harness.own_release import describe_release
 from reprise.harness.records.cause_groups import signature_of
 from reprise.harness.records.cluster_states import crash_of
 from reprise.harness.records.explanation import Explanation
@@ -251,7 +251,7 @@ def _of_search(results: RunResult) -> dict[str, Any]:
 
 def _shown_elsewhere(results: RunResult) -> list[str]:
     """Return the tables among the facts that other parts of the page show in words."""
-    return ["faults", "crashes_by_point"] if STRUCK in results.facts else []
+    return ["faults", "crashes_by_point"] if FIRED in results.facts else []
 
 
 def render_template(template: str, /, **values: Any) -> str:
@@ -283,7 +283,7 @@ def environment() -> Environment:
         *phrases,
     ):
         templates.filters[function.__name__] = function
-    templates.globals["release"] = release_words()
+    templates.globals["release"] = describe_release()
     return templates
 
 

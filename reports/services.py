@@ -5,7 +5,7 @@ from typing import Final
 
 from reprise.cluster.node_names import OWN, by_service
 from reprise.harness.checkers.run.unused_disks import TRUSTED_FILES, some_files
-from reprise.harness.list_entries import AFTER_FIRST_START
+from reprise.harness.planned_fault_names import AFTER_FIRST_START
 from reprise.harness.run_result import RunResult, Summary
 from reprise.reports.wording import version_phrase
 

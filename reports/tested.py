@@ -5,8 +5,8 @@ from collections.abc import Mapping
 from typing import Final, NamedTuple
 
 from reprise.harness.checkers.run.crash_facts import in_vain
-from reprise.harness.checkers.run.waits_sat_out import WAITED_OUT
-from reprise.harness.list_entries import FilePlace, fault_and_place
+from reprise.harness.checkers.run.expired_waits import WAITED_OUT
+from reprise.harness.planned_fault_names import FileSite, fault_and_site
 from reprise.harness.records.cluster_states import counts_of
 from reprise.harness.run_result import RunResult, Summary
 from reprise.reports.accounts import lack_phrase
@@ -47,7 +47,7 @@ def table_of(search: Summary, results: RunResult) -> Table:
     for target, states in search.everyday.items():
         sites: dict[str, defaultdict[str, list[str]]] = {}
         for fault_name, state in sorted(states.items(), key=lambda pair: _by_place(pair[0])):
-            fault, site = fault_and_place(fault_name)
+            fault, site = fault_and_site(fault_name)
             where = str(site).partition(" ")[2] if site else ""
             sites.setdefault(where, defaultdict(list))[_HEADINGS[state]].append(fault)
         service, space, role = target.partition(" ")
@@ -74,8 +74,8 @@ def _first_gaps(search: Summary) -> list[str]:
 
 def _by_place(fault_name: str) -> list[str]:
     """Sort faults without a place first, then those at children, then by phase and file."""
-    site = fault_and_place(fault_name)[1]
-    if isinstance(site, FilePlace):
+    site = fault_and_site(fault_name)[1]
+    if isinstance(site, FileSite):
         return [site.phase, site.files, site.operation]
     return ["", str(site)] if site else []
 

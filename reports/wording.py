@@ -51,12 +51,12 @@ from reprise.cluster.trace import (
     ZerosLeft,
 )
 from reprise.harness.checkers.invariant_names import DURABLE_WRITES, writer_name
-from reprise.harness.checkers.run.assertions import unread_words
-from reprise.harness.checkers.run.assertions import words as assertion_words
-from reprise.harness.checkers.run.logged_errors import logged_words
+from reprise.harness.checkers.run.assertions import unread_message
+from reprise.harness.checkers.run.assertions import violation_message as assertion_words
+from reprise.harness.checkers.run.logged_errors import logged_message
 from reprise.harness.fault_names import fault_name, shown_value
 from reprise.harness.history.operation import Operation
-from reprise.harness.history.promised import ARGS, RESULT, has_answer, is_call
+from reprise.harness.history.promise_calls import ARGS, RESULT, has_answer, is_call
 from reprise.harness.log_gist import gist
 
 VALUE_LENGTH_MAX: Final = 120
@@ -527,8 +527,8 @@ _PHRASES: Final[dict[type, Callable[[Any], str]]] = {
     ),
     ReadAnswered: _read,
     Asserted: assertion_words,
-    AssertionsUnread: unread_words,
-    Logged: lambda event: f"logged: {logged_words(event)}",
+    AssertionsUnread: unread_message,
+    Logged: lambda event: f"logged: {logged_message(event)}",
     Installed: lambda event: (
         f"installed the snapshot of {event.sender or 'the leader'} at {event.index:,}"
     ),

@@ -29,7 +29,7 @@ from reprise.commands.cli.error_handling import COMMANDS, load_command
 from reprise.harness.fault_names import (
     fault_name,
 )
-from reprise.harness.scenario import REFERENCE, After, At, FaultEntry, InOrder, OnEvent, Scenario
+from reprise.harness.scenario import REFERENCE, After, At, ExactFault, InOrder, OnEvent, Scenario
 from reprise.nemesis.catalogue import ARGUMENTS, CATALOGUE
 from reprise.nemesis.episodes.steps import _WORDS, ROLES, VERBS
 from reprise.nemesis.targets import DOWN, TARGETS
@@ -257,7 +257,7 @@ def options_without_help(command: click.Command) -> Iterator[str]:
 
 def public_keys() -> set[str]:
     """The keys of scenarios, systems, plans and ``x-reprise``, and the options of ``-o``."""
-    tables = (Scenario, FaultEntry, Description, plan._File, plan.Entry)
+    tables = (Scenario, ExactFault, Description, plan._File, plan.Entry)
     keys = {key for table in tables for key in table.__struct_encode_fields__}
     keys |= {*settings.AS_IN_TOML, *settings._OF_SERVICES, *settings._AT_THE_TOP}
     keys |= {*CLUSTER_OPTIONS, *OF_RUNS}

@@ -17,7 +17,7 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from reprise.harness.checkers.objects.last_values import Change, possible_values
+from reprise.harness.checkers.objects.last_values import WriteOrDelete, possible_values
 from reprise.harness.history.operation import READ_BACK, SPARE_DELETE, SPARE_WRITE, Operation
 from reprise.harness.history.paired import NEVER
 from reprise.workloads.system_client import Carry, NodeCaller, Unsuccessful
@@ -31,7 +31,7 @@ class Acknowledged:
     def __init__(self, workload: str, carry: Carry) -> None:
         self._workload, self._carry = workload, carry
         self._steps = count()
-        self._changes: defaultdict[str, list[Change]] = defaultdict(list)
+        self._changes: defaultdict[str, list[WriteOrDelete]] = defaultdict(list)
         self._elements: set[Any] = set()
         self._delivered: set[Any] = set()
         self._balances: Counter[str] = Counter()
@@ -68,7 +68,7 @@ class Acknowledged:
         if is_spare or (operation.f in _CHANGES and self._workload != "lock"):
             key, value = [*operation.value, None][:2]
             value = value[1] if operation.f == "cas" else value
-            self._changes[key].append(Change(value, called, returned))
+            self._changes[key].append(WriteOrDelete(value, called, returned))
             if is_spare or self._workload == "watch":
                 self.further_keys[key] = None
 

@@ -18,7 +18,7 @@ from reprise.harness.checkers.run.exit_codes import EXIT_CODE, TOO_SLOW, ExitCod
 from reprise.harness.checkers.run.stats import Stats
 from reprise.harness.errors import UserMistake
 from reprise.harness.generator import once
-from reprise.harness.history.journal import Journal
+from reprise.harness.history.journal import HistoryJournal
 from reprise.harness.history.operation import Operation
 from reprise.harness.runner.test import Test, Workload
 from reprise.harness.runner.timeouts import ClientTimeouts
@@ -60,7 +60,7 @@ def workload(options: Mapping[str, Any]) -> Workload:
     )
 
 
-async def begin(test: Test, world: SystemWorld, journal: Journal) -> bool:
+async def begin(test: Test, world: SystemWorld, journal: HistoryJournal) -> bool:
     """Wait for ``setup_complete`` and run the first command; return whether the load can follow.
 
     Both come before the run's time 0, however long they take. Raises WorldFailed.

@@ -2,7 +2,7 @@
 
 After all faults are healed, the operation ``write-again`` shows that the system takes writes.
 `FurtherKinds` wraps the client so that this operation also tries these kinds, and lists the last
-error of each. `harness.checkers.run.accounts` judges the result.
+error of each. `harness.checkers.run.answer_counts` judges the result.
 """
 
 from __future__ import annotations
@@ -13,7 +13,7 @@ from itertools import count
 from typing import Any, Final
 
 from reprise.cluster.requests import MISMATCH
-from reprise.harness.checkers.run.accounts import FURTHER_KINDS
+from reprise.harness.checkers.run.answer_counts import FURTHER_KINDS
 from reprise.harness.history.operation import SPARE_DELETE, WRITE_AGAIN, Operation
 from reprise.harness.runner.node_states import client_nodes
 from reprise.workloads.ending import RETRY_NS

@@ -44,7 +44,7 @@ _OF_LINEARIZABILITY: Final = ("keys_judged", "operations_judged", "judged_by", "
 """Facts that registers, the queue and the counter share. The first of these keeps their names."""
 
 
-class Part(msgspec.Struct, frozen=True, kw_only=True):
+class JointPart(msgspec.Struct, frozen=True, kw_only=True):
     """One workload of a joint run. Its load has `threads`; its readers follow them. Its operations
     in `may_fail` need never succeed.
     """
@@ -61,7 +61,7 @@ def threads_each(concurrency: int, nodes: int) -> int:
     return -(-concurrency // nodes) * nodes + nodes
 
 
-def joined(parts: Sequence[Part], threads: int, burst: int) -> Workload:
+def joined(parts: Sequence[JointPart], threads: int, burst: int) -> Workload:
     """Return the workload that runs `parts` at once, each on so many `threads`. The load stays with
     one part for `burst` operations.
     """
@@ -86,7 +86,7 @@ def joined(parts: Sequence[Part], threads: int, burst: int) -> Workload:
     )
 
 
-def _checkers(parts: Sequence[Part]) -> tuple[tuple[Checker, ...], dict[str, int]]:
+def _checkers(parts: Sequence[JointPart]) -> tuple[tuple[Checker, ...], dict[str, int]]:
     """Return the checkers and the stimuli of all `parts`."""
     names = tuple(part.workload.name for part in parts)
     by_name: dict[str, dict[str, Checker]] = {}

@@ -21,16 +21,16 @@ from reprise.harness.checkers.objects.fenced_lock import FencedLock
 from reprise.harness.checkers.objects.last_values import LastValues
 from reprise.harness.checkers.objects.revisions import Revisions
 from reprise.harness.checkers.objects.seen_appends import SeenAppends
-from reprise.harness.checkers.run.accounts import Accounts, WorksAgain
+from reprise.harness.checkers.run.answer_counts import AnswerCounts, WorksAgain
 from reprise.harness.checkers.run.assertions import Assertions
 from reprise.harness.checkers.run.availability import Availability
 from reprise.harness.checkers.run.circumstances import WithCircumstances
 from reprise.harness.checkers.run.client_doubts import ClientDoubts
 from reprise.harness.checkers.run.crash_facts import CrashFacts
 from reprise.harness.checkers.run.dead_replies import DeadReplies
-from reprise.harness.checkers.run.kinds import Kind
 from reprise.harness.checkers.run.logged_errors import LoggedErrors
 from reprise.harness.checkers.run.node_agreement import NodeAgreement
+from reprise.harness.checkers.run.operation_kinds import OperationKind
 from reprise.harness.checkers.run.read_back import FinalAnswers, ReadBack
 from reprise.harness.checkers.run.recovery import LockAwareRecovery, Recovery
 from reprise.harness.checkers.run.rejoin import Rejoin
@@ -85,11 +85,11 @@ from reprise.workloads.lock import load_with_old_tokens, load_without_writes
 from reprise.workloads.old_tokens import LastOldToken
 from reprise.workloads.promise.checker import PromiseChecker, definition_in
 from reprise.workloads.promise.definition import Definition
-from reprise.workloads.promise.ending import Ending, wait_limit_ns, watch_ns
-from reprise.workloads.promise.load import Load
+from reprise.workloads.promise.ending import PromiseEnding, wait_limit_ns, watch_ns
+from reprise.workloads.promise.load import PromiseLoad
 from reprise.workloads.recognisable import BASE_OF_PROMISES, with_large_values
 from reprise.workloads.stuck_keys import KeyWrites, LastWrite
-from reprise.workloads.system_client import Carry, Clients, SystemClient
+from reprise.workloads.system_client import Carry, RunClients, SystemClient
 from reprise.workloads.system_loads import (
     RetiringRegisters,
     counter_load,
@@ -113,7 +113,7 @@ from reprise.workloads.user_operations import (
 __all__ = [
     "ANY_METHODS",
     "ON_SYSTEMS",
-    "Clients",
+    "RunClients",
     "OnSystem",
     "SystemClient",
     "can_run",
@@ -317,7 +317,7 @@ def on_system(
     first_start_ns: int,
     nodes: int,
     limits: RecoveryLimits | None = None,
-    clients: Clients,
+    clients: RunClients,
 ) -> tuple[Workload, tuple[str, ...]]:
     """Return `workload` for a system that promises `promise`, and the names of the checkers that
     step aside because they need the trace of the reference cluster.
@@ -381,7 +381,11 @@ def _client_checkers(
 
 
 def _read_limits(
-    workload: str, promise: str, clients: Clients, timeouts: ClientTimeouts, limits: RecoveryLimits
+    workload: str,
+    promise: str,
+    clients: RunClients,
+    timeouts: ClientTimeouts,
+    limits: RecoveryLimits,
 ) -> ReadLimits:
     # A weaker model allows stale reads, so the system may not have said how long they last.
     has_old_snapshots = workload == "append" and promise != ON_SYSTEMS["append"][0].promise
@@ -394,12 +398,16 @@ def _read_limits(
 
 
 def _as_promise(
-    workload: Workload, definition: Definition, clients: Clients, threads: range, limits: ReadLimits
+    workload: Workload,
+    definition: Definition,
+    clients: RunClients,
+    threads: range,
+    limits: ReadLimits,
 ) -> Workload:
     """Return `workload` with the load, the ending and the checkers of a `reprise.Promise`."""
     kinds = kinds_of_promise(definition)
     learns = any(kind.is_users for kind in kinds)
-    load = Load(definition, clients.signals, learns_refusals=learns, base=BASE_OF_PROMISES)
+    load = PromiseLoad(definition, clients.signals, learns_refusals=learns, base=BASE_OF_PROMISES)
     is_eventual = any(rule.is_eventual for rule in definition.rules)
     if clients.signals and is_eventual:
         clients.signals.backlogs.append(load.backlog)
@@ -410,10 +418,10 @@ def _as_promise(
         *(checker for checker in workload.checkers if definition_in([checker]) is not definition),
         *([ReadBack(limits.recovery_ns)] if definition.reads else []),
         WorksAgain(kinds, limits.recovery_ns),
-        Accounts(definition.name, kinds),
+        AnswerCounts(definition.name, kinds),
     )
     linger_ns = 0 if definition.kind is jobs.AtLeastOnce else watch_ns(definition, limits)
-    final = Ending(load, threads, limits, linger_ns, clients.signals)
+    final = PromiseEnding(load, threads, limits, linger_ns, clients.signals)
     workload = replace(
         workload, generator=load.generator(), final_generator=final.generator(), checkers=checkers
     )
@@ -461,7 +469,11 @@ def _own_checkers(
 
 
 def _with_ending(
-    workload: Workload, variant: OnSystem, clients: Clients, threads: range, read_limits: ReadLimits
+    workload: Workload,
+    variant: OnSystem,
+    clients: RunClients,
+    threads: range,
+    read_limits: ReadLimits,
 ) -> tuple[Workload, OnSystem]:
     """Return `workload` and its `variant` with `workloads.ending` and its checkers."""
     known, limit_ns = Acknowledged(workload.name, variant.carry), read_limits.recovery_ns
@@ -488,8 +500,8 @@ def _with_ending(
     may_lag = read_limits.may_be_stale
     kinds = kinds_of_shipped(workload.name, workload.options, variant.methods, may_lag=may_lag)
     if deletes and workload.name == "register":
-        kinds.append(Kind(SPARE_DELETE, is_tried_again=True))
-    checkers += [WorksAgain(kinds, limit_ns), Accounts(workload.name, kinds)]
+        kinds.append(OperationKind(SPARE_DELETE, is_tried_again=True))
+    checkers += [WorksAgain(kinds, limit_ns), AnswerCounts(workload.name, kinds)]
     variant = _trying_again(variant, kinds, limit_ns)
     last_reads = ending(final, known, threads, read_limits, reads_keys=reads_keys)
     # In a joint run, its steps must not wait for the threads of the other workloads.
@@ -503,7 +515,7 @@ def _with_ending(
     return ended, variant
 
 
-def _trying_again(variant: OnSystem, kinds: Collection[Kind], limit_ns: int) -> OnSystem:
+def _trying_again(variant: OnSystem, kinds: Collection[OperationKind], limit_ns: int) -> OnSystem:
     """Return `variant` with an epilogue in which each of `kinds` has `limit_ns` to work again."""
     names = [kind.name for kind in kinds if kind.is_tried_again]
     if names and isinstance(variant.carry, KeyWrites):
@@ -514,7 +526,7 @@ def _trying_again(variant: OnSystem, kinds: Collection[Kind], limit_ns: int) -> 
     return variant
 
 
-def _spare_methods(workload: str, clients: Clients) -> frozenset[str]:
+def _spare_methods(workload: str, clients: RunClients) -> frozenset[str]:
     """Return the methods for the spare operations of `workload`. In a joint run only one has any.
 
     Without revisions or states to compare, that is ``register``: beside another workload, further
@@ -545,7 +557,7 @@ def node_checkers(limits: RecoveryLimits) -> list[Checker]:
 def _with_hooks(
     workload: Workload,
     variant: OnSystem,
-    clients: Clients,
+    clients: RunClients,
     timeouts: ClientTimeouts,
     *,
     reads: Generatorish,

@@ -51,7 +51,7 @@ only.
 _WRITES = ("write", "cas", "delete", "add", "increment", "enqueue")
 
 
-class Clients(msgspec.Struct, frozen=True, kw_only=True):
+class RunClients(msgspec.Struct, frozen=True, kw_only=True):
     """The clients of one run: their `methods` and `nodes`, the `threads` of the load and those of
     the `readers`, and how long nodes may take to agree.
 
@@ -75,7 +75,7 @@ class Clients(msgspec.Struct, frozen=True, kw_only=True):
     signals: RunSignals | None = None
 
 
-_PLAIN = Clients()
+_PLAIN = RunClients()
 
 
 class Unsuccessful(Exception):
@@ -150,7 +150,7 @@ class NodeCaller:
         timeouts: ClientTimeouts,
         tried: _Tried,
         *,
-        clients: Clients = _PLAIN,
+        clients: RunClients = _PLAIN,
         process: int = 0,
     ) -> None:
         self.node = self._home = node
@@ -374,7 +374,7 @@ class SystemClient:
         carry: Carry,
         timeout_ns: int | ClientTimeouts,
         caller: NodeCaller | None = None,
-        clients: Clients = _PLAIN,
+        clients: RunClients = _PLAIN,
     ) -> None:
         self._clients = clients
         self._carry = carry

@@ -11,7 +11,7 @@ A *crash point* is a named line of node code (such as ``reg.after_set``; the lis
 * `power` – data that was not fsynced is lost too;
 * `stall` – the node stops for a while and then continues.
 
-In simulation `kill` and `power` raise `Crash`, which unwinds to the scheduler; in a real process
+In simulation `kill` and `power` raise `SimulatedCrash`, which unwinds to the scheduler; in a real process
 the probe ends the process and never returns. Code between a crash point and the scheduler must
 therefore not catch `BaseException`, and `finally` blocks must not write.
 """
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
     from reprise.cluster.trace import Event
 
 
-class Crash(BaseException):
+class SimulatedCrash(BaseException):
     """A simulated node died at a crash point. `kind` is ``"kill"`` or ``"power"``.
 
     Derives from BaseException because no code of a node may handle it; only the simulated world

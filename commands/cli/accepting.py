@@ -7,7 +7,7 @@ from pathlib import Path
 
 import msgspec
 
-from reprise.harness.checkers.entries import EVERY_CAUSE
+from reprise.harness.checkers.accept_entries import EVERY_CAUSE
 from reprise.harness.errors import UserMistake
 from reprise.harness.records.accept_file import add_accepted, read_accepted
 from reprise.harness.run_result import Summary

@@ -15,7 +15,7 @@ from reprise.child_process import USUAL_SEED
 from reprise.commands.campaign.subjects.known_names import WORLDS, known
 from reprise.harness.errors import UserMistake
 from reprise.harness.scenario import Scenario, ScenarioError, dump_scenario, load_scenario
-from reprise.harness.toml_places import located
+from reprise.harness.toml_locations import located
 
 _PARAMETERS = {"budget": "budget_s", "options": "option"}
 _KEYS = {*Scenario.__struct_encode_fields__} - {"accept"}

@@ -29,7 +29,7 @@ from reprise.commands.cli.parameter_types import unknown_name
 from reprise.commands.cli.restored_run import ask_across, restores_beside
 from reprise.harness.check.models import CONVENTIONS, JUDGES, Judge
 from reprise.harness.check.operations import ANY_INITIAL
-from reprise.harness.check.request import Question
+from reprise.harness.check.request import CheckRequest
 from reprise.harness.checkers.transactions.lattice import MODELS, anomalies_by_name, forbidden_by
 from reprise.harness.checkers.transactions.models import ALIASES, INSTEAD
 from reprise.harness.errors import RunFailed, UserMistake
@@ -38,7 +38,7 @@ from reprise.harness.formats.source import TOO_DEEP
 from reprise.harness.history.columns import NEVER, Columns, without_collector
 from reprise.harness.history.joint import OF_CONVENTION
 from reprise.harness.history.shown import printable, short_lines, shortened
-from reprise.harness.history.text import in_words
+from reprise.harness.history.text import as_text
 from reprise.harness.history.values import Keyword, plain
 from reprise.harness.run_result import CheckResult
 from reprise.harness.store import mode_like, refuse_newer_folder
@@ -198,7 +198,7 @@ def _unknown_model(name: str, known: Iterable[str]) -> UserMistake:
     return unknown_name("model", name, known)
 
 
-def _check_request(path: Path, options: CheckOptions, model: Judge) -> Question:
+def _check_request(path: Path, options: CheckOptions, model: Judge) -> CheckRequest:
     """Return the request for one file. Raise UserMistake if its format is unknown, and OSError."""
     refuse_newer_folder(path)
     path = find_history(path)
@@ -207,7 +207,7 @@ def _check_request(path: Path, options: CheckOptions, model: Judge) -> Question:
         name = detect(path)
         if options.format_name == "json" and "json" not in name:
             raise UserMistake(f"{path} is not JSON; it looks like {name}")
-    return Question(
+    return CheckRequest(
         path,
         format_name=name,
         specs=CONVENTIONS[model.convention],
@@ -353,9 +353,9 @@ def _operations_of(finding: Mapping[str, Any], columns: Columns) -> FindingOpera
 
 
 def _value_text(operation: Mapping[str, Any]) -> str:
-    from reprise.reports.svg import in_words
+    from reprise.reports.svg import as_text
 
-    return str(operation.get("words") or in_words(operation.get("value")))
+    return str(operation.get("words") or as_text(operation.get("value")))
 
 
 def _bar(columns: Columns, row: int, label: str | None) -> Bar:
@@ -363,7 +363,7 @@ def _bar(columns: Columns, row: int, label: str | None) -> Bar:
 
     returned = int(columns.returned[row])
     return Bar(
-        label=label or in_words(columns, row),
+        label=label or as_text(columns, row),
         process=int(columns.process[row]),
         begin=int(columns.called[row]),
         end=returned if returned < NEVER else -1,

@@ -105,9 +105,9 @@ class _Commands(Group):
 
 def _print_version(context: click.Context, _option: click.Parameter, is_given: bool) -> None:
     if is_given:
-        from reprise.harness.own_release import release_words
+        from reprise.harness.own_release import describe_release
 
-        click.echo(f"reprise {release_words()}")
+        click.echo(f"reprise {describe_release()}")
         context.exit()
 
 

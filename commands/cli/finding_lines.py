@@ -12,7 +12,7 @@ from reprise.harness.checkers.finding_order import FindingKind, alike, is_cause
 from reprise.harness.checkers.finding_order import summary as summary_of
 from reprise.harness.checkers.run.circumstances import where_it_showed
 from reprise.harness.checkers.run.recovery import is_about_recovery
-from reprise.harness.checkers.signature import error_and_place
+from reprise.harness.checkers.signature import error_and_location
 from reprise.harness.run_result import RunResult
 from reprise.harness.verdict import STIMULI
 from reprise.reports.incidents import incidents
@@ -66,8 +66,8 @@ def finding_blocks(results: RunResult, card: Card | None = None) -> list[Block]:
 
 def _repeats(kind: FindingKind, first: FindingKind) -> bool:
     """A node's fatal error is an exit, and also a line of its log."""
-    message = error_and_place(kind.first)
-    is_same = bool(message[0]) and message == error_and_place(first.first)
+    message = error_and_location(kind.first)
+    is_same = bool(message[0]) and message == error_and_location(first.first)
     return kind is not first and kind.first.is_consequence and is_same
 
 

@@ -18,7 +18,7 @@ from reprise.commands.cli.progress import progress
 from reprise.harness.errors import UserMistake
 from reprise.harness.records.night_folder import NightFolder
 from reprise.harness.records.night_plan import NightPlan
-from reprise.harness.toml_places import located
+from reprise.harness.toml_locations import located
 
 _EXITS: Final[dict[str, Exit]] = {
     "error": Exit.INTERNAL,

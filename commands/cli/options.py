@@ -99,7 +99,7 @@ def _scenario_in(path: Path, names: Known, system: str | None) -> Scenario:
     from reprise.commands.campaign.subjects.catalogue import scenario_from_file
     from reprise.harness.scenario import ScenarioError, load_scenario
     from reprise.harness.store import refuse_newer_folder
-    from reprise.harness.toml_places import located
+    from reprise.harness.toml_locations import located
 
     if path.name == "scenario.toml":  # perhaps that of a stored run
         refuse_newer_folder(path.parent)

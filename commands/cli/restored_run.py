@@ -5,7 +5,7 @@ from tempfile import TemporaryDirectory
 
 from reprise.cluster.trace import Restored
 from reprise.harness.check.models import Judge
-from reprise.harness.check.request import Question
+from reprise.harness.check.request import CheckRequest
 from reprise.harness.checkers.checker import Checker, Run, Verdict
 from reprise.harness.checkers.objects.further_rules import WithRule
 from reprise.harness.checkers.objects.late_writes import LATE_WRITES
@@ -23,7 +23,7 @@ def restores_beside(history: Path) -> list[Restored]:
     return restores_in(run.read_trace()) if is_of_run else []
 
 
-def ask_across(restores: list[Restored], model: Judge, question: Question) -> Verdict:
+def ask_across(restores: list[Restored], model: Judge, question: CheckRequest) -> Verdict:
     """Return the verdict of `model` on a history with these `restores`."""
     checker: Checker = _Model(model, question)
     # The model `bank` demands only the total, and so allows lost transfers too.
@@ -41,7 +41,7 @@ def ask_across(restores: list[Restored], model: Judge, question: Question) -> Ve
 class _Model:
     """A model of ``check`` as a checker of runs."""
 
-    def __init__(self, model: Judge, question: Question) -> None:
+    def __init__(self, model: Judge, question: CheckRequest) -> None:
         self.name, self.traits = model.convention, model.traits
         self._model, self._question = model, question
 

@@ -17,7 +17,7 @@ from reprise.commands.cli.accepting import with_accepted
 from reprise.commands.cli.options import Request, read_text
 from reprise.harness.errors import UserMistake
 from reprise.harness.scenario import Scenario, check_values, parse_concurrency, workloads_in
-from reprise.harness.toml_places import located, place_of
+from reprise.harness.toml_locations import located, location_of
 
 if TYPE_CHECKING:
     from reprise.commands.campaign.systems.supported_workloads import Probe
@@ -102,7 +102,7 @@ def _with_line(message: str, request: Request, system: Path) -> str:
     if request.path is None:
         return message
     text = read_text(request.path)
-    location = place_of(message, text)
+    location = location_of(message, text)
     if location is None or location.keys[0] in request.changes:  # an option has replaced that value
         return message
     return located(message, request.path, text)

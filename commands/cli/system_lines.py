@@ -1,7 +1,7 @@
 """Find the line that a mistake in a Python system or in ``x-reprise`` is about.
 
 Such a message begins with the file, perhaps a service, and the attribute or key:
-``app.py: service cache: port: 'x' is not allowed; ...``. For TOML see `harness.toml_places`.
+``app.py: service cache: port: 'x' is not allowed; ...``. For TOML see `harness.toml_locations`.
 Every mistake passes through here, so the modules of systems are loaded only for such a message.
 """
 

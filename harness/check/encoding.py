@@ -24,11 +24,11 @@ from reprise.harness.check.operations import (
     IGNORED,
     READ,
     TRANSACTION,
-    Effect,
+    OperationEffect,
     Specs,
     is_compared,
 )
-from reprise.harness.checkers.linearizable.calls import NIL, Calls, Column, Kind
+from reprise.harness.checkers.linearizable.calls import NIL, CallKind, Calls, Column
 from reprise.harness.checkers.linearizable.vectors import independent_keys
 from reprise.harness.history.answers import first_unfitting
 from reprise.harness.history.columns import ABSENT, FAIL, NUMBER_MAX, Codes, Columns, Misfit
@@ -112,7 +112,7 @@ class _Encoder:
         """The initial value and None exchange their codes, because registers begin with `NIL`."""
         self._codes[None], self._codes[frozen(initial)] = self._initial, NIL
 
-    def encode(self, effects: Mapping[str, Effect], cut: Cut) -> None:
+    def encode(self, effects: Mapping[str, OperationEffect], cut: Cut) -> None:
         """Fill all rows. Raises Misfit for an f without effect, or an impossible value."""
         columns, rows = self._columns, self._rows
         if TRANSACTION in effects.values():
@@ -132,7 +132,7 @@ class _Encoder:
                 self._value[chosen] = np.searchsorted(owners, columns.process[rows[chosen]]) + 1
             if effect.items:
                 self._fill_items(chosen, effect.items, cut)
-        self._kind[columns.type[rows] == FAIL] = Kind.CAS_REFUSED
+        self._kind[columns.type[rows] == FAIL] = CallKind.CAS_REFUSED
 
     def empty_string_is_nil(self) -> None:
         """Give the empty string the code of the value before the first write."""
@@ -212,11 +212,11 @@ class _Encoder:
         sizes = np.fromiter(map(len, transactions), np.int64, len(transactions))
         row = np.repeat(np.arange(len(transactions)), sizes)
         written = np.bincount(row, items[:, 0], len(transactions)).astype(np.int64)
-        self._kind[:] = np.where(written == sizes, Kind.WRITE_MANY, Kind.TXN_MANY)
-        self._kind[written == 0] = Kind.READ_MANY
+        self._kind[:] = np.where(written == sizes, CallKind.WRITE_MANY, CallKind.TXN_MANY)
+        self._kind[written == 0] = CallKind.READ_MANY
         nil = np.fromiter([value is None for value in values], np.bool_, count)
         kept = np.repeat(((items[:, 0] == 1) | ~nil)[:, None], 3, axis=1)
-        kept[:, 0] &= self._kind[row] == Kind.TXN_MANY
+        kept[:, 0] &= self._kind[row] == CallKind.TXN_MANY
         self._sizes[:] = np.bincount(row, kept.sum(axis=1), len(transactions))
         self._transaction_items = items[kept]
 

@@ -14,14 +14,14 @@ from msgspec.structs import replace
 
 from reprise.harness.check.encoding import EncodedCalls, calls_of
 from reprise.harness.check.operations import Specs
-from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Kind
+from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, CallKind, Calls, Column
 from reprise.harness.checkers.linearizable.vectors import register_accesses
 from reprise.harness.history.columns import FAIL, INFO, Columns, Misfit
 from reprise.harness.history.text import as_data
 
-_MANY: Final = (Kind.READ_MANY, Kind.WRITE_MANY, Kind.TXN_MANY)
-_WRITING: Final = (Kind.WRITE, Kind.APPEND, Kind.ADD, Kind.INSERT)
-_SEEING: Final = (Kind.READ, Kind.CAS, Kind.REMOVE)
+_MANY: Final = (CallKind.READ_MANY, CallKind.WRITE_MANY, CallKind.TXN_MANY)
+_WRITING: Final = (CallKind.WRITE, CallKind.APPEND, CallKind.ADD, CallKind.INSERT)
+_SEEING: Final = (CallKind.READ, CallKind.CAS, CallKind.REMOVE)
 
 
 class FailedWrites:
@@ -84,8 +84,8 @@ def _seen(columns: Columns, encoded: EncodedCalls, rows: Sequence[int]) -> tuple
             continue
         last, others = same[failed[same]][-1], row[same[~failed[same]]]
         if not len(others) or (
-            calls.kind[call[last]] == Kind.WRITE
-            and calls.kind[call[read]] != Kind.READ_LIST
+            calls.kind[call[last]] == CallKind.WRITE
+            and calls.kind[call[read]] != CallKind.READ_LIST
             and columns.returned[others].max() < columns.called[row[last]]
         ):
             return int(row[read]), int(row[last])
@@ -96,9 +96,9 @@ def _accesses(calls: Calls) -> tuple[Column, Column, Column, Column]:
     """Return call, register, value, and whether it is written, of all that is written or seen."""
     if np.isin(calls.kind, _MANY).any():
         return register_accesses(calls)
-    writes = np.flatnonzero(np.isin(calls.kind, (*_WRITING, Kind.CAS)))
+    writes = np.flatnonzero(np.isin(calls.kind, (*_WRITING, CallKind.CAS)))
     reads = np.flatnonzero(np.isin(calls.kind, _SEEING))
-    written = np.where(calls.kind == Kind.CAS, calls.value_to, calls.value)
+    written = np.where(calls.kind == CallKind.CAS, calls.value_to, calls.value)
     call = np.concatenate([writes, reads, np.repeat(np.arange(len(calls)), calls.sizes())])
     value = np.concatenate([written[writes], calls.value[reads], calls.items])
     return call, np.zeros_like(call), value, (np.arange(len(call)) < len(writes)).astype(np.int64)

@@ -8,7 +8,7 @@ from typing import Final
 import numpy as np
 from msgspec.structs import replace
 
-from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Kind
+from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, CallKind, Calls
 from reprise.harness.checkers.linearizable.certificate import Monitor
 from reprise.harness.checkers.linearizable.segments import history_until
 
@@ -25,7 +25,7 @@ def first_counterexample(calls: Calls, monitor: Monitor) -> tuple[list[int], int
 
     def window_until(row: int) -> tuple[int, ...]:
         prefix = history_until(calls, int(calls.returned[row]))
-        is_unanswered = (prefix.kind == Kind.REMOVE) & (prefix.returned == INFINITY)
+        is_unanswered = (prefix.kind == CallKind.REMOVE) & (prefix.returned == INFINITY)
         prefix = replace(prefix, value=np.where(is_unanswered, NIL, prefix.value))
         return monitor.judge(prefix).window
 

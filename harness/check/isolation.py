@@ -28,7 +28,7 @@ from reprise.harness.errors import UserMistake
 from reprise.harness.history.journal import without_collector
 
 if TYPE_CHECKING:
-    from reprise.harness.check.request import Question
+    from reprise.harness.check.request import CheckRequest
 
 
 BUDGET_S: Final = 60.0
@@ -38,7 +38,7 @@ UNTIMED_MODEL: Final = "serializable"
 """The default consistency model for formats without times; see `_in_sessions`."""
 
 
-def isolation(request: Question, kind: str) -> Verdict:
+def isolation(request: CheckRequest, kind: str) -> Verdict:
     """Return whether transactions of a `kind` satisfy the consistency models of the request."""
     timed = request.format.timed
     models = request.consistency_models or (DEFAULT_MODEL if timed else UNTIMED_MODEL,)

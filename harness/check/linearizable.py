@@ -23,7 +23,7 @@ from reprise.harness.checkers.linearizable.calls import INFINITY, Calls, Column
 from reprise.harness.checkers.linearizable.certificate import monitor_for
 from reprise.harness.checkers.linearizable.judge import judge
 from reprise.harness.checkers.linearizable.paired_values import crashed_removals, staying_insertions
-from reprise.harness.checkers.linearizable.search import Budget, search
+from reprise.harness.checkers.linearizable.search import SearchLimits, search
 from reprise.harness.checkers.linearizable.sequential import MODELS
 from reprise.harness.checkers.linearizable.unknown_start import STARTS_MAX, judge_from_any_start
 from reprise.harness.history.columns import NEVER, Columns, columns_of
@@ -50,7 +50,7 @@ def linearizable(
     columns: Columns,
     specs: Specs,
     model: str,
-    budget: Budget,
+    budget: SearchLimits,
     *,
     refused: Column | None = None,
     silent: Column | None = None,
@@ -193,7 +193,7 @@ class RunHistory:
 
     def _searched(self, calls: Calls, rows: Column, model: str, steps_max: int) -> _KeyResult:
         """Search for a linearization of one key, whose calls come from `rows`."""
-        budget = Budget(steps_max=min(steps_max, _PLAIN_STEPS_MAX))
+        budget = SearchLimits(steps_max=min(steps_max, _PLAIN_STEPS_MAX))
         found = search(calls, MODELS[model], budget, by_time=True)
         of = len(calls)
         if found.valid is True:
@@ -216,7 +216,7 @@ class RunHistory:
             return _KeyResult(False, "search", found.steps, what, [*last, *stuck], wrong)
         steps, explained = found.steps, len(found.order)
         if steps_max > _PLAIN_STEPS_MAX:
-            judgement = judge(calls, model, Budget(steps_max=steps_max))
+            judgement = judge(calls, model, SearchLimits(steps_max=steps_max))
             steps, explained = judgement.steps, judgement.explained
             if judgement.valid is True:
                 return _KeyResult(True, "search", steps)

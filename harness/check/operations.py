@@ -10,7 +10,7 @@ from typing import Any, Final
 
 import msgspec
 
-from reprise.harness.checkers.linearizable.calls import Kind
+from reprise.harness.checkers.linearizable.calls import CallKind
 from reprise.harness.history.answers import problem_with_answer
 from reprise.harness.history.conventions import Path, Roles
 from reprise.harness.history.paired import Paired
@@ -33,7 +33,7 @@ INTEGER: Final = Form("an integer", is_integer)
 LIST: Final = Form("a list", lambda value: value is None or isinstance(value, list))
 
 
-class Effect(msgspec.Struct, frozen=True, kw_only=True):
+class OperationEffect(msgspec.Struct, frozen=True, kw_only=True):
     """What an operation does to the object, and the columns that hold its values.
 
     `value`, `value_to` and `items` name a column, or nothing. With `amount` the value is an integer
@@ -41,7 +41,7 @@ class Effect(msgspec.Struct, frozen=True, kw_only=True):
     one string. An effect without kind is ignored: the operation does not touch the object.
     """
 
-    kind: Kind | None
+    kind: CallKind | None
     value: str = ""
     value_to: str = ""
     items: str = ""
@@ -50,19 +50,19 @@ class Effect(msgspec.Struct, frozen=True, kw_only=True):
     joined: bool = False
 
 
-READ: Final = Effect(kind=Kind.READ, value="result")
-WRITE: Final = Effect(kind=Kind.WRITE, value="argument")
-CAS: Final = Effect(kind=Kind.CAS, value="argument", value_to="second")
-READ_LIST: Final = Effect(kind=Kind.READ_LIST, items="result")
-APPEND: Final = Effect(kind=Kind.APPEND, value="argument")
-ADD: Final = Effect(kind=Kind.ADD, value="argument")
-INSERT: Final = Effect(kind=Kind.INSERT, value="argument")
-REMOVE: Final = Effect(kind=Kind.REMOVE, value="result")
-ACQUIRE: Final = Effect(kind=Kind.ACQUIRE)
-RELEASE: Final = Effect(kind=Kind.RELEASE)
-TRANSACTION: Final = Effect(kind=Kind.TXN_MANY)
+READ: Final = OperationEffect(kind=CallKind.READ, value="result")
+WRITE: Final = OperationEffect(kind=CallKind.WRITE, value="argument")
+CAS: Final = OperationEffect(kind=CallKind.CAS, value="argument", value_to="second")
+READ_LIST: Final = OperationEffect(kind=CallKind.READ_LIST, items="result")
+APPEND: Final = OperationEffect(kind=CallKind.APPEND, value="argument")
+ADD: Final = OperationEffect(kind=CallKind.ADD, value="argument")
+INSERT: Final = OperationEffect(kind=CallKind.INSERT, value="argument")
+REMOVE: Final = OperationEffect(kind=CallKind.REMOVE, value="result")
+ACQUIRE: Final = OperationEffect(kind=CallKind.ACQUIRE)
+RELEASE: Final = OperationEffect(kind=CallKind.RELEASE)
+TRANSACTION: Final = OperationEffect(kind=CallKind.TXN_MANY)
 """Reads and writes of several registers; its value is the list of them."""
-IGNORED: Final = Effect(kind=None)
+IGNORED: Final = OperationEffect(kind=None)
 
 ANY_INITIAL: Final = object()
 """The initial value of an excerpt: each key began with some value, which is not known."""
@@ -78,7 +78,7 @@ class OperationSpec(Roles, frozen=True, kw_only=True):
     completed: Form = ANY
     completed_always: bool = False
     """Whether also the value of a completion other than ok must have its form."""
-    effect: Effect | None = None
+    effect: OperationEffect | None = None
 
 
 Specs = Mapping[str, OperationSpec]

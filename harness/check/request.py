@@ -1,6 +1,6 @@
 """One request of `reprise check`: a file, and how its history is to be understood.
 
-`Question` loads the history as its model needs it, in columns or as operations. What had to be
+`CheckRequest` loads the history as its model needs it, in columns or as operations. What had to be
 understood in a special way is in `notes`.
 """
 
@@ -24,7 +24,7 @@ from reprise.harness.formats.catalogue import (
     load_operations,
     origin_of,
 )
-from reprise.harness.formats.source import Source
+from reprise.harness.formats.source import HistorySource
 from reprise.harness.history.columns import (
     NIL,
     OK,
@@ -47,7 +47,7 @@ STIMULUS: Final = "stimulus"
 """The invariant in findings of a checker that had nothing to judge."""
 
 
-class Question:
+class CheckRequest:
     """A history to be judged. `consistency_models` is empty if none was named; `anomalies` are
     forbidden in addition, or with `anomalies_only` instead of a default model.
 
@@ -206,7 +206,7 @@ class Question:
             ]
         return found
 
-    def _add_notes(self, source: Source, columns: Columns) -> None:
+    def _add_notes(self, source: HistorySource, columns: Columns) -> None:
         self.torn = source.torn
         self.goes_on = source.goes_on
         self.notes = [*source.notes]

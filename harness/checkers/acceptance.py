@@ -16,8 +16,8 @@ import msgspec
 
 from reprise.cluster.trace import Event, Repaired, Stopped
 from reprise.cluster.weakness import Weakness, known_as
+from reprise.harness.checkers.accept_entries import EVERY_CAUSE, AcceptEntry, escaped, parse_entry
 from reprise.harness.checkers.checker import Run, Verdict
-from reprise.harness.checkers.entries import EVERY_CAUSE, Entry, escaped, parse_entry
 from reprise.harness.checkers.evidence import finding, obstructed, untested
 from reprise.harness.checkers.exits import ExitSigner
 from reprise.harness.checkers.finding import Finding
@@ -73,7 +73,7 @@ class Acceptance(msgspec.Struct, frozen=True):
     def accepts_exit(self, ending: Stopped, nodes: Sequence[str], trace: Sequence[Event]) -> bool:
         """Return whether the cause for which a node has ended is accepted."""
         signed = ExitSigner(trace, nodes).fields(ending)
-        # Every entry with this message covers the line in the log, see `Entry.covers`.
+        # Every entry with this message covers the line in the log, see `AcceptEntry.covers`.
         found = finding(LoggedErrors.name, "no-unexpected-failure", "", ending, **signed)
         return self._sighting(Finding.of(found), None).is_accepted
 
@@ -139,8 +139,8 @@ class Acceptance(msgspec.Struct, frozen=True):
         return [entry for entry in self.entries if parse_entry(entry).covers(wanted)]
 
 
-def _entry(signature: Cause, faults: frozenset[str]) -> Entry:
-    return Entry(escaped(signature.words), faults)
+def _entry(signature: Cause, faults: frozenset[str]) -> AcceptEntry:
+    return AcceptEntry(escaped(signature.words), faults)
 
 
 NOTHING_ACCEPTED: Final = Acceptance()

@@ -17,7 +17,7 @@ from reprise.cluster.ledger import LedgerPart
 from reprise.cluster.trace import Event, Fault
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.history.operation import Operation
-from reprise.harness.user_files import mistake_in_file, words_of
+from reprise.harness.user_files import describe_error, mistake_in_file
 
 Valid = bool | Literal["unknown"]
 
@@ -119,6 +119,6 @@ def check_safely(checker: Checker, run: Run) -> Verdict:
             return verdict
         what = f"the checker returned {verdict!r}, not a Verdict"
     except Exception as error:  # noqa: BLE001 - a bug in a checker must show in the verdict
-        what = f"the checker itself failed: {mistake_in_file(error) or words_of(error)}"
+        what = f"the checker itself failed: {mistake_in_file(error) or describe_error(error)}"
     found = Finding(checker=checker.name, what=what, blocks_pass=True)
     return Verdict(valid="unknown", evidence=[found])

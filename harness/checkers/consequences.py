@@ -10,7 +10,7 @@ from reprise.cluster.trace import Event
 from reprise.harness.checkers.exits import exit_that_keeps_down
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.run.rejoin import REPAIR_CURES
-from reprise.harness.checkers.signature import error_and_place
+from reprise.harness.checkers.signature import error_and_location
 from reprise.harness.checkers.traits import Promise
 
 
@@ -20,7 +20,7 @@ def mark_consequences(found: Mapping[Promise, Sequence[Finding]], trace: Sequenc
     first_checker: dict[tuple[str, str, str], str] = {}
     for finding in found["nodes"]:
         first = first_checker.setdefault(
-            (finding.invariant, *error_and_place(finding)), finding.checker
+            (finding.invariant, *error_and_location(finding)), finding.checker
         )
         if finding.message and first != finding.checker:
             finding["is_consequence"] = True
@@ -36,10 +36,10 @@ def mark_consequences(found: Mapping[Promise, Sequence[Finding]], trace: Sequenc
         if exit_that_keeps_down(trace, finding.node, finding.time_ns or 0):
             # Where programs may exit, this finding is the only one with the reason.
             explained = [
-                error_and_place(other) for other in found["nodes"] if other.node == finding.node
+                error_and_location(other) for other in found["nodes"] if other.node == finding.node
             ]
             follows = finding.node in down and (
-                not finding.message or error_and_place(finding) in explained
+                not finding.message or error_and_location(finding) in explained
             )
         else:
             # It may wait for the nodes that are down, but not if the system serves without them.

@@ -5,16 +5,16 @@ up its *signature*, by which the findings of one bug are grouped into a *cause*.
 `harness.checkers.evidence.finding` builds one.
 """
 
-# ruff: noqa: RUF012 - `Record` copies a default whenever it returns it
+# ruff: noqa: RUF012 - `TypedRecord` copies a default whenever it returns it
 from typing import Any, Final
 
-from reprise.harness.typed_record import Record
+from reprise.harness.typed_record import TypedRecord
 
 STIMULUS: Final = "stimulus"
 """The `Finding.invariant` of a run that has not tested what it was meant to."""
 
 
-class Finding(Record):
+class Finding(TypedRecord):
     """The fields that Reprise acts on. Pages list any further ones as they are."""
 
     checker: str = ""

@@ -12,7 +12,7 @@ from reprise.cluster.trace import Event, Reconfigured
 from reprise.harness.checkers.trace_views import once_per_trace, rare_events
 
 
-class Members(msgspec.Struct, frozen=True):
+class TracedMembers(msgspec.Struct, frozen=True):
     """A configuration: its `voters` and, while it is joint, the `outgoing` voters. `index` is its
     log entry.
     """
@@ -44,26 +44,28 @@ def is_quorum(names: Collection[str], voters: Collection[str]) -> bool:
     return 2 * sum(name in names for name in voters) > len(voters)
 
 
-def members_of(event: Reconfigured) -> Members:
+def members_of(event: Reconfigured) -> TracedMembers:
     """Return the configuration in `event`."""
-    return Members(event.index, event.voters, event.outgoing, event.learners)
+    return TracedMembers(event.index, event.voters, event.outgoing, event.learners)
 
 
 @once_per_trace
-def _applied_configurations(trace: Sequence[Event]) -> dict[int, dict[int, Members]]:
+def _applied_configurations(trace: Sequence[Event]) -> dict[int, dict[int, TracedMembers]]:
     """Return group -> index -> the configuration applied there; index 0 is the initial one."""
-    found: dict[int, dict[int, Members]] = {}
+    found: dict[int, dict[int, TracedMembers]] = {}
     for event in rare_events(trace):
         if type(event) is Reconfigured and event.voters and (event.applied or not event.index):
             found.setdefault(event.group, {}).setdefault(event.index, members_of(event))
     return found
 
 
-def members_at(trace: Sequence[Event], group: int, index: int, nodes: Sequence[str]) -> Members:
+def members_at(
+    trace: Sequence[Event], group: int, index: int, nodes: Sequence[str]
+) -> TracedMembers:
     """Return the configuration of `group` after entry `index`; `nodes` are all nodes of the run."""
     known = _applied_configurations(trace).get(group, {})
     newest = max((at for at in known if at <= index), default=-1)
-    return known[newest] if newest >= 0 else Members(0, tuple(nodes))
+    return known[newest] if newest >= 0 else TracedMembers(0, tuple(nodes))
 
 
 @once_per_trace

@@ -86,7 +86,7 @@ class Cause(msgspec.Struct, frozen=True):
         return f"a fault at {point_phrase(self.code_point)}" if is_point else self.code_point
 
     def _text(self, anomaly: str, crash: str) -> str:
-        error = with_place(self.message, self.place)
+        error = with_location(self.message, self.place)
         if self.checker == EXPLORE:
             return f"{anomaly}{BEFORE_MESSAGE}{error}" if error else anomaly
         message = f" ({error})" if self.message else ""
@@ -94,7 +94,7 @@ class Cause(msgspec.Struct, frozen=True):
         return f"{self.checker}: {anomaly}{message}{after}"
 
 
-def with_place(message: str, location: str) -> str:
+def with_location(message: str, location: str) -> str:
     """Return both as one text."""
     return f"{message}, in {location}" if location else message
 
@@ -115,7 +115,7 @@ def signed_fields(line: str, crash: LoggedCrash | None, nodes: Collection[str]) 
     return {**fields, "signed_place": location} if location else fields
 
 
-def error_and_place(fields: Mapping[str, Any]) -> tuple[str, str]:
+def error_and_location(fields: Mapping[str, Any]) -> tuple[str, str]:
     """Return what is equal in the findings that several checkers make of one crash."""
     found = Finding.of(fields)
     return found.signed_message or found.message, found.signed_place

@@ -17,13 +17,13 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from reprise.harness.formats.sessions import SESSIONS_MAX, micro_operation, transaction
-from reprise.harness.formats.source import Source
+from reprise.harness.formats.source import HistorySource
 from reprise.harness.history.operation import Operation
 
 _LINE: Final = re.compile(r"\s*(?:([rwRW])\s+(\S+)\s+(\S+)|(-+)|(=+))\s*\Z")
 
 
-def read(source: Source) -> Iterator[Operation]:
+def read(source: HistorySource) -> Iterator[Operation]:
     """Yield the operations of `source`. Raise HistoryDamaged with the line number."""
     session = 0
     micro_operations: list[list[Any]] = []

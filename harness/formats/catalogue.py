@@ -31,7 +31,7 @@ from reprise.harness.formats import (
     porcupine_kv,
 )
 from reprise.harness.formats.origin import CAN_NOTE, noted_origin
-from reprise.harness.formats.source import HEAD_BYTES, Source
+from reprise.harness.formats.source import HEAD_BYTES, HistorySource
 from reprise.harness.formats.unpacking import open_decoded
 from reprise.harness.history.columns import (
     Columns,
@@ -66,7 +66,7 @@ class Format(msgspec.Struct, frozen=True, kw_only=True):
     * `unit`: what line numbers in messages count.
     """
 
-    read: Callable[[Source], Iterator[Operation]]
+    read: Callable[[HistorySource], Iterator[Operation]]
     begins: re.Pattern[str]
     keyed: bool = False
     timed: bool = True
@@ -74,7 +74,7 @@ class Format(msgspec.Struct, frozen=True, kw_only=True):
     silent_nil: bool = False
     as_knossos: bool = False
     unit: str = "line"
-    read_events: Callable[[Source], Events] | None = None
+    read_events: Callable[[HistorySource], Events] | None = None
     """A faster reader that returns the same events without creating operations."""
 
     @property
@@ -203,17 +203,17 @@ def origin_of(path: Path, name: str) -> str:
 
 
 @contextmanager
-def opened(path: Path, name: str) -> Iterator[Source]:
-    """Open `path` as a `Source` for the format `name`. Raise OSError and UserMistake."""
+def opened(path: Path, name: str) -> Iterator[HistorySource]:
+    """Open `path` as a `HistorySource` for the format `name`. Raise OSError and UserMistake."""
     unit = FORMATS[name].unit
     if path.is_dir():
-        yield Source(io.BytesIO(), path, unit)
+        yield HistorySource(io.BytesIO(), path, unit)
         return
     with open_decoded(path) as file:
-        yield Source(file, path, unit)
+        yield HistorySource(file, path, unit)
 
 
-def load_operations(path: Path, name: str) -> tuple[list[Operation], Source]:
+def load_operations(path: Path, name: str) -> tuple[list[Operation], HistorySource]:
     """Return all operations of `path`, and the source with its notes. Raise HistoryDamaged."""
     with opened(path, name) as source, without_collector():
         return list(FORMATS[name].read(source)), source
@@ -221,7 +221,7 @@ def load_operations(path: Path, name: str) -> tuple[list[Operation], Source]:
 
 def load_columns(
     path: Path, name: str, convention: Convention, *, compared: bool = True, workload: str = ""
-) -> tuple[Columns, Source]:
+) -> tuple[Columns, HistorySource]:
     """Return the history of `path` in columns, and its source. Raise HistoryDamaged with the line
     number.
 
@@ -257,7 +257,7 @@ def events_located(path: Path, name: str) -> Iterator[None]:
         raise HistoryDamaged(f"{path}: {unit} {line} {misfit.what}") from None
 
 
-def _read_events(source: Source, name: str) -> Events:
+def _read_events(source: HistorySource, name: str) -> Events:
     known = FORMATS[name]
     return known.read_events(source) if known.read_events else events_from(known.read(source))
 

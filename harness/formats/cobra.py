@@ -19,7 +19,7 @@ from typing import Any, Final
 
 from reprise.harness.errors import UserMistake
 from reprise.harness.formats.sessions import transaction
-from reprise.harness.formats.source import Source
+from reprise.harness.formats.source import HistorySource
 from reprise.harness.history.operation import Operation
 
 _INITIAL: Final = frozenset((0xBEBEEBEE, 0xDEADBEEF))
@@ -38,7 +38,7 @@ def logs_of(folder: Path) -> list[Path]:
     return sorted(folder.glob("T*.log"), key=number)
 
 
-def read(source: Source) -> Iterator[Operation]:
+def read(source: HistorySource) -> Iterator[Operation]:
     """Yield the operations in the folder of `source`, whose line counts transactions. Raise
     HistoryDamaged.
     """
@@ -49,7 +49,7 @@ def read(source: Source) -> Iterator[Operation]:
         yield from _session(source, path, session)
 
 
-def _session(source: Source, path: Path, session: int) -> Iterator[Operation]:
+def _session(source: HistorySource, path: Path, session: int) -> Iterator[Operation]:
     content = path.read_bytes()
     position, started = 0, -1
     micro_operations: list[list[Any]] = []

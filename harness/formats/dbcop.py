@@ -16,7 +16,7 @@ from typing import Any, Final
 
 from reprise.harness.formats import dbcop_json
 from reprise.harness.formats.sessions import INITIAL, SESSIONS_MAX, failed_transaction, transaction
-from reprise.harness.formats.source import Source
+from reprise.harness.formats.source import HistorySource
 from reprise.harness.history.operation import Operation
 
 _NUMBERS: Final = 5
@@ -39,7 +39,7 @@ def fits(head: bytes) -> bool:
 class _Content:
     """Reads values one after the other. Raises HistoryDamaged at the end of the file."""
 
-    def __init__(self, source: Source, content: bytes) -> None:
+    def __init__(self, source: HistorySource, content: bytes) -> None:
         self._bytes = content
         self._source = source
         self.position = 0
@@ -67,7 +67,7 @@ class _Content:
         return len(self._bytes) - self.position
 
 
-def read(source: Source) -> Iterator[Operation]:
+def read(source: HistorySource) -> Iterator[Operation]:
     """Yield the operations of `source`, whose line counts transactions. Raise HistoryDamaged with
     the transaction.
     """
@@ -91,7 +91,7 @@ def read(source: Source) -> Iterator[Operation]:
         raise source.damage(f"should be the last, but {content.left:,} more bytes follow")
 
 
-def _transaction(source: Source, content: _Content, session: int) -> Iterator[Operation]:
+def _transaction(source: HistorySource, content: _Content, session: int) -> Iterator[Operation]:
     done: list[list[Any]] = []
     failed: list[list[Any]] = []
     for _ in range(content.length()):

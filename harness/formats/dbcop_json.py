@@ -18,7 +18,7 @@ import msgspec
 
 from reprise.cluster.decoding import prepared
 from reprise.harness.formats.sessions import SESSIONS_MAX, failed_transaction, transaction
-from reprise.harness.formats.source import LINE_BYTES_MAX, UNREADABLE, Source, reason_of
+from reprise.harness.formats.source import LINE_BYTES_MAX, UNREADABLE, HistorySource, reason_of
 from reprise.harness.history.operation import Operation
 
 BEGINS: Final = re.compile(
@@ -42,7 +42,7 @@ _sessions_decoder = msgspec.json.Decoder(prepared(list[list[_Transaction]]))
 _file_decoder = msgspec.json.Decoder(prepared(_File))
 
 
-def read(source: Source, content: bytes) -> Iterator[Operation]:
+def read(source: HistorySource, content: bytes) -> Iterator[Operation]:
     """Yield the operations in `content`, the whole file, while `source.line` counts transactions.
     Raise HistoryDamaged.
     """
@@ -71,7 +71,7 @@ def read(source: Source, content: bytes) -> Iterator[Operation]:
             source.line += 1
 
 
-def _micro_operation(source: Source, event: Any) -> list[Any]:
+def _micro_operation(source: HistorySource, event: Any) -> list[Any]:
     """Return [f, variable, version] of an event in either notation."""
     if isinstance(event, dict) and len(event) == 1:
         ((f, fields),) = event.items()

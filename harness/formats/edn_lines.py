@@ -47,7 +47,7 @@ _PLAIN: Final = b"[] \n-0123456789"
 _values = msgspec.json.Decoder(list[list[Any]])
 
 
-class Run(msgspec.Struct, frozen=True):
+class LineBatch(msgspec.Struct, frozen=True):
     """Operations of consecutive lines, and the position after them.
 
     If `operations` is empty, the lines up to `end` must be read one by one.
@@ -57,7 +57,7 @@ class Run(msgspec.Struct, frozen=True):
     end: int
 
 
-def run_at(text: str, begin: int) -> Run:
+def batch_at(text: str, begin: int) -> LineBatch:
     """Return the operations that can be read at once from `begin` on, the start of a line."""
     for order, line in _LINES:
         found = line.match(text, begin)
@@ -72,9 +72,9 @@ def run_at(text: str, begin: int) -> Run:
         columns = dict(zip(order, zip(*rows, strict=True), strict=True))
         values = _decoded(columns["value"])
         if values is None:
-            return Run([], end)
+            return LineBatch([], end)
         unknown = ["-1"] * len(rows)
-        return Run(
+        return LineBatch(
             [
                 Operation(
                     index=int(index),
@@ -95,12 +95,12 @@ def run_at(text: str, begin: int) -> Run:
             ],
             end,
         )
-    return Run([], begin)
+    return LineBatch([], begin)
 
 
-def no_run(_: str, begin: int) -> Run:
+def no_batch(_: str, begin: int) -> LineBatch:
     """Return no operations."""
-    return Run([], begin)
+    return LineBatch([], begin)
 
 
 def _decoded(values: tuple[str, ...]) -> list[list[Any]] | None:

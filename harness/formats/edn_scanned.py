@@ -20,13 +20,13 @@ from reprise.harness.formats.line_shape import (
     TYPE,
     VALUE,
     F,
+    LineShape,
     NotScannable,
-    Shape,
 )
 from reprise.harness.formats.missing_processes import UNNAMED
 from reprise.harness.formats.origin import ORIGIN_KEY
 from reprise.harness.formats.scanning import scan_events, scanning_pays
-from reprise.harness.formats.source import Source
+from reprise.harness.formats.source import HistorySource
 from reprise.harness.history.columns import INFO, INVOKE, Events, events_from
 from reprise.harness.history.operation import Operation
 from reprise.harness.history.values import Keyword
@@ -51,7 +51,7 @@ _field = re.compile(FIELD)
 _values: msgspec.json.Decoder[Any] = msgspec.json.Decoder()
 
 
-def read_events(source: Source) -> Events:
+def read_events(source: HistorySource) -> Events:
     """Return the events of `source`. Raise HistoryDamaged with the line number."""
     if scanning_pays(source, SCANNED_BYTES_MIN):
         try:
@@ -102,12 +102,12 @@ def _read_line(line: bytes) -> Operation | None:
     return operation
 
 
-def _shape_of(line: bytes) -> Shape:
+def _shape_of(line: bytes) -> LineShape:
     keys = list(_fields_of(line) or ())
     if not all(type(key) is Keyword and key in _FIELDS for key in keys):
         raise NotScannable
     all_keys = [*keys, *(key for key in ("error", "node") if key not in keys)]
-    return Shape(
+    return LineShape(
         keys=[f":{key} ".encode() for key in all_keys],
         fields=[_FIELDS[key] for key in all_keys],
         optional=[key not in keys or key in _OPTIONAL for key in all_keys],

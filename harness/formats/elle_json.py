@@ -18,7 +18,7 @@ import msgspec
 from reprise.cluster.decoding import prepared
 from reprise.harness.formats.jepsen_edn import with_results
 from reprise.harness.formats.missing_processes import UNNAMED, add_processes
-from reprise.harness.formats.source import LINE_BYTES_MAX, UNREADABLE, Source, reason_of
+from reprise.harness.formats.source import LINE_BYTES_MAX, UNREADABLE, HistorySource, reason_of
 from reprise.harness.history.journal import HistoryDamaged
 from reprise.harness.history.operation import NEMESIS, Kind, Operation
 
@@ -41,14 +41,14 @@ _array_decoder = msgspec.json.Decoder(list[msgspec.Raw])
 _entry_decoder = msgspec.json.Decoder(prepared(_Entry))
 
 
-def read(source: Source) -> Iterator[Operation]:
+def read(source: HistorySource) -> Iterator[Operation]:
     """Yield the operations of `source`, after parsing the whole array. Raise HistoryDamaged with
     the line number.
     """
     return add_processes(source, _operations(source))
 
 
-def _operations(source: Source) -> Iterator[Operation]:
+def _operations(source: HistorySource) -> Iterator[Operation]:
     content = b"".join(source.blocks())
     source.line = 1
     if len(content) > LINE_BYTES_MAX * 8:
@@ -69,7 +69,7 @@ def _operations(source: Source) -> Iterator[Operation]:
         counted = begin + len(text)
 
 
-def _json_error(source: Source, content: bytes, error: Exception) -> HistoryDamaged:
+def _json_error(source: HistorySource, content: bytes, error: Exception) -> HistoryDamaged:
     """Return the error for invalid JSON, with the line of the byte that the decoder names."""
     at = _AT_BYTE.search(str(error))
     position = int(at[1]) if at else len(content)
@@ -77,7 +77,7 @@ def _json_error(source: Source, content: bytes, error: Exception) -> HistoryDama
     return source.damage(f"is not part of a valid JSON array: {reason_of(error)}")
 
 
-def _operation(source: Source, text: bytes) -> Operation:
+def _operation(source: HistorySource, text: bytes) -> Operation:
     source.check_values(text)
     try:
         entry = _entry_decoder.decode(text)

@@ -27,9 +27,9 @@ from reprise.harness.formats.edn import (
     skip_blank,
     write_form,
 )
-from reprise.harness.formats.edn_lines import Run, no_run, run_at
+from reprise.harness.formats.edn_lines import LineBatch, batch_at, no_batch
 from reprise.harness.formats.missing_processes import UNNAMED, add_processes
-from reprise.harness.formats.source import LINE_BYTES_MAX, Source
+from reprise.harness.formats.source import LINE_BYTES_MAX, HistorySource
 from reprise.harness.history.operation import NEMESIS, Kind, Operation
 from reprise.harness.history.values import Keyword, Tagged
 
@@ -63,17 +63,17 @@ _parts = re.compile(r'[\[\]]|"[^"]*+"|[^\s,\[\]"]++').findall
 _KINDS: Final[dict[Any, Kind]] = {"invoke": "invoke", "ok": "ok", "fail": "fail", "info": "info"}
 
 
-def read(source: Source) -> Iterator[Operation]:
+def read(source: HistorySource) -> Iterator[Operation]:
     """Yield the operations of `source`. Raise HistoryDamaged with the line number."""
-    return add_processes(source, operations(source, operation_of, run_at))
+    return add_processes(source, operations(source, operation_of, batch_at))
 
 
 def operations(
-    source: Source, make: Make, run_at: Callable[[str, int], Run] = no_run
+    source: HistorySource, make: Make, batch_at: Callable[[str, int], LineBatch] = no_batch
 ) -> Iterator[Operation]:
     """Yield an operation for every map of `source`.
 
-    `make` creates it from the map, or raises EdnDamaged. `run_at` may read several lines at once
+    `make` creates it from the map, or raises EdnDamaged. `batch_at` may read several lines at once
     (see `edn_lines`).
     """
     forms = _Forms(make)
@@ -103,7 +103,7 @@ def operations(
             if enclosed == "closed":
                 raise source.damage("follows the end of the history")
             if begin >= single and enclosed in ("", "none"):
-                run = run_at(text, begin)
+                run = batch_at(text, begin)
                 single = run.end
                 for operation in run.operations:
                     yield operation
@@ -144,7 +144,7 @@ class _Texts:
     before, and is four times as long, so that a form of many blocks is read in linear time.
     """
 
-    def __init__(self, source: Source) -> None:
+    def __init__(self, source: HistorySource) -> None:
         self.rest = ""
         self._source = source
 

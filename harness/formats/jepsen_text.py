@@ -25,7 +25,7 @@ from typing import Any, Final
 from reprise.harness.formats.edn import EdnDamaged, read_form, skip_blank
 from reprise.harness.formats.jepsen_edn import operation_of
 from reprise.harness.formats.reused_processes import renumber_processes
-from reprise.harness.formats.source import Source
+from reprise.harness.formats.source import HistorySource
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.history.values import Keyword
 
@@ -47,12 +47,12 @@ _TIMED_OUT: Final = "timed-out"
 _HINT: Final = "hint"
 
 
-def read(source: Source) -> Iterator[Operation]:
+def read(source: HistorySource) -> Iterator[Operation]:
     """Yield the operations of `source`. Raise HistoryDamaged with the line number."""
     return renumber_processes(source, _operations(source))
 
 
-def _operations(source: Source) -> Iterator[Operation]:
+def _operations(source: HistorySource) -> Iterator[Operation]:
     is_log = LOG.match(source.head()) is not None
     found = goes_on = False
     for line in source.lines(strict=not is_log):

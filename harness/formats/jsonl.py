@@ -23,11 +23,11 @@ from reprise.harness.formats.line_shape import (
     TYPE,
     VALUE,
     F,
+    LineShape,
     NotScannable,
-    Shape,
 )
 from reprise.harness.formats.scanning import scan_events, scanning_pays
-from reprise.harness.formats.source import UNREADABLE, Source, reason_of
+from reprise.harness.formats.source import UNREADABLE, HistorySource, reason_of
 from reprise.harness.history.columns import (
     BLOCK_OPERATIONS,
     Events,
@@ -69,7 +69,7 @@ _any_decoder: msgspec.json.Decoder[Any] = msgspec.json.Decoder()
 _encoder = msgspec.json.Encoder(enc_hook=plain)
 
 
-def read(source: Source) -> Iterator[Operation]:
+def read(source: HistorySource) -> Iterator[Operation]:
     """Yield the operations of `source`. Drop an incomplete last line; raise HistoryDamaged with the
     line number.
     """
@@ -82,7 +82,7 @@ def read(source: Source) -> Iterator[Operation]:
         source.line = max(source.line, before + block.count(b"\n"))
 
 
-def read_events(source: Source, *, answers: bool = False) -> Events:
+def read_events(source: HistorySource, *, answers: bool = False) -> Events:
     """Return the events of `source`, with the same errors as `read`; with `answers` also
     `Events.answer`.
     """
@@ -143,8 +143,8 @@ _FIELDS: Final = {
 """The fields in the order in which `write` writes them."""
 
 
-def _shape(_: bytes) -> Shape:
-    return Shape(
+def _shape(_: bytes) -> LineShape:
+    return LineShape(
         keys=[f'"{key}":'.encode() for key in _FIELDS],
         fields=list(_FIELDS.values()),
         optional=[field != F for field in _FIELDS.values()],
@@ -153,12 +153,12 @@ def _shape(_: bytes) -> Shape:
     )
 
 
-def _answered_shape(line: bytes) -> Shape:
+def _answered_shape(line: bytes) -> LineShape:
     return msgspec.structs.replace(_shape(line), fields=[*list(_FIELDS.values())[:-2], ERROR, NODE])
 
 
 def _decoded(
-    source: Source, block: bytes, decoder: msgspec.json.Decoder[Any]
+    source: HistorySource, block: bytes, decoder: msgspec.json.Decoder[Any]
 ) -> tuple[list[Any], Sequence[int]]:
     """Decode the lines of `block`, and return the number of each: all at once, or one by one if one
     is damaged or blank.

@@ -14,7 +14,7 @@ class NotScannable(Exception):
     """
 
 
-class Shape(msgspec.Struct, frozen=True):
+class LineShape(msgspec.Struct, frozen=True):
     """The order and notation of the fields of an operation, the same on every line.
 
     `keys` holds the keys as they are written, `fields` what each of them means, and `optional`

@@ -13,7 +13,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from reprise.harness.formats.source import Source
+from reprise.harness.formats.source import HistorySource
 from reprise.harness.history.operation import NEMESIS, Operation
 
 _NOTE: Final = (
@@ -23,7 +23,7 @@ _NOTE: Final = (
 
 
 def add_invocations(
-    source: Source, operations: Iterator[Operation], unnamed: int
+    source: HistorySource, operations: Iterator[Operation], unnamed: int
 ) -> Iterator[Operation]:
     """Yield `operations` with an invocation for each transaction, if the history has none.
 
@@ -43,7 +43,9 @@ def add_invocations(
     return _set_lines(source, _with_invocations(source, completions, unnamed))
 
 
-def _set_lines(source: Source, numbered: Iterable[tuple[int, Operation]]) -> Iterator[Operation]:
+def _set_lines(
+    source: HistorySource, numbered: Iterable[tuple[int, Operation]]
+) -> Iterator[Operation]:
     """Yield the operations, with `source.line` at the line of each."""
     for line, operation in numbered:
         source.line = line
@@ -51,7 +53,7 @@ def _set_lines(source: Source, numbered: Iterable[tuple[int, Operation]]) -> Ite
 
 
 def _with_invocations(
-    source: Source, completions: list[tuple[int, Operation]], unnamed: int
+    source: HistorySource, completions: list[tuple[int, Operation]], unnamed: int
 ) -> Iterator[tuple[int, Operation]]:
     by_process: dict[int, list[tuple[int, Operation]]] = {}
     numbered = []

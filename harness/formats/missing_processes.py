@@ -16,14 +16,14 @@ from msgspec.structs import replace
 
 from reprise.harness.formats.missing_invocations import add_invocations
 from reprise.harness.formats.reused_processes import renumber_processes
-from reprise.harness.formats.source import Source
+from reprise.harness.formats.source import HistorySource
 from reprise.harness.history.operation import NEMESIS, Operation
 
 UNNAMED: Final = -2
 """The process of an operation without one."""
 
 
-def add_processes(source: Source, operations: Iterator[Operation]) -> Iterator[Operation]:
+def add_processes(source: HistorySource, operations: Iterator[Operation]) -> Iterator[Operation]:
     """Yield `operations` with processes. Raise HistoryDamaged if one cannot be determined."""
     operations = add_invocations(source, operations, UNNAMED)
     first = next(operations, None)
@@ -38,14 +38,14 @@ def add_processes(source: Source, operations: Iterator[Operation]) -> Iterator[O
     return renumber_processes(source, _check_processes(source, operations))
 
 
-def _check_processes(source: Source, operations: Iterator[Operation]) -> Iterator[Operation]:
+def _check_processes(source: HistorySource, operations: Iterator[Operation]) -> Iterator[Operation]:
     for operation in operations:
         if operation.process == UNNAMED:
             raise source.damage("has an operation without a process, but others have one")
         yield operation
 
 
-def _with_processes(source: Source, operations: Iterator[Operation]) -> Iterator[Operation]:
+def _with_processes(source: HistorySource, operations: Iterator[Operation]) -> Iterator[Operation]:
     free: list[int] = []
     used = 0
     open_by_f: dict[str, list[tuple[int, Any]]] = {}

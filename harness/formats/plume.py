@@ -20,7 +20,7 @@ from reprise.harness.formats.sessions import (
     micro_operation,
     transaction,
 )
-from reprise.harness.formats.source import Source
+from reprise.harness.formats.source import HistorySource
 from reprise.harness.history.operation import Operation
 
 ABORTED: Final = -1
@@ -31,7 +31,7 @@ _LINE: Final = re.compile(
 )
 
 
-def read(source: Source) -> Iterator[Operation]:
+def read(source: HistorySource) -> Iterator[Operation]:
     """Yield the operations of `source`. Raise HistoryDamaged with the line number."""
     current: dict[int, tuple[int, list[list[Any]]]] = {}
     seen: set[tuple[int, int]] = set()

@@ -28,7 +28,7 @@ from typing import Any, Final, Literal
 import msgspec
 
 from reprise.cluster.decoding import prepared
-from reprise.harness.formats.source import UNREADABLE, Source, reason_of
+from reprise.harness.formats.source import UNREADABLE, HistorySource, reason_of
 from reprise.harness.formats.unpacking import open_decoded
 from reprise.harness.history.operation import Kind, Operation
 
@@ -86,7 +86,7 @@ def report_around(path: Path) -> Path | None:
     return folder.parent if own in clients and len(clients) > 1 else None
 
 
-def read(source: Source) -> Iterator[Operation]:
+def read(source: HistorySource) -> Iterator[Operation]:
     """Yield the operations of `source`, sorted by time. Raise HistoryDamaged with the number of the
     operation, from 1.
     """
@@ -117,7 +117,7 @@ def read(source: Source) -> Iterator[Operation]:
     yield from _with_processes(source, events)
 
 
-def _all_entries(source: Source) -> Iterator[tuple[Source, _Entry]]:
+def _all_entries(source: HistorySource) -> Iterator[tuple[HistorySource, _Entry]]:
     """Yield the entries of `source`, or of all files of a report, each with its file, whose `line`
     is the number of the entry.
     """
@@ -128,13 +128,13 @@ def _all_entries(source: Source) -> Iterator[tuple[Source, _Entry]]:
         return
     for path in clients_of(source.path):
         with open_decoded(path) as file:
-            part = Source(file, path, source.unit)
+            part = HistorySource(file, path, source.unit)
             for number, entry in enumerate(_entries(part), 1):
                 part.line = number
                 yield part, entry
 
 
-def _entries(source: Source) -> list[_Entry]:
+def _entries(source: HistorySource) -> list[_Entry]:
     content = b"".join(source.blocks()).strip()
     source.line = 1
     source.text(content)
@@ -151,7 +151,7 @@ def _entries(source: Source) -> list[_Entry]:
 
 
 def _with_processes(
-    source: Source, events: list[tuple[int, int, int, Operation]]
+    source: HistorySource, events: list[tuple[int, int, int, Operation]]
 ) -> Iterator[Operation]:
     """Yield the operations of `events`, each with a process that is free."""
     unused = 1 + max((event.process for *_, event in events), default=0)

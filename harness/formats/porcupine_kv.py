@@ -12,11 +12,11 @@ from typing import Any
 
 from reprise.harness.formats.edn import EdnDamaged
 from reprise.harness.formats.jepsen_edn import operation_of, operations
-from reprise.harness.formats.source import Source
+from reprise.harness.formats.source import HistorySource
 from reprise.harness.history.operation import Operation
 
 
-def read(source: Source) -> Iterator[Operation]:
+def read(source: HistorySource) -> Iterator[Operation]:
     """Yield the operations of `source`. Raise HistoryDamaged with the line number."""
     return operations(source, _operation)
 

@@ -15,7 +15,7 @@ import msgspec
 import numpy as np
 
 from reprise.harness.history.columns import FAIL, NEVER, Columns
-from reprise.harness.history.text import in_words
+from reprise.harness.history.text import as_text
 
 
 def write(columns: Columns, file: BinaryIO) -> None:
@@ -51,6 +51,6 @@ def _bar(columns: Columns, row: int, end: int) -> dict[str, Any]:
         "OriginalStart": str(columns.called_ns[row]),
         "End": stop,
         "OriginalEnd": str(columns.returned_ns[row]),
-        "Description": in_words(columns, row),
+        "Description": as_text(columns, row),
         "Metadata": "",
     }

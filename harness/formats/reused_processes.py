@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec.structs import replace
 
-from reprise.harness.formats.source import Source
+from reprise.harness.formats.source import HistorySource
 from reprise.harness.history.operation import Operation
 
 PROCESS_OFFSET: Final = 1_000_000
@@ -25,7 +25,9 @@ _NOTE: Final = (
 )
 
 
-def renumber_processes(source: Source, operations: Iterator[Operation]) -> Iterator[Operation]:
+def renumber_processes(
+    source: HistorySource, operations: Iterator[Operation]
+) -> Iterator[Operation]:
     """Yield `operations` with a new number for each process that invokes again after ``info``.
 
     Raise HistoryDamaged if the new numbers could collide with existing ones.

@@ -1,6 +1,6 @@
 """Read large files with a compiled loop over their bytes. `scanning` decides when to use it.
 
-`Scanner` reads lines of one `Shape` into columns and stops before the first line that it does not
+`Scanner` reads lines of one `LineShape` into columns and stops before the first line that it does not
 understand: another order of keys, an unknown name, or a value with anything but words, numbers,
 strings and brackets. The caller reads that line with the format's ordinary reader and continues
 after it, so both give the same result. Each distinct text of a value gets a number; texts are
@@ -24,8 +24,8 @@ from reprise.harness.formats.line_shape import (
     TYPE,
     VALUE,
     F,
+    LineShape,
     NotScannable,
-    Shape,
 )
 from reprise.harness.history.columns import Codes, Events
 
@@ -50,7 +50,7 @@ _KINDS: Final = ("invoke", "ok", "fail", "info")
 
 
 class _EncodedShape(NamedTuple):
-    """A `Shape` as arrays; ``*_begin`` holds where each text starts."""
+    """A `LineShape` as arrays; ``*_begin`` holds where each text starts."""
 
     key: Any
     key_begin: Any
@@ -295,7 +295,7 @@ def _scan(
 class Scanner:
     """Collect the events of one file. Lines that `scan` does not understand are added by `add`."""
 
-    def __init__(self, shape: Shape, nil: bytes) -> None:
+    def __init__(self, shape: LineShape, nil: bytes) -> None:
         """`nil` is the text of a missing value."""
         self._shape = shape
         self._parts = 3 if NODE in shape.fields else 1

@@ -12,16 +12,16 @@ from collections.abc import Callable
 from typing import Any
 
 from reprise.harness.formats.line_shape import (
+    LineShape,
     NotScannable,
-    Shape,
 )
-from reprise.harness.formats.source import Source
+from reprise.harness.formats.source import HistorySource
 from reprise.harness.history.columns import Events, without_collector
 from reprise.harness.history.operation import Operation
 
 __all__ = [
     "NotScannable",
-    "Shape",
+    "LineShape",
     "scan_events",
     "scanning_pays",
 ]
@@ -33,7 +33,7 @@ _BLOCK_BYTES_MAX = 1 << 23
 """The scanner reserves a multiple of a block, which is as long as its longest line."""
 
 
-def scanning_pays(source: Source, bytes_min: int) -> bool:
+def scanning_pays(source: HistorySource, bytes_min: int) -> bool:
     """Return whether numba can be had and the file is large enough to justify importing it."""
     from reprise.harness.checkers.linearizable.compiled import is_usable  # noqa: PLC0415 - as below
 
@@ -41,9 +41,9 @@ def scanning_pays(source: Source, bytes_min: int) -> bool:
 
 
 def scan_events(
-    source: Source,
+    source: HistorySource,
     nil: bytes,
-    shape_of: Callable[[bytes], Shape],
+    shape_of: Callable[[bytes], LineShape],
     read_line: Callable[[bytes], Operation | None],
     originals: Callable[[bytes], list[Any]],
 ) -> Events:

@@ -1,6 +1,6 @@
 """A history file that is being read, by line or by block, with the current line for error messages.
 
-A reader gets a `Source` and yields operations while it reads. `Source.line` is the line on which
+A reader gets a `HistorySource` and yields operations while it reads. `HistorySource.line` is the line on which
 the last yielded operation begins.
 """
 
@@ -38,7 +38,7 @@ def reason_of(error: Exception) -> str:
     return TOO_DEEP if isinstance(error, RecursionError) else str(error)
 
 
-class Source:
+class HistorySource:
     """An open history file.
 
     `torn` is an incomplete last line that was dropped. `notes` are sentences on how the file was

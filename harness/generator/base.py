@@ -50,13 +50,13 @@ EMPTY_MAKES_MAX: Final = 1_000
 """How often in a row a function may return a generator that is exhausted at once."""
 
 
-class Pending(Enum):
+class PendingType(Enum):
     """The type of `PENDING`."""
 
     PENDING = "pending"
 
 
-PENDING: Final = Pending.PENDING
+PENDING: Final = PendingType.PENDING
 
 
 class Sleep(msgspec.Struct, frozen=True):
@@ -67,7 +67,7 @@ class Sleep(msgspec.Struct, frozen=True):
     duration_ns: int
 
 
-class Log(msgspec.Struct, frozen=True):
+class LogLine(msgspec.Struct, frozen=True):
     """A line for the run's log; occupies no thread; not part of the history."""
 
     time_ns: int
@@ -75,7 +75,7 @@ class Log(msgspec.Struct, frozen=True):
     message: str
 
 
-Item: TypeAlias = Operation | Sleep | Log
+Item: TypeAlias = Operation | Sleep | LogLine
 
 
 class Generator(Protocol):
@@ -88,7 +88,7 @@ class Generator(Protocol):
         """Return the generator after `event`, an operation that was just invoked or completed."""
 
 
-Answer: TypeAlias = tuple[Item, Generator] | Pending | None
+Answer: TypeAlias = tuple[Item, Generator] | PendingType | None
 
 Generatorish: TypeAlias = Any
 """A Generator or a plain value that can be used as one: None, dict, list, tuple, function."""

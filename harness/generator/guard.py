@@ -15,7 +15,7 @@ from reprise.harness.generator.base import (
     Answer,
     Generator,
     Generatorish,
-    Log,
+    LogLine,
     Sleep,
     generator,
 )
@@ -73,7 +73,7 @@ def validate(inner: Generatorish) -> Generator:
     return _Validate(generator(inner))
 
 
-_ITEMS = (Operation, Sleep, Log)
+_ITEMS = (Operation, Sleep, LogLine)
 
 
 def _problems(answer: Any, context: Context) -> list[str]:

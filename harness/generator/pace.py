@@ -16,7 +16,7 @@ from reprise.harness.generator.base import (
     Generator,
     Generatorish,
     Item,
-    Log,
+    LogLine,
     Sleep,
     Wrapper,
     generator,
@@ -92,7 +92,7 @@ class _TimeLimit(Wrapper, frozen=True, gc=False):
 class _Aside(Deaf, frozen=True, gc=False):
     """One item that is not an operation; time and process come from the context."""
 
-    item: Sleep | Log
+    item: Sleep | LogLine
 
     def operation(self, context: Context) -> Answer:
         process = context.some_free_process()
@@ -135,4 +135,4 @@ def sleep(duration_ns: int) -> Generator:
 
 def log(message: str) -> Generator:
     """Write `message` to the run's log, once."""
-    return _Aside(Log(0, 0, message))
+    return _Aside(LogLine(0, 0, message))

@@ -1,7 +1,7 @@
 """Generators for one exact moment: at a time, after an event of the run, or at a position in the
 order of events.
 
-They carry out the exact faults of a scenario (`harness.scenario.FaultEntry`) and listed operations.
+They carry out the exact faults of a scenario (`harness.scenario.ExactFault`) and listed operations.
 Jepsen has no equivalent.
 """
 

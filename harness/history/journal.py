@@ -1,4 +1,4 @@
-"""The history of a run on disk: `Journal` writes it while the run goes on, `load_history` reads it.
+"""The history of a run on disk: `HistoryJournal` writes it while the run goes on, `load_history` reads it.
 
 ``history.jsonl`` is one operation a line, JSON with the fields of `Operation` (defaults left out):
 
@@ -27,7 +27,7 @@ __all__ = [
     "History",
     "HistoryDamaged",
     "HistoryInvalid",
-    "Journal",
+    "HistoryJournal",
     "load_history",
     "without_collector",
 ]
@@ -43,7 +43,7 @@ class HistoryDamaged(UserMistake):
     """A history file cannot be read; the message names file and line."""
 
 
-class Journal:
+class HistoryJournal:
     """Collects the operations of a run, and what the harness reports about itself.
 
     `operations` is the history so far, `notes` are lines of the run's log as (time_ns, text),

@@ -143,7 +143,7 @@ def _joined(called: int, invoked: Operation, returned: int, completed: Operation
     )
 
 
-def failed_words(write: Paired) -> str:
+def describe_failure(write: Paired) -> str:
     """Return the phrase that names a failed write whose value was read all the same."""
     return (
         f"its {write.f} by process {write.process} was recorded as failed at event {write.returned}"

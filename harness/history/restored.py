@@ -24,7 +24,7 @@ _TAKEN_BACK = "restore: a backup may have taken this back"
 _DELETES = ("delete", SPARE_DELETE)
 
 
-class Window(NamedTuple):
+class RestoreWindow(NamedTuple):
     """The time that one restore may have taken back."""
 
     since_ns: int
@@ -38,7 +38,7 @@ class Window(NamedTuple):
 
 def taken_back(
     history: Sequence[Operation],
-    windows: Sequence[Window],
+    windows: Sequence[RestoreWindow],
     kept: Collection[str] = (),
     *,
     asks_later_reads: bool = True,

@@ -10,7 +10,7 @@ from reprise.harness.history.shown import brief
 _TYPES: Final = ("invoke", "ok", "fail", "info")
 
 
-def in_words(columns: Columns, row: int) -> str:
+def as_text(columns: Columns, row: int) -> str:
     """Return ``write(7)``, ``read() -> 7``, ``cas(7, 8)``; a key comes first."""
     given = [
         brief(columns.values[code])
@@ -31,7 +31,7 @@ def as_data(columns: Columns, row: int) -> dict[str, Any]:
     called_index, returned_index = columns.called_index[row], columns.returned_index[row]
     return {
         "process": int(columns.process[row]),
-        "words": in_words(columns, row),
+        "words": as_text(columns, row),
         "type": _TYPES[columns.type[row]],
         "called": int(columns.called[row]),
         "returned": returned if returned < NEVER else -1,

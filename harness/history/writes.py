@@ -17,7 +17,7 @@ from reprise.harness.history.operation import (
     SPARE_WRITE,
     Operation,
 )
-from reprise.harness.history.promised import is_call, is_read
+from reprise.harness.history.promise_calls import is_call, is_read
 
 _ALWAYS_ALLOWED: Final = ("write", "cas", "add", "enqueue", "transfer", "txn")
 _FURTHER_WRITES: Final = ("dequeue", "delete", "acquire", "release", SPARE_WRITE, SPARE_DELETE)

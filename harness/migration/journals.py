@@ -23,7 +23,8 @@ from reprise.harness.migration.nights import signature_of_night
 from reprise.harness.migration.scenarios import migrated_options
 from reprise.harness.records.crash_causes import Exploration
 from reprise.harness.records.failure_cause import causes_of
-from reprise.harness.records.night_evidence import Observation, Program, Sample, SeenCause
+from reprise.harness.records.finding_summaries import finding_summaries
+from reprise.harness.records.night_evidence import Observation, Sample, SeenCause, TestedProgram
 from reprise.harness.records.night_folder import NightFolder
 from reprise.harness.records.night_progress import RunLine
 from reprise.harness.records.night_sightings import (
@@ -34,7 +35,6 @@ from reprise.harness.records.night_sightings import (
     seen_from,
     seen_in_exploration,
 )
-from reprise.harness.records.signs import signs_of
 from reprise.harness.store import RunFolder
 from reprise.harness.toml_reader import parse_toml
 
@@ -62,7 +62,7 @@ def _observation(night: NightFolder, entry: Mapping[str, Any], line: RunLine) ->
         )
         for text in signatures
     ]
-    program = Program()
+    program = TestedProgram()
     with suppress(HarnessError, OSError, msgspec.MsgspecError):
         run = _stored(night, Path(line.report).parent)
         if line.explored:
@@ -71,12 +71,12 @@ def _observation(night: NightFolder, entry: Mapping[str, Any], line: RunLine) ->
                 content, Exploration, run.path, migrated_check_or_exploration
             )
             seen = [*seen_in_exploration(exploration)]
-            program = Program(explored_files(run.path / "cause-1"))
+            program = TestedProgram(explored_files(run.path / "cause-1"))
         else:
             seen = _causes_of_search(night, run)
             is_file = (entry.get("search") or entry["run"]).endswith(".toml")
             given = parse_toml(run.read_scenario()) if is_file else entry.get("scenario", {})
-            program = Program(program_parts(run), migrated_options(options_in(given)))
+            program = TestedProgram(program_parts(run), migrated_options(options_in(given)))
     runs = max(line.seeds, 1)
     return Observation(
         entry=entry["name"],
@@ -102,7 +102,7 @@ def _causes_of_search(night: NightFolder, shown: RunFolder) -> list[SeenCause]:
 
 def _causes_of_run(run: RunFolder) -> dict[str, SeenCause]:
     results = run.read_results()
-    seen = {sign.signature: seen_from(sign) for sign in reversed(signs_of(results))}
+    seen = {sign.signature: seen_from(sign) for sign in reversed(finding_summaries(results))}
     signatures = [cause.signature for cause in causes_of(results)]
     place = {"run": name_in_store(run.path), "world": results.world}
     return {

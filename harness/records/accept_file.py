@@ -12,7 +12,7 @@ from pathlib import Path
 from typing import Final
 
 from reprise.cluster.atomic_files import write_atomically
-from reprise.harness.checkers.entries import is_covered, mistake_in, without_covered
+from reprise.harness.checkers.accept_entries import is_covered, mistake_in, without_covered
 from reprise.harness.errors import UserMistake
 from reprise.harness.text_files import read_text
 

@@ -16,14 +16,14 @@ from collections.abc import Collection, Mapping, Sequence
 from typing import Final
 
 from reprise.harness.checkers.signature import Cause
-from reprise.harness.records.signs import Sign
+from reprise.harness.records.finding_summaries import FindingSummary
 
 _CHANCE: Final = 0.1
 """The share of their runs in which unrelated bugs begin at one place: logs and rows are few."""
 
 
 def consequences_by_cause(
-    runs: Sequence[Sequence[Sign]], known: Collection[Cause] = ()
+    runs: Sequence[Sequence[FindingSummary]], known: Collection[Cause] = ()
 ) -> dict[Cause, list[Cause]]:
     """Return the causes that are left of `runs`, each with the signatures that follow from it.
 
@@ -55,7 +55,9 @@ def consequences_by_cause(
     return families
 
 
-def _is_tied(cause: Cause, family: Sequence[Cause], runs: Sequence[Mapping[Cause, Sign]]) -> bool:
+def _is_tied(
+    cause: Cause, family: Sequence[Cause], runs: Sequence[Mapping[Cause, FindingSummary]]
+) -> bool:
     """Return whether the `runs` that show `cause` tie it to the causes of `family`."""
     together = at_one_place = in_one_chain = 0
     for run in runs:

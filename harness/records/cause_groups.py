@@ -12,9 +12,9 @@ from typing import Any
 
 import msgspec
 
+from reprise.harness.checkers.accept_entries import without_covered
 from reprise.harness.checkers.acceptance import MASKED, Sighting
 from reprise.harness.checkers.checker import Valid, verdict_word
-from reprise.harness.checkers.entries import without_covered
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.records.failure_cause import causes_of, main_cause
 from reprise.harness.run_result import RunResult
@@ -25,7 +25,7 @@ are reported.
 """
 
 
-class Group(msgspec.Struct, frozen=True, kw_only=True):
+class CauseGroup(msgspec.Struct, frozen=True, kw_only=True):
     """One cause: its number of runs, and the seed and folder of the first (empty if it was not
     stored).
     """
@@ -68,18 +68,18 @@ def _undecided(run: RunResult) -> Cause:
     return Cause(MASKED if run.is_masked else ", ".join(names), verdict_word(run.valid))
 
 
-def group_of_one(signature: Cause, seed: int, run: str, *, valid: Valid = False) -> Group:
+def group_of_one(signature: Cause, seed: int, run: str, *, valid: Valid = False) -> CauseGroup:
     """Return the group of a single run."""
-    return Group(
+    return CauseGroup(
         cause=signature.stored, runs=1, seed=seed, run=run, valid=valid, signature=signature
     )
 
 
-def merged(groups: Iterable[Group]) -> list[Group]:
+def merged(groups: Iterable[CauseGroup]) -> list[CauseGroup]:
     """Return one group for each cause, the most frequent first, equally frequent ones in the order
     of the search.
     """
-    totals: dict[Cause, Group] = {}
+    totals: dict[Cause, CauseGroup] = {}
     for group in groups:
         if first := totals.get(group.signature):
             totals[group.signature] = msgspec.structs.replace(first, runs=first.runs + group.runs)
@@ -88,7 +88,7 @@ def merged(groups: Iterable[Group]) -> list[Group]:
     return sorted(totals.values(), key=lambda group: -group.runs)
 
 
-def with_entries(groups: Iterable[Group], sightings: Collection[Sighting]) -> list[Group]:
+def with_entries(groups: Iterable[CauseGroup], sightings: Collection[Sighting]) -> list[CauseGroup]:
     """Return `groups` with what the `sightings` of their causes tell."""
     completed = []
     for group in groups:

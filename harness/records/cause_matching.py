@@ -10,7 +10,7 @@ from collections.abc import Sequence
 
 from msgspec.structs import replace
 
-from reprise.harness.checkers.entries import Entry, escaped, parse_entry
+from reprise.harness.checkers.accept_entries import AcceptEntry, escaped, parse_entry
 from reprise.harness.checkers.masked_signatures import reads_as
 from reprise.harness.checkers.signature import EXPLORE
 from reprise.harness.records.night_evidence import SeenCause
@@ -43,7 +43,7 @@ def lines_without_place(seen: SeenCause) -> Sequence[str]:
     text = replace(seen.cause, place="").words
     if seen.cause.checker == EXPLORE:
         return [text for _ in seen.accept_lines]
-    return [str(Entry(escaped(text), parse_entry(line).faults)) for line in seen.accept_lines]
+    return [str(AcceptEntry(escaped(text), parse_entry(line).faults)) for line in seen.accept_lines]
 
 
 def has_lines(seen: SeenCause, lines: Sequence[str]) -> bool:

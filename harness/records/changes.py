@@ -60,7 +60,7 @@ class Hunk(msgspec.Struct, frozen=True, kw_only=True):
         return f"{self.file}:{self.first}" if self.first else self.file
 
 
-class Changes(msgspec.Struct, frozen=True, kw_only=True):
+class CodeChanges(msgspec.Struct, frozen=True, kw_only=True):
     """The `commits` after the commit `since`, newest first. Only a run whose executed lines are
     known has `hunks`. `remark` says what is left out.
     """

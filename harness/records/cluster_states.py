@@ -17,7 +17,7 @@ from reprise.harness.run_result import RunResult, Summary
 
 Loss = Literal["kill", "power loss", "partial loss"]
 """What a crash takes of all that was not synced: nothing, everything, or a part at one node."""
-SECOND_LIFE: Final = "second life"
+CONTINUED_RUN: Final = "second life"
 UPGRADE_AFTER_CRASH: Final = "start of the next version"
 STAGES_PASSED: Final = "stages_whose_crash_states_passed"
 """The fact of a run that has tried each kind of moment in a stage which took effect."""
@@ -84,7 +84,7 @@ class StateCounts(msgspec.Struct, kw_only=True):
     """Their share of the search's time."""
     gaps: list[str] = []
     waited_out: dict[str, int] = {}
-    """See `harness.checkers.run.waits_sat_out`."""
+    """See `harness.checkers.run.expired_waits`."""
 
 
 def crash_of(results: RunResult) -> ClusterCrash | None:

@@ -11,7 +11,7 @@ import msgspec
 
 from reprise.harness.migration.formats import decode_stored
 from reprise.harness.migration.runs import migrated_coverage
-from reprise.harness.records.cause_groups import Group
+from reprise.harness.records.cause_groups import CauseGroup
 from reprise.harness.records.coverage import Cell
 from reprise.harness.store import NotARunFolder, RunFolder
 
@@ -25,7 +25,7 @@ class Coverage(msgspec.Struct, frozen=True, kw_only=True):
     cells: list[tuple[Cell, int]]
     opened: list[int]
     """Number of new cells, by run."""
-    causes: list[Group]
+    causes: list[CauseGroup]
 
 
 def coverage_file(folder: RunFolder) -> Path:

@@ -55,7 +55,7 @@ UNDAMAGED: Final = "undamaged"
 _CAUSE_FILE: Final = "cause.json"
 
 
-class Line(msgspec.Struct, frozen=True):
+class OperationSource(msgspec.Struct, frozen=True):
     """An operation, with the lines of source that have made it, the innermost first."""
 
     label: str
@@ -78,7 +78,7 @@ class CrashCause(msgspec.Struct, kw_only=True):
 
     kind: str
     symptom: str
-    story: list[Line]
+    story: list[OperationSource]
     advice: str
     message: str = ""
     """The symptom without its particulars. All of its failures have this one."""
@@ -97,7 +97,7 @@ class CrashCause(msgspec.Struct, kw_only=True):
     """Whether the check has failed again when the image was stored."""
     found_after_s: float = 0.0
     """When it was named, since the beginning."""
-    operations: list[Line] = []
+    operations: list[OperationSource] = []
     """Those around the crash: durable, kept, lost, torn, failed or output."""
     image: str = ""
     """Its folder."""

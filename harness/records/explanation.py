@@ -15,7 +15,7 @@ import msgspec
 
 from reprise.cluster.atomic_files import write_atomically
 from reprise.cluster.decoding import prepared
-from reprise.harness.records.changes import Changes, Hunk
+from reprise.harness.records.changes import CodeChanges, Hunk
 
 EXPLANATION_FILE: Final = "explanation.json"
 _LINES_BEFORE, _LINES_AFTER, _LINE_MAX = 9, 4, 160
@@ -36,7 +36,7 @@ class Excerpt(msgspec.Struct, frozen=True):
         return cls(first, line, shown) if 0 < line <= len(lines) else None
 
 
-class Frame(msgspec.Struct, frozen=True, kw_only=True):
+class StackFrame(msgspec.Struct, frozen=True, kw_only=True):
     """One call of a stack. `is_own` if it is in the user's program, and not in a library."""
 
     function: str
@@ -61,19 +61,19 @@ class CrashStack(msgspec.Struct, frozen=True, kw_only=True):
 
     node: str
     time_ns: int
-    frames: tuple[Frame, ...] = ()
+    frames: tuple[StackFrame, ...] = ()
     why_missing: str = ""
 
 
 class CodePlaces(msgspec.Struct, frozen=True, kw_only=True):
     """Where the nodes of the reference cluster took the steps that a trace tells of."""
 
-    stacks: tuple[tuple[Frame, ...], ...] = ()
+    stacks: tuple[tuple[StackFrame, ...], ...] = ()
     """Each is innermost first. An empty one is for events that no node caused."""
     of_events: tuple[int, ...] = ()
     """For each event of the trace, the number of its stack."""
     excerpts: dict[str, Excerpt | None] = {}
-    """By `Frame.words`, since many stacks share a frame."""
+    """By `StackFrame.words`, since many stacks share a frame."""
 
 
 class Explanation(msgspec.Struct, frozen=True, kw_only=True):
@@ -84,7 +84,7 @@ class Explanation(msgspec.Struct, frozen=True, kw_only=True):
     places: CodePlaces = CodePlaces()
     needed_faults: tuple[str, ...] = ()
     """As text, the faults without which shrinking has not seen the main cause of this run."""
-    changes: Changes | None = None
+    changes: CodeChanges | None = None
     """If a night has found a new cause with it: what has changed since the night without."""
     guilty_hunks: dict[str, list[Hunk]] = {}
     """By signature, those that a bisection has found."""

@@ -14,7 +14,7 @@ from reprise.cluster.error_line import without_particulars
 from reprise.harness.checkers.checker_result import CheckerResult
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.run.assertions import Assertions
-from reprise.harness.checkers.run.crash_facts import has_struck_alike, struck_kinds
+from reprise.harness.checkers.run.crash_facts import fired_kinds, has_fired_alike
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.checkers.stored_traits import stored_traits
 from reprise.harness.records.cluster_states import STAGES_PASSED, crash_of
@@ -55,9 +55,9 @@ def missing_evidence(
     if crash := crash_of(failed):  # a fix may prevent that state, so its whole stage must pass
         return None if crash.stage in facts.get(STAGES_PASSED, ()) else NO_FAULTS
     if has_exact_faults:
-        return None if has_struck_alike(facts, failed.facts) else NO_FAULTS
-    kinds = struck_kinds(failed.facts)
-    return NO_FAULTS if kinds and kinds.isdisjoint(struck_kinds(facts)) else None
+        return None if has_fired_alike(facts, failed.facts) else NO_FAULTS
+    kinds = fired_kinds(failed.facts)
+    return NO_FAULTS if kinds and kinds.isdisjoint(fired_kinds(facts)) else None
 
 
 def has_decided(cause: Cause, failed: RunResult, invalid: RunResult) -> bool:

@@ -23,7 +23,7 @@ from typing import Final, Literal
 import msgspec
 from msgspec.structs import replace
 
-from reprise.harness.checkers.entries import is_covered
+from reprise.harness.checkers.accept_entries import is_covered
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.records.cause_matching import (
     has_lines,
@@ -34,7 +34,13 @@ from reprise.harness.records.cause_matching import (
 )
 from reprise.harness.records.confidence import clean_runs_needed
 from reprise.harness.records.night_contents import some_names
-from reprise.harness.records.night_evidence import Commit, Observation, Program, Sample, SeenCause
+from reprise.harness.records.night_evidence import (
+    Commit,
+    Observation,
+    Sample,
+    SeenCause,
+    TestedProgram,
+)
 from reprise.harness.version import FORMAT
 
 State = Literal["new", "back", "open", "accepted", "fixed"]
@@ -50,7 +56,7 @@ seed would make a rare cause look frequent, and a few clean runs would then fix 
 """
 
 
-class Moment(msgspec.Struct, frozen=True):
+class NightStamp(msgspec.Struct, frozen=True):
     """A night, with the commit and the hash of the program that it tested."""
 
     night: str
@@ -67,15 +73,15 @@ class KnownCause(msgspec.Struct, frozen=True, kw_only=True):
     """Its run is the reproducer."""
     example_night: str
     example_options: dict[str, object]
-    first_seen: Moment
-    last_seen: Moment
+    first_seen: NightStamp
+    last_seen: NightStamp
     last_run: str = ""
     """The newest stored run that has shown it."""
-    fixed: Moment | None = None
+    fixed: NightStamp | None = None
     """When it was last declared fixed."""
     good_commit: str = ""
     """A commit of an earlier night that did not show it."""
-    program: Program
+    program: TestedProgram
     """The program in which it was last seen."""
     bad_programs: tuple[str, ...] = ()
     """The hashes of all programs in which it was seen."""
@@ -135,7 +141,7 @@ class KnownCause(msgspec.Struct, frozen=True, kw_only=True):
         return has_lines(seen, self.example.accept_lines) or self.is_accepted_by(accept)
 
 
-class Memory(msgspec.Struct, frozen=True, kw_only=True):
+class CauseMemory(msgspec.Struct, frozen=True, kw_only=True):
     """What the `nights` of one plan have shown."""
 
     nights: tuple[str, ...] = ()
@@ -156,8 +162,8 @@ class Memory(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def after_night(
-    memory: Memory, night: str, expects: Mapping[str, str], observations: Sequence[Observation]
-) -> Memory:
+    memory: CauseMemory, night: str, expects: Mapping[str, str], observations: Sequence[Observation]
+) -> CauseMemory:
     """Return the memory after one more night, whose entries `expects` these verdicts."""
     causes: list[KnownCause] = []
     commits = dict(memory.commits)
@@ -184,7 +190,7 @@ def after_night(
         causes += known.values()
         if own and own[-1].commit.id:
             commits[entry] = (tonight.good_commit, own[-1].commit.id)
-    return Memory(
+    return CauseMemory(
         nights=(*memory.nights, night), causes=tuple(causes), expects={**expects}, commits=commits
     )
 
@@ -376,8 +382,8 @@ class _EntryNight:
             return replace(cause, state="back", good_commit=self.good_commit)
         return replace(cause, state="open")
 
-    def _moment(self, observation: Observation) -> Moment:
-        return Moment(self._night, observation.commit, observation.program.hash)
+    def _moment(self, observation: Observation) -> NightStamp:
+        return NightStamp(self._night, observation.commit, observation.program.hash)
 
 
 def _runs_of_reproducer(cause: KnownCause, observation: Observation) -> Sample | None:

@@ -46,7 +46,7 @@ class Commit(msgspec.Struct, frozen=True):
             return cls()
 
 
-class Program(msgspec.Struct, frozen=True):
+class TestedProgram(msgspec.Struct, frozen=True):
     """What was tested: the hash or version of each file and image, and the entry's options."""
 
     parts: dict[str, str] = {}
@@ -66,7 +66,7 @@ class Program(msgspec.Struct, frozen=True):
         """What is compared."""
         return (self.contents or Contents(others=self.parts)).words
 
-    def changes_from(self, other: Program) -> list[str]:
+    def changes_from(self, other: TestedProgram) -> list[str]:
         """Return what is known to have changed.
 
         A part that only one of them has is no change, because runs differ in what they open.
@@ -83,7 +83,7 @@ class Program(msgspec.Struct, frozen=True):
             names.append("the entry's options")
         return names
 
-    def differs_from(self, other: Program) -> bool:
+    def differs_from(self, other: TestedProgram) -> bool:
         """Return whether the program is known to have changed."""
         return bool(self.changes_from(other))
 
@@ -150,7 +150,7 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
     release: str = ""
     """See `harness.code_version.release`."""
     commit: Commit = Commit()
-    program: Program = Program()
+    program: TestedProgram = TestedProgram()
     accept: tuple[str, ...] | None = None
     """The lines of the file of accepted causes; None if they are not known."""
     seen: tuple[SeenCause, ...] = ()

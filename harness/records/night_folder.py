@@ -33,7 +33,13 @@ from reprise.cluster.masking.written import with_stand_ins
 from reprise.harness.errors import UserMistake
 from reprise.harness.migration.formats import decode_stored, in_todays_form
 from reprise.harness.migration.nights import migrated_beginning, migrated_night_results
-from reprise.harness.records.night_progress import Began, Line, Progress, RunLine, fold
+from reprise.harness.records.night_progress import (
+    JournalLine,
+    NightBegan,
+    NightProgress,
+    RunLine,
+    fold,
+)
 from reprise.harness.records.project import COPIES
 from reprise.harness.store import link_or_copy, link_tree
 
@@ -50,7 +56,7 @@ SEEDS_A_SECOND = 10_000
 machines, so it never reaches those of the next night.
 """
 
-_lines: msgspec.json.Decoder[Line] = msgspec.json.Decoder(prepared(Line))
+_lines: msgspec.json.Decoder[JournalLine] = msgspec.json.Decoder(prepared(JournalLine))
 
 
 _WEBHOOK = re.compile(
@@ -76,13 +82,15 @@ class NightFolder:
         """The store that holds this night."""
         return self.path.parents[2]
 
-    def progress(self) -> Progress:
+    def progress(self) -> NightProgress:
         """Return the progress according to the journal. Raises UserMistake if a complete line
         cannot be read, or a newer release has written it.
         """
         first, _, rest = whole_lines(self.journal).partition(b"\n")
         try:
-            began = [decode_stored(first, Began, self.path, migrated_beginning)] if first else []
+            began = (
+                [decode_stored(first, NightBegan, self.path, migrated_beginning)] if first else []
+            )
             return fold([*began, *_lines.decode_lines(rest)])
         except msgspec.MsgspecError as error:
             raise UserMistake(f"{self.journal} is damaged: {error}") from None
@@ -133,7 +141,7 @@ class _Journal:
     def __init__(self, file: BinaryIO) -> None:
         self._file = file
 
-    def write(self, line: Line) -> None:
+    def write(self, line: JournalLine) -> None:
         self._file.write(msgspec.json.encode(line) + b"\n")
         self._file.flush()
         os.fsync(self._file.fileno())
@@ -166,7 +174,7 @@ def open_night(
     """Return the nightly run of the plan `name` that continues, or a new one.
 
     The newest continues if it has not ended, began less than `GOES_ON_FOR_S` seconds ago, and has
-    the same plan and `inputs` (see `Began`). The folder's copy of the plan has no webhook and no
+    the same plan and `inputs` (see `NightBegan`). The folder's copy of the plan has no webhook and no
     password: folders are published.
     """
     kept = with_stand_ins(_WEBHOOK.sub(r'\1""  # not kept', plan), "plan.toml")
@@ -186,7 +194,7 @@ def open_night(
     night = NightFolder(path)
     night.plan.write_text(kept, encoding="utf-8")
     # Written last: a start that was killed earlier leaves no journal, and its folder is ignored.
-    write_atomically(night.journal, msgspec.json.encode(Began(now_s, inputs, seed)) + b"\n")
+    write_atomically(night.journal, msgspec.json.encode(NightBegan(now_s, inputs, seed)) + b"\n")
     return night
 
 

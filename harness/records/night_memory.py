@@ -1,7 +1,7 @@
 """Where the causes of a plan are stored from night to night.
 
     STORE/memory/<plan>/
-        causes.json                       the `Memory` after the last night that has ended
+        causes.json                       the `CauseMemory` after the last night that has ended
         unfinished.json                   the same with the finished entries of a later night
         lists/<hash of entry>.json        how far a search has come with its list of faults
         bisections/<hash of cause>.json   see `night_bisections`
@@ -25,7 +25,7 @@ from reprise.harness.errors import UserMistake
 from reprise.harness.migration.formats import decode_stored
 from reprise.harness.migration.journals import observations_from_journal
 from reprise.harness.migration.nights import migrated_memory, migrated_observation
-from reprise.harness.records.night_causes import KnownCause, Memory, after_night
+from reprise.harness.records.night_causes import CauseMemory, KnownCause, after_night
 from reprise.harness.records.night_evidence import Observation
 from reprise.harness.records.night_folder import NightFolder, copy_run, nights_of
 from reprise.harness.toml_reader import NotToml, parse_toml
@@ -58,7 +58,7 @@ def observations_of(night: NightFolder) -> list[Observation]:
     return [read_observation(file) for file in sorted(night.path.glob("steps/*/causes-*.json"))]
 
 
-def read_memory(store: Path, plan: str) -> Memory:
+def read_memory(store: Path, plan: str) -> CauseMemory:
     """Return what all nights of `plan` have shown, also one that is under way or was killed.
 
     Raises UserMistake if a file is damaged, or of a newer release.
@@ -74,7 +74,7 @@ def read_memory(store: Path, plan: str) -> Memory:
     return memory
 
 
-def _newest_checkpoint(store: Path, plan: str) -> Memory:
+def _newest_checkpoint(store: Path, plan: str) -> CauseMemory:
     """That of an unfinished night counts only if the night's folder is gone, as after a CI job that
     ran out of time. Otherwise the night may have come further.
     """
@@ -86,11 +86,11 @@ def _newest_checkpoint(store: Path, plan: str) -> Memory:
     return ended
 
 
-def _checkpoint(file: Path) -> Memory:
+def _checkpoint(file: Path) -> CauseMemory:
     try:
-        return decode_stored(file.read_bytes(), Memory, file, migrated_memory)
+        return decode_stored(file.read_bytes(), CauseMemory, file, migrated_memory)
     except FileNotFoundError:
-        return Memory()
+        return CauseMemory()
     except msgspec.MsgspecError as error:
         raise UserMistake(
             f"{file} is damaged: {error}; remove it, and it is rebuilt from the stored nights"
@@ -133,7 +133,7 @@ def restore_reproducers(store: Path, plan: str) -> None:
             _copy_if_missing(kept, store / run)
 
 
-def reproducer_folders(memory: Memory) -> list[str]:
+def reproducer_folders(memory: CauseMemory) -> list[str]:
     """Return the runs and explorations that hold a reproducer, relative to the store."""
     runs = [cause.example.run for cause in memory.causes if cause.example.run]
     return sorted({"/".join(run.split("/")[:2]) for run in runs})

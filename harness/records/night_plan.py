@@ -29,7 +29,7 @@ class Explore(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=T
     zeros: bool = True
 
 
-class Step(msgspec.Struct, frozen=True, kw_only=True):
+class PlanEntry(msgspec.Struct, frozen=True, kw_only=True):
     """A checked entry with its scenarios, one for each world."""
 
     name: str
@@ -67,7 +67,7 @@ class NightPlan(msgspec.Struct, frozen=True, kw_only=True):
 
     name: str
     text: str
-    steps: tuple[Step, ...]
+    steps: tuple[PlanEntry, ...]
     shrink_s: float = 0.0
     bisect_s: float | None = None
     """The time for all bisections; None if the plan leaves that to the night."""

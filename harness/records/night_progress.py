@@ -15,7 +15,7 @@ from reprise.harness.checkers.checker import Valid, verdict_word
 from reprise.harness.checkers.finding_order import summary as summary_of
 from reprise.harness.records.cause_groups import signature_of
 from reprise.harness.records.failure_cause import signatures_of
-from reprise.harness.records.night_plan import Step
+from reprise.harness.records.night_plan import PlanEntry
 from reprise.harness.run_result import Summary
 from reprise.harness.version import FORMAT
 
@@ -71,7 +71,7 @@ class RunLine(msgspec.Struct, frozen=True, kw_only=True):
         return hash(self.report)
 
 
-class Outcome(msgspec.Struct, frozen=True, kw_only=True):
+class EntryOutcome(msgspec.Struct, frozen=True, kw_only=True):
     """How an entry ended: ``done``, ``late`` (out of time), ``failed`` (an error of the harness),
     ``given-up`` or ``skipped`` (it is optional, and its world cannot run here).
 
@@ -84,7 +84,7 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
     words: str = ""
 
 
-class Began(msgspec.Struct, frozen=True, tag="began"):
+class NightBegan(msgspec.Struct, frozen=True, tag="began"):
     """The first line, with the start in seconds since 1970."""
 
     at_s: int
@@ -95,61 +95,61 @@ class Began(msgspec.Struct, frozen=True, tag="began"):
     format: int = FORMAT
 
 
-class Begun(msgspec.Struct, frozen=True, tag="begun"):
+class EntryBegun(msgspec.Struct, frozen=True, tag="begun"):
     """An entry was started."""
 
     number: int
 
 
-class Stopped(msgspec.Struct, frozen=True, tag="stopped"):
+class EntryStopped(msgspec.Struct, frozen=True, tag="stopped"):
     """The user stopped the nightly run during this entry, so the attempt does not count."""
 
     number: int
 
 
-class Done(msgspec.Struct, frozen=True, tag="done"):
+class EntryDone(msgspec.Struct, frozen=True, tag="done"):
     """An entry has ended."""
 
     number: int
-    outcome: Outcome
+    outcome: EntryOutcome
 
 
-class Ended(msgspec.Struct, frozen=True, tag="ended"):
+class NightEnded(msgspec.Struct, frozen=True, tag="ended"):
     """The last line: all entries have ended."""
 
 
-Line = Began | Begun | Stopped | Done | Ended
+JournalLine = NightBegan | EntryBegun | EntryStopped | EntryDone | NightEnded
 
 
-class Progress(msgspec.Struct, frozen=True, kw_only=True):
+class NightProgress(msgspec.Struct, frozen=True, kw_only=True):
     """The state of a nightly run. `attempts` maps each entry to the number of its starts."""
 
     began_s: int
     attempts: dict[int, int]
-    outcomes: dict[int, Outcome]
+    outcomes: dict[int, EntryOutcome]
     ended: bool
     inputs: str = ""
     seed: int = 0
 
 
-def fold(lines: Iterable[Line]) -> Progress:
+def fold(lines: Iterable[JournalLine]) -> NightProgress:
     """Return the state that the journal describes."""
-    began = Began(0)
+    began = NightBegan(0)
     ended = False
     attempts: dict[int, int] = {}
-    outcomes: dict[int, Outcome] = {}
+    outcomes: dict[int, EntryOutcome] = {}
     for line in lines:
-        if isinstance(line, Began):
+        if isinstance(line, NightBegan):
             began = line
-        elif isinstance(line, Begun):
+        elif isinstance(line, EntryBegun):
             attempts[line.number] = attempts.get(line.number, 0) + 1
-        elif isinstance(line, Stopped):
+        elif isinstance(line, EntryStopped):
             attempts[line.number] = attempts.get(line.number, 1) - 1
-        elif isinstance(line, Done):
+        elif isinstance(line, EntryDone):
             outcomes[line.number] = line.outcome
         else:
             ended = True
-    return Progress(
+    return NightProgress(
         began_s=began.at_s,
         attempts=attempts,
         outcomes=outcomes,
@@ -159,14 +159,14 @@ def fold(lines: Iterable[Line]) -> Progress:
     )
 
 
-def given_up(attempts: int) -> Outcome | None:
+def given_up(attempts: int) -> EntryOutcome | None:
     """Return the outcome of an entry that was interrupted `attempts` times, None if it may be tried
     again.
     """
     if attempts < ATTEMPTS_MAX:
         return None
     message = f"the night was interrupted {attempts} times during this entry; it is not tried again"
-    return Outcome(state="given-up", wall_s=0.0, words=message)
+    return EntryOutcome(state="given-up", wall_s=0.0, words=message)
 
 
 def run_line(summary: Summary, latencies_ns: Sequence[int] = ()) -> RunLine:
@@ -210,7 +210,7 @@ def run_line(summary: Summary, latencies_ns: Sequence[int] = ()) -> RunLine:
     )
 
 
-def took_s(step: Step, wall_s: float, runs: Sequence[RunLine]) -> float:
+def took_s(step: PlanEntry, wall_s: float, runs: Sequence[RunLine]) -> float:
     """Return the time that an entry took; its last process took `wall_s`. A search includes the
     time before an interruption.
     """
@@ -218,7 +218,7 @@ def took_s(step: Step, wall_s: float, runs: Sequence[RunLine]) -> float:
     return max(wall_s, searched_s)
 
 
-def grade(step: Step, outcome: Outcome) -> Grade:
+def grade(step: PlanEntry, outcome: EntryOutcome) -> Grade:
     """Return the grade of `step`: it passes if every run has the expected verdict."""
     if outcome.state in ("failed", "given-up"):
         return "error"

@@ -13,9 +13,9 @@ from typing import Any, Final
 
 from reprise.cluster.masking.written import without_passwords
 from reprise.harness.records.crash_causes import Exploration
+from reprise.harness.records.finding_summaries import FindingSummary
 from reprise.harness.records.night_evidence import SeenCause
 from reprise.harness.records.project import read_project
-from reprise.harness.records.signs import Sign
 from reprise.harness.run_result import RunResult
 from reprise.harness.store import RunFolder
 
@@ -60,7 +60,7 @@ def parts_in_results(results: RunResult) -> dict[str, str]:
     return parts
 
 
-def seen_from(sign: Sign) -> SeenCause:
+def seen_from(sign: FindingSummary) -> SeenCause:
     """Return the cause of `sign`, without its run and the lines that accept it."""
     return SeenCause(
         cause=sign.signature, what=sign.what, promise=sign.promise, is_accepted=sign.is_accepted

@@ -25,10 +25,10 @@ from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.run.circumstances import UNSYNCED, ZEROS
 from reprise.harness.checkers.run.recovery import is_about_recovery, longer_wait
 from reprise.harness.checkers.traits import Traits
-from reprise.harness.records.explanation import Frame
+from reprise.harness.records.explanation import StackFrame
 
 WAITS: Final = "waits"
-"""The field of a finding that has a list of `Wait`."""
+"""The field of a finding that has a list of `ThreadWait`."""
 WAITS_MAX: Final = 4
 """For each node."""
 _QUIET_NS: Final = 1_000_000_000
@@ -44,7 +44,7 @@ class SeenThread(msgspec.Struct, frozen=True, kw_only=True):
     awaited: tuple[ConnectionView, ...] = ()
     may_accept: bool = False
     """Whether it waits for new connections, or is running."""
-    frames: tuple[Frame, ...] = ()
+    frames: tuple[StackFrame, ...] = ()
     why_missing: str = ""
 
 
@@ -57,7 +57,7 @@ class SeenNode(msgspec.Struct, frozen=True, kw_only=True):
     connections: tuple[ConnectionView, ...] = ()
 
 
-class Wait(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+class ThreadWait(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """Where so many `threads` of a node stood at `time_ns`, perhaps waiting on a `dead` connection.
 
     `power_lost_ns` is when its peer lost power after that fell quiet.
@@ -65,7 +65,7 @@ class Wait(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
 
     node: str
     time_ns: int
-    frames: tuple[Frame, ...] = ()
+    frames: tuple[StackFrame, ...] = ()
     why_missing: str = ""
     threads: int = 1
     dead: ConnectionView | None = None
@@ -73,9 +73,9 @@ class Wait(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     is_stuck: bool = False
 
 
-def waits_in(found: Mapping[str, Any]) -> list[Wait]:
+def waits_in(found: Mapping[str, Any]) -> list[ThreadWait]:
     """Return the waits of a finding."""
-    return msgspec.convert(found.get(WAITS, []), prepared(list[Wait]))
+    return msgspec.convert(found.get(WAITS, []), prepared(list[ThreadWait]))
 
 
 def with_waits(
@@ -121,9 +121,9 @@ def _nearest(seen: Sequence[SeenNode], at_ns: int, trace: Sequence[Event]) -> It
     return (look for look in seen if look.time_ns == look_ns and look.node not in restarted)
 
 
-def waits_of(seen: SeenNode, trace: Sequence[Event]) -> list[Wait]:
+def waits_of(seen: SeenNode, trace: Sequence[Event]) -> list[ThreadWait]:
     """Return the most telling waits of a node. Threads that wait alike are one of them."""
-    alike: dict[object, Wait] = {}
+    alike: dict[object, ThreadWait] = {}
     for thread in seen.threads:
         dead = [connection for connection in thread.awaited if _is_dead(connection, seen)]
         blocking = [connection for connection in dead if _holds_up(connection, thread, seen)]
@@ -132,7 +132,7 @@ def waits_of(seen: SeenNode, trace: Sequence[Event]) -> list[Wait]:
             iter(blocking or [connection for connection in dead if not connection.is_incoming]),
             None,
         )
-        wait = Wait(
+        wait = ThreadWait(
             node=seen.node,
             time_ns=seen.time_ns,
             frames=thread.frames,
@@ -146,7 +146,7 @@ def waits_of(seen: SeenNode, trace: Sequence[Event]) -> list[Wait]:
         wait = alike.get(key, wait)
         alike[key] = replace(wait, threads=wait.threads + 1)
 
-    def rank(wait: Wait) -> tuple[bool, ...]:
+    def rank(wait: ThreadWait) -> tuple[bool, ...]:
         is_unanswered = bool(wait.dead and wait.dead.is_unanswered)
         is_own = any(frame.is_own for frame in wait.frames)
         return wait.is_stuck, is_unanswered, bool(wait.dead), is_own, bool(telling(wait.frames))
@@ -175,7 +175,7 @@ def _power_loss_ns(dead: ConnectionView, trace: Sequence[Event]) -> int | None:
     return first.at_ns if first and first.cause == "power" else None
 
 
-def telling(frames: Sequence[Frame]) -> list[Frame]:
+def telling(frames: Sequence[StackFrame]) -> list[StackFrame]:
     """Return the innermost call of each library, up to that of the user's code. Without such code
     they end with the outermost library, which the user has chosen. Standard libraries are left out.
     """
@@ -183,7 +183,7 @@ def telling(frames: Sequence[Frame]) -> list[Frame]:
     # The top of a script may only start a library.
     owners = [name for name, frame in owned if (name, frame.function) != (_USER, "<module>")]
     last = _USER if _USER in owners or not owners else owners[-1]
-    firsts: dict[str, Frame] = {}
+    firsts: dict[str, StackFrame] = {}
     for name, frame in owned:
         firsts.setdefault(name, frame)
         if name == last:
@@ -191,12 +191,12 @@ def telling(frames: Sequence[Frame]) -> list[Frame]:
     return [*firsts.values()]
 
 
-def _owner(frame: Frame) -> str:
+def _owner(frame: StackFrame) -> str:
     library = _LIBRARY.search(frame.file)
     return _USER if frame.is_own else library[1] if library else ""
 
 
-def _signed(found: Finding, frames: Sequence[Frame]) -> dict[str, str]:
+def _signed(found: Finding, frames: Sequence[StackFrame]) -> dict[str, str]:
     """Return what a signature gets of a stuck thread. Only Python has a stack in every world."""
     calls = [frame for frame in telling(frames) if frame.file.endswith(".py")]
     location = calls[-1].function if calls else "a wait on a dead connection"

@@ -13,7 +13,7 @@ from reprise.harness.checkers.acceptance import NOTHING_ACCEPTED, Acceptance
 from reprise.harness.checkers.checker import Run
 from reprise.harness.checkers.linearizable.compiled import only_if_quick
 from reprise.harness.generator import SECOND_NS
-from reprise.harness.history.journal import Journal
+from reprise.harness.history.journal import HistoryJournal
 from reprise.harness.runner.test import AFTER_FAULTS_NS, Test
 from reprise.harness.verdict import fails_so_far, safety_checkers
 
@@ -31,7 +31,7 @@ EVENTS_MAX: Final = 20_000
 async def watch_for_failure(
     test: Test,
     world: World,
-    journal: Journal,
+    journal: HistoryJournal,
     signals: RunSignals,
     cpu_ns: Callable[[], int],
     *,

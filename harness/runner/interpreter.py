@@ -25,17 +25,17 @@ from reprise.harness.generator import (
     Context,
     Generator,
     Item,
-    Log,
+    LogLine,
     RandomSource,
     new_context,
     validate,
 )
-from reprise.harness.history.journal import Journal
+from reprise.harness.history.journal import HistoryJournal
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.runner.client import watchers_of
 from reprise.harness.runner.test import Test
 from reprise.harness.runner.trigger_polling import TriggerPoller
-from reprise.harness.runner.workers import Workers
+from reprise.harness.runner.workers import RunWorkers
 from reprise.harness.user_files import mistake_in_file
 
 PENDING_WAIT_NS = 10_000_000
@@ -55,7 +55,7 @@ time.
 """
 
 
-async def run(test: Test, world: World, journal: Journal, random: RandomSource) -> None:
+async def run(test: Test, world: World, journal: HistoryJournal, random: RandomSource) -> None:
     """Run `test` in `world`, which is up, and record everything in `journal`.
 
     Generators draw from `random`, a stream of the tape. Returns when the generator is exhausted and
@@ -102,11 +102,13 @@ class _Loop:
     `instant_ns`, the time of the last dispatch.
     """
 
-    def __init__(self, test: Test, world: World, journal: Journal, random: RandomSource) -> None:
+    def __init__(
+        self, test: Test, world: World, journal: HistoryJournal, random: RandomSource
+    ) -> None:
         self.test = test
         self.world = world
         self.journal = journal
-        self.workers = Workers(test, world, journal)
+        self.workers = RunWorkers(test, world, journal)
         self.context: Context = new_context(test.concurrency, random)
         for earlier in journal.operations:  # a crash state continues the history of another run
             if earlier.type == "info" and earlier.process != NEMESIS:
@@ -186,7 +188,7 @@ class _Loop:
         self.idle_since_ns = -1
         self.pending_wait_ns = PENDING_WAIT_NS
         self._count_instant(now_ns)
-        if type(item) is Log:
+        if type(item) is LogLine:
             self.journal.note(now_ns, item.message)
             self.generator = left
             return

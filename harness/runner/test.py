@@ -32,7 +32,7 @@ from reprise.harness.generator import (
 )
 from reprise.harness.runner.client import NO_CLIENT, Client, Nemesis
 from reprise.harness.runner.signalled import ThinInWaits, UntilFailed
-from reprise.harness.scenario import THERE, After, At, FaultEntry, InOrder, OnEvent
+from reprise.harness.scenario import THERE, After, At, ExactFault, InOrder, OnEvent
 from reprise.harness.triggers import Trigger, trigger_event
 
 AFTER_FAULTS_NS = SECOND_NS // 2
@@ -148,13 +148,13 @@ def arrange(
     )
 
 
-def exact_faults(entries: Sequence[FaultEntry]) -> Generator:
+def exact_faults(entries: Sequence[ExactFault]) -> Generator:
     """Return a generator for the faults of a scenario, each at its moment; simultaneous ones keep
     the order of the file, and those with a time the order of their times, also if they are late.
 
     An operation has the entry's value, with the targets under ``"targets"``.
     """
-    by_moment: dict[At | After | OnEvent | InOrder, list[FaultEntry]] = {}
+    by_moment: dict[At | After | OnEvent | InOrder, list[ExactFault]] = {}
     for entry in entries:
         by_moment.setdefault(entry.when, []).append(entry)
     triggers = triggers_of(entries)
@@ -164,7 +164,7 @@ def exact_faults(entries: Sequence[FaultEntry]) -> Generator:
     return any_of(timed, *moments.values())
 
 
-def triggers_of(entries: Sequence[FaultEntry]) -> tuple[OnEvent, ...]:
+def triggers_of(entries: Sequence[ExactFault]) -> tuple[OnEvent, ...]:
     """Return the triggers that `entries` wait for, each once; `Test.triggers` must contain them."""
     return tuple(
         dict.fromkeys([entry.when for entry in entries if isinstance(entry.when, OnEvent)])
@@ -172,7 +172,7 @@ def triggers_of(entries: Sequence[FaultEntry]) -> tuple[OnEvent, ...]:
 
 
 def _at_moment(
-    when: At | After | OnEvent | InOrder, triggers: Sequence[OnEvent], entries: Sequence[FaultEntry]
+    when: At | After | OnEvent | InOrder, triggers: Sequence[OnEvent], entries: Sequence[ExactFault]
 ) -> Generator:
     if isinstance(when, OnEvent):
         return on_trigger(
@@ -190,7 +190,7 @@ def _at_moment(
     return after(when.f, when.type, when.nth, operations, delay_ns=delay_ns)
 
 
-def _operations(entries: Sequence[FaultEntry], there: str) -> Generator:
+def _operations(entries: Sequence[ExactFault], there: str) -> Generator:
     """Return the operations of simultaneous faults; `there` is the node at which the awaited event
     happened.
     """

@@ -10,7 +10,7 @@ from typing import Any, Protocol
 
 from reprise.cluster.worlds.world import Mailbox, World
 from reprise.harness.generator import Item, Sleep
-from reprise.harness.history.journal import Journal
+from reprise.harness.history.journal import HistoryJournal
 from reprise.harness.history.operation import NEMESIS, WRONG_ANSWER, Operation
 from reprise.harness.runner.client import Client, Nemesis, WrongAnswer, completion_problems
 from reprise.harness.runner.test import Test
@@ -31,13 +31,13 @@ class _Handler(Protocol):
         """Release all resources. May raise an exception."""
 
 
-class Workers:
+class RunWorkers:
     """All workers of one run.
 
     `completions` receives pairs of thread and completed item; a Sleep completes as itself.
     """
 
-    def __init__(self, test: Test, world: World, journal: Journal) -> None:
+    def __init__(self, test: Test, world: World, journal: HistoryJournal) -> None:
         self._world = world
         self._journal = journal
         self.completions: Mailbox[Any] = world.mailbox()
@@ -119,7 +119,7 @@ class Workers:
 class _ClientHandler:
     """Calls the client of the thread's current process."""
 
-    def __init__(self, prototype: Client, world: World, node: str, journal: Journal) -> None:
+    def __init__(self, prototype: Client, world: World, node: str, journal: HistoryJournal) -> None:
         self._prototype = prototype
         self._world = world
         self._node = node

@@ -14,17 +14,17 @@ from typing import Any, Final, NamedTuple, Protocol, cast
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.run_signals import outage, signals_of
 from reprise.harness.checkers.run.episode_facts import RESTORES
-from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.episode_state import EpisodeState
 from reprise.nemesis.episodes.faults import Faults
 from reprise.nemesis.episodes.replica_steps import ReplicaSteps
-from reprise.nemesis.episodes.waits import Clients, wait_until
+from reprise.nemesis.episodes.waits import ClientProgress, wait_until
 from reprise.nemesis.episodes.work_steps import WorkSteps
 
 BESIDE_THE_BACKUP: Final = 30
 """So many operations are hurried when it begins: a small store is saved within milliseconds."""
 
 
-class Waits(Protocol):
+class RunnerWaits(Protocol):
     """The steps of the runner that these need."""
 
     async def await_calm(self) -> None:
@@ -50,10 +50,10 @@ class BackupSteps:
     def __init__(
         self,
         faults: Faults,
-        clients: Clients,
-        episode: Course,
+        clients: ClientProgress,
+        episode: EpisodeState,
         replicas: ReplicaSteps,
-        waits: Waits,
+        waits: RunnerWaits,
     ) -> None:
         self._faults, self._clients, self._episode = faults, clients, episode
         self._replicas, self._waits = replicas, waits

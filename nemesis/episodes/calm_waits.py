@@ -14,17 +14,19 @@ from reprise.cluster.worlds.run_settings import settings_of
 from reprise.cluster.worlds.run_signals import signals_of
 from reprise.harness.checkers.run.rejoin import broken_at
 from reprise.harness.generator import SECOND_NS
-from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.episode_state import EpisodeState
 from reprise.nemesis.episodes.faults import Faults
-from reprise.nemesis.episodes.refusals import Refusals, Refused
-from reprise.nemesis.episodes.waits import REACTION_NS, Clients, wait_until
+from reprise.nemesis.episodes.refusals import RefusalWatch, Refused
+from reprise.nemesis.episodes.waits import REACTION_NS, ClientProgress, wait_until
 from reprise.nemesis.ready import ReadyChecks
 
 
 class CalmWaits:
     """The parts of ``await-calm``. `work_ns` is the time for work that a step waits for."""
 
-    def __init__(self, faults: Faults, clients: Clients, episode: Course, work_ns: int) -> None:
+    def __init__(
+        self, faults: Faults, clients: ClientProgress, episode: EpisodeState, work_ns: int
+    ) -> None:
         self._world, self._faults, self._clients = faults.world, faults, clients
         self._episode, self._work_ns = episode, work_ns
         self._signals, self._settings = signals_of(self._world), settings_of(self._world)
@@ -34,7 +36,7 @@ class CalmWaits:
         timeout_s: float = cast("Any", self._world).system.timeout_s
         return self._work_ns + round(2 * timeout_s * SECOND_NS)
 
-    async def outlast(self, refusals: Refusals, nodes: list[str], calm_ns: int) -> None:
+    async def outlast(self, refusals: RefusalWatch, nodes: list[str], calm_ns: int) -> None:
         """Wait until clients are refused no more; record what lasts for the recovery timeout."""
         world, signals, gap_ns = self._world, self._signals, self.gap_ns()
 

@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from typing import cast
 
 from reprise.cluster.worlds.world import Child, Programs
-from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.episode_state import EpisodeState
 from reprise.nemesis.episodes.faults import Faults
 from reprise.nemesis.episodes.waits import REACTION_NS, wait_until
 
@@ -18,7 +18,7 @@ from reprise.nemesis.episodes.waits import REACTION_NS, wait_until
 class ChildSteps:
     """Has a method for each of these verbs."""
 
-    def __init__(self, faults: Faults, episode: Course) -> None:
+    def __init__(self, faults: Faults, episode: EpisodeState) -> None:
         self._world, self._faults, self._episode = faults.world, faults, episode
 
     async def kill_process(self, nodes: list[str], seed: str) -> None:

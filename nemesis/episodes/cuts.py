@@ -10,7 +10,7 @@ from typing import NamedTuple
 from reprise.nemesis.partition import Links, between
 
 
-class Cut(NamedTuple):
+class PartitionCut(NamedTuple):
     """`nodes` are cut off from the `rest`, or else only the links of a `shape` are cut."""
 
     nodes: tuple[str, ...]
@@ -28,9 +28,9 @@ class Cuts:
     """Each node is in the last cut that named it, until it is restored."""
 
     def __init__(self) -> None:
-        self._of_node: dict[str, Cut] = {}
+        self._of_node: dict[str, PartitionCut] = {}
 
-    def add(self, cut: Cut) -> None:
+    def add(self, cut: PartitionCut) -> None:
         """Put the nodes of `cut` into it."""
         self._of_node |= dict.fromkeys(cut.nodes, cut)
 
@@ -42,5 +42,5 @@ class Cuts:
         """Return the links that are cut now, some of them several times."""
         return [link for cut in self._of_node.values() for link in cut.links(self._left(cut))]
 
-    def _left(self, cut: Cut) -> list[str]:
+    def _left(self, cut: PartitionCut) -> list[str]:
         return [node for node in cut.nodes if self._of_node.get(node) is not cut]

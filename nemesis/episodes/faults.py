@@ -24,7 +24,7 @@ from reprise.cluster.worlds.world import (
     RealtimeFaults,
     World,
 )
-from reprise.nemesis.episodes.cuts import Cut, Cuts
+from reprise.nemesis.episodes.cuts import Cuts, PartitionCut
 from reprise.nemesis.episodes.steps import EIO_ONCE, FULL
 from reprise.nemesis.members import members_in, members_of
 from reprise.nemesis.partition import between, links_of, note_if_empty
@@ -226,7 +226,7 @@ class Faults:
         ]
         order = first_service([*nodes, *rest])
         links = links_of(shape, order, self.world.nodes) if shape else None
-        cut = Cut(tuple(nodes), tuple(rest), links)
+        cut = PartitionCut(tuple(nodes), tuple(rest), links)
         note_if_empty(self.world, cut.links())
         self._cuts.add(cut)
         await self.set_links()

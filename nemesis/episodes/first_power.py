@@ -14,7 +14,7 @@ from typing import Any, cast
 
 from reprise.cluster.node_names import service_of
 from reprise.harness.checkers.run.episode_facts import FIRST_FILES_LOST
-from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.episode_state import EpisodeState
 from reprise.nemesis.episodes.faults import Faults
 from reprise.nemesis.episodes.steps import FIRST_POWER, ROLES
 from reprise.nemesis.targets import service_word
@@ -36,7 +36,7 @@ class FirstPower:
     """Has the verb ``first-power``."""
 
     def __init__(
-        self, faults: Faults, episode: Course, await_writes: Callable[[str], Awaitable[bool]]
+        self, faults: Faults, episode: EpisodeState, await_writes: Callable[[str], Awaitable[bool]]
     ) -> None:
         self._faults, self._episode, self._await_writes = faults, episode, await_writes
         self._world = cast("Any", faults.world)

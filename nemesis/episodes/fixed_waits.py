@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from reprise.harness.generator import SECOND_NS
 from reprise.harness.history.operation import NEMESIS, Operation
-from reprise.harness.scenario import At, FaultEntry
+from reprise.harness.scenario import At, ExactFault
 from reprise.nemesis.episodes.steps import EPISODE, VERBS
 
 _WAITS_FOR_CLIENTS: Final = {
@@ -27,8 +27,8 @@ _WAITS_FOR_CLIENTS: Final = {
 
 
 def at_recorded_times(
-    faults: Sequence[FaultEntry], history: Sequence[Operation], end_s: float
-) -> tuple[FaultEntry, ...]:
+    faults: Sequence[ExactFault], history: Sequence[Operation], end_s: float
+) -> tuple[ExactFault, ...]:
     """Return the `faults` of a run; its episodes keep their times in `history`, until `end_s`."""
     events = [
         operation
@@ -37,7 +37,7 @@ def at_recorded_times(
     ]
     recorded = deque(zip(events[::2], events[1::2], strict=False))
 
-    def fixed(fault: FaultEntry) -> FaultEntry:
+    def fixed(fault: ExactFault) -> ExactFault:
         if fault.f != EPISODE or not recorded:
             return fault
         invoked, completed = recorded.popleft()

@@ -21,11 +21,11 @@ from reprise.cluster.worlds.disks.file_kinds import is_of_kind
 from reprise.cluster.worlds.world import Programs
 from reprise.harness.checkers.run.episode_facts import FILES_AWAITED, INSTALLED, INSTALLS
 from reprise.harness.generator import SECOND_NS
-from reprise.harness.list_entries import INSTALLING
+from reprise.harness.planned_fault_names import INSTALLING
 from reprise.nemesis.episodes import installs
-from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.crash_site_watch import CrashSiteWatch, file_sites
+from reprise.nemesis.episodes.episode_state import EpisodeState
 from reprise.nemesis.episodes.faults import Faults
-from reprise.nemesis.episodes.place_watch import PlaceWatch, file_places
 from reprise.nemesis.episodes.replica_steps import ReplicaSteps
 from reprise.nemesis.episodes.waits import REACTION_NS, wait_until
 
@@ -53,7 +53,7 @@ class InstallWatch:
     """
 
     def __init__(
-        self, faults: Faults, episode: Course, replicas: ReplicaSteps, sites: PlaceWatch
+        self, faults: Faults, episode: EpisodeState, replicas: ReplicaSteps, sites: CrashSiteWatch
     ) -> None:
         self._faults, self._episode, self._replicas, self._sites = faults, episode, replicas, sites
         self._world = cast("Programs", faults.world)
@@ -113,7 +113,7 @@ class InstallWatch:
                 install = {"node": node, "bytes": snapshot.bytes if snapshot else 0}
                 self._episode.done.setdefault(INSTALLS, []).append(install)
                 self._episode.saw(f"{node} has installed a snapshot", INSTALLED)
-                self._sites.add(node, file_places(absence.records, INSTALLING))
+                self._sites.add(node, file_sites(absence.records, INSTALLING))
         self._absences.clear()
 
     def _is_hinted(self, node: str) -> bool:
@@ -124,10 +124,10 @@ class InstallWatch:
     def _records(self, node: str, since: dict[str, int]) -> list[LedgerRecord]:
         return self._world.disk_records(node, since[node]) if node in since else []
 
-    def _peer(self, node: str, absence: _Absence) -> installs.Peer:
+    def _peer(self, node: str, absence: _Absence) -> installs.PeerRecords:
         records, back = self._records(node, absence.left), absence.back.get(node, 0)
         meanwhile = [record for record in records if record.sequence <= back]
-        return installs.Peer(meanwhile, records[len(meanwhile) :])
+        return installs.PeerRecords(meanwhile, records[len(meanwhile) :])
 
 
 def _matches(path: str, pattern: str) -> bool:

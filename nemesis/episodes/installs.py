@@ -25,7 +25,7 @@ SNAPSHOT_BYTES_MIN: Final = 256
 Records = Sequence[LedgerRecord]
 
 
-class Peer(NamedTuple):
+class PeerRecords(NamedTuple):
     """What a peer has done on its disk while the node was away, and `afterwards`."""
 
     meanwhile: Records
@@ -39,7 +39,7 @@ class NewFile(NamedTuple):
     index_of_record: int
 
 
-def log_of(peers: Iterable[Peer]) -> str | None:
+def log_of(peers: Iterable[PeerRecords]) -> str | None:
     """Return the kind of file that is the log; None if the peers show none."""
     synced = Counter(record.path for peer in peers for record in peer.meanwhile if _is_sync(record))
     kinds: Counter[str] = Counter()
@@ -59,7 +59,7 @@ def largest_new_file(records: Records, log: str | None) -> NewFile | None:
     return max((file for file in files if file.bytes), key=lambda file: file.bytes, default=None)
 
 
-def has_skipped_the_log(own: Records, peers: Sequence[Peer]) -> bool:
+def has_skipped_the_log(own: Records, peers: Sequence[PeerRecords]) -> bool:
     """Return whether a node has a new file in place of the entries that it has missed, and has gone
     on with its log from there. `own` are its records since it has left.
     """
@@ -71,7 +71,7 @@ def has_skipped_the_log(own: Records, peers: Sequence[Peer]) -> bool:
         return False
     own_bytes = _logged_bytes(own, log)
 
-    def shows_it(peer: Peer) -> bool:
+    def shows_it(peer: PeerRecords) -> bool:
         missed = _logged_bytes(peer.meanwhile, log)
         skipped = _logged_bytes([*peer.meanwhile, *peer.afterwards], log) - own_bytes
         return skipped >= SKIPPED_SHARE * missed > 0

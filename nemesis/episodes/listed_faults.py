@@ -14,10 +14,10 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
-from reprise.harness.checkers.run.entry_effects import (
-    Effect,
+from reprise.harness.checkers.run.episode_effects import (
+    ExpectedEffect,
     counted,
-    crashed_at_its_place,
+    crashed_at_its_site,
     installed,
     maintenance_worked,
     ran_to_its_end,
@@ -29,23 +29,27 @@ from reprise.harness.checkers.run.episode_facts import (
     RESTORES,
     UPGRADED,
 )
-from reprise.harness.list_entries import (
+from reprise.harness.planned_fault_names import (
     AFTER_FIRST_START,
     RUNNING,
     SERVING,
     TRANSFER,
-    ChildPlace,
-    FilePlace,
-    fault_and_place,
+    ChildSite,
+    FileSite,
+    fault_and_site,
     is_in_install,
     target_and_fault,
 )
 from reprise.nemesis.episodes import operator_steps
-from reprise.nemesis.episodes.entry_steps import AT_MESSAGE, EntryAuthor, maintenance_steps
-from reprise.nemesis.episodes.everyday import TRANSFER_S, Fault, Target
+from reprise.nemesis.episodes.planned_fault_steps import (
+    AT_MESSAGE,
+    PlannedFaultAuthor,
+    maintenance_steps,
+)
+from reprise.nemesis.episodes.planned_faults import TRANSFER_S, FaultTarget, FaultTemplate
 from reprise.nemesis.episodes.steps import FIRST_POWER, RESTORE_BACKUP
 
-ListedFault = Fault[EntryAuthor]
+ListedFault = FaultTemplate[PlannedFaultAuthor]
 
 OUTAGE_MIN_S: Final = 3.0
 """A pause or a partition is at least longer than the usual timeout of clients."""
@@ -53,143 +57,143 @@ LARGE_BYTES: Final = 1 << 20
 """A state of this size is larger than the chunks of most libraries."""
 
 
-def _is_tested(target: Target) -> bool:
+def _is_tested(target: FaultTarget) -> bool:
     return not target.is_dependency
 
 
-def _is_tested_server(target: Target) -> bool:
+def _is_tested_server(target: FaultTarget) -> bool:
     return not (target.is_dependency or target.is_worker)
 
 
-def _has_peers(target: Target) -> bool:
+def _has_peers(target: FaultTarget) -> bool:
     return target.is_worker and len(target.scope.nodes) > 1
 
 
-def _created_in_install(sites: Sequence[FilePlace]) -> list[FilePlace]:
+def _created_in_install(sites: Sequence[FileSite]) -> list[FileSite]:
     """Nothing tells which of the files that a returning follower writes is the snapshot."""
     return [site for site in sites if is_in_install(site) and site.operation == "create"]
 
 
-def _one_for_each_file(sites: Sequence[FilePlace], operation: str) -> list[FilePlace]:
+def _one_for_each_file(sites: Sequence[FileSite], operation: str) -> list[FileSite]:
     """Return for each kind of file the crash site of `operation` that is the easiest to come to.
     The busiest file comes first: its error fires at once, and no random crash stands in for it.
     """
-    found: dict[str, FilePlace] = {}
+    found: dict[str, FileSite] = {}
     for site in reversed(sites):
         if site.operation == operation:
             found[site.files] = min(found.get(site.files, site), site, key=_effort)
     return sorted(found.values(), key=lambda site: site.phase != SERVING)
 
 
-def _effort(site: FilePlace) -> tuple[bool, bool]:
+def _effort(site: FileSite) -> tuple[bool, bool]:
     return site.phase != SERVING, not site.phase.startswith(RUNNING)
 
 
-CLEAN_STOP: Final[ListedFault] = Fault(
+CLEAN_STOP: Final[ListedFault] = FaultTemplate(
     name="clean stop",
     applies=_is_tested,
     needs=("stop",),
     steps=lambda author: author.busy_and_idle("stop"),
-    effect=Effect("clean-stop"),
+    effect=ExpectedEffect("clean-stop"),
     cost_s=3,
     turns=2,
 )
-MESSAGE_CRASHES: Final[ListedFault] = Fault(
+MESSAGE_CRASHES: Final[ListedFault] = FaultTemplate(
     name="crashes at messages",
     applies=_is_tested,
     needs=("kill", AT_MESSAGE),
-    steps=EntryAuthor.at_messages,
-    effect=Effect("kill"),
+    steps=PlannedFaultAuthor.at_messages,
+    effect=ExpectedEffect("kill"),
     cost_s=4,
     roles="none",
 )
-KILL: Final[ListedFault] = Fault(
+KILL: Final[ListedFault] = FaultTemplate(
     name="kill",
     applies=_is_tested,
     needs=("kill",),
     steps=lambda author: author.busy_and_idle("kill"),
-    effect=Effect("kill"),
+    effect=ExpectedEffect("kill"),
     cost_s=6,
 )
-LONG_PAUSE: Final[ListedFault] = Fault(
+LONG_PAUSE: Final[ListedFault] = FaultTemplate(
     name="long pause",
     applies=lambda target: _is_tested(target) and not _has_peers(target),
     needs=("pause",),
     steps=lambda author: author.busy_and_idle("pause"),
-    effect=Effect("pause"),
+    effect=ExpectedEffect("pause"),
     cost_s=0,
     outage_s=OUTAGE_MIN_S,
 )
 PAUSE_AMONG_PEERS: Final = replace(LONG_PAUSE, applies=_has_peers, turns=2)
 """One of several workers is paused twice, because another may hold the job at the first pause."""
-BURST: Final[ListedFault] = Fault(
+BURST: Final[ListedFault] = FaultTemplate(
     name="burst",
     applies=lambda target: target.is_main,
     needs=(),
     steps=lambda author: [f"burst {2 * author.operations}"],
-    effect=Effect(evidence=ran_to_its_end),
+    effect=ExpectedEffect(evidence=ran_to_its_end),
     cost_s=1,
     roles="none",
 )
-POWER_LOSS: Final[ListedFault] = Fault(
+POWER_LOSS: Final[ListedFault] = FaultTemplate(
     name="power loss",
     applies=lambda target: not target.is_worker,
     needs=("power",),
     steps=lambda author: author.busy_and_idle("power"),
-    effect=Effect("power"),
+    effect=ExpectedEffect("power"),
     cost_s=5,
 )
 LOST_REPLIES: Final = replace(
     MESSAGE_CRASHES, name="lost replies", applies=lambda target: target.is_dependency, cost_s=5
 )
-FIRST_POWER_LOSS: Final[ListedFault] = Fault(
+FIRST_POWER_LOSS: Final[ListedFault] = FaultTemplate(
     name=AFTER_FIRST_START,
     applies=_is_tested_server,
     needs=("power",),
     steps=lambda _: [f"{FIRST_POWER} all"],
     # Of a program that syncs all, this power loss takes no more than any other.
-    effect=Effect("power", counted(FIRST_FILES_LOST), may_find_nothing=True),
+    effect=ExpectedEffect("power", counted(FIRST_FILES_LOST), may_find_nothing=True),
     cost_s=2,
     roles="none",
 )
 """It comes before the other planned faults of its seed: soon Linux would have written the files
 back.
 """
-PARTITION: Final[ListedFault] = Fault(
+PARTITION: Final[ListedFault] = FaultTemplate(
     name="partition",
     applies=lambda target: (
         target.is_dependency or (not target.is_worker and (target.is_cluster or not target.is_main))
     ),
     needs=("cut",),
     steps=lambda author: author.busy_and_idle("cut"),
-    effect=Effect("cut"),
+    effect=ExpectedEffect("cut"),
     cost_s=3,
     outage_s=OUTAGE_MIN_S,
 )
-IDLE_RESTARTS: Final[ListedFault] = Fault(
+IDLE_RESTARTS: Final[ListedFault] = FaultTemplate(
     name="two idle restarts",
     applies=_is_tested,
     needs=("kill", "hold-writes"),
-    steps=EntryAuthor.idle_restarts,
-    effect=Effect("kill", needs_each_step=True),
+    steps=PlannedFaultAuthor.idle_restarts,
+    effect=ExpectedEffect("kill", needs_each_step=True),
     cost_s=4,
     roles="none",
 )
-WRONG_CLOCK: Final[ListedFault] = Fault(
+WRONG_CLOCK: Final[ListedFault] = FaultTemplate(
     name="wrong clock",
     applies=_is_tested,
     needs=("jump-clock",),
-    steps=EntryAuthor.wrong_clocks,
-    effect=Effect("clock-set"),
+    steps=PlannedFaultAuthor.wrong_clocks,
+    effect=ExpectedEffect("clock-set"),
     cost_s=4,
     roles="none",
 )
-MAINTENANCE: Final[ListedFault] = Fault(
+MAINTENANCE: Final[ListedFault] = FaultTemplate(
     name="maintenance",
     applies=lambda target: _is_tested(target) and target.scope.maintenance,
     needs=(),
     steps=lambda author: maintenance_steps("all", author.scope.maintenance),
-    effect=Effect(evidence=maintenance_worked),
+    effect=ExpectedEffect(evidence=maintenance_worked),
     cost_s=1,
     roles="none",
 )
@@ -202,84 +206,84 @@ LONG_OUTAGE: Final = replace(
     turns=2,
 )
 """Work that a kill has left half done is taken up when others may have forgotten it."""
-MISSED_WRITES: Final[ListedFault] = Fault(
+MISSED_WRITES: Final[ListedFault] = FaultTemplate(
     name="missed writes",
     applies=lambda target: target.is_cluster,
     needs=("cut",),
-    steps=EntryAuthor.missed_writes,
-    effect=Effect("cut"),
+    steps=PlannedFaultAuthor.missed_writes,
+    effect=ExpectedEffect("cut"),
     cost_s=4,
     roles="follower",
 )
-OLD_DISK: Final[ListedFault] = Fault(
+OLD_DISK: Final[ListedFault] = FaultTemplate(
     name="old disk",
     applies=lambda target: _is_tested(target) and target.is_main,
     needs=("roll-back",),
     steps=lambda author: [f"roll-back {author.victim}"],
-    effect=Effect("disk-old"),
+    effect=ExpectedEffect("disk-old"),
     cost_s=4,
     roles="follower",
 )
-REPLAY: Final[ListedFault] = Fault(
+REPLAY: Final[ListedFault] = FaultTemplate(
     name="replay",
     applies=lambda target: target.is_cluster,
     needs=("kill", "hold-writes"),
-    steps=EntryAuthor.replays,
-    effect=Effect("kill", needs_each_step=True),
+    steps=PlannedFaultAuthor.replays,
+    effect=ExpectedEffect("kill", needs_each_step=True),
     cost_s=3,
 )
-CLOCK_WAS_AHEAD: Final[ListedFault] = Fault(
+CLOCK_WAS_AHEAD: Final[ListedFault] = FaultTemplate(
     name="restart after a clock was ahead",
     applies=lambda target: target.is_cluster,
     needs=("kill", "jump-clock"),
-    steps=EntryAuthor.clock_was_ahead,
-    effect=Effect("clock-set", needs_each_step=True),
+    steps=PlannedFaultAuthor.clock_was_ahead,
+    effect=ExpectedEffect("clock-set", needs_each_step=True),
     cost_s=4,
     roles="none",
 )
-SNAPSHOT_TRANSFER: Final[ListedFault] = Fault(
+SNAPSHOT_TRANSFER: Final[ListedFault] = FaultTemplate(
     name=TRANSFER,
     applies=lambda target: target.is_cluster and target.scope.fails_over,
     needs=("cut", "hold-writes"),
-    steps=EntryAuthor.transfer,
-    effect=Effect("cut", installed()),
+    steps=PlannedFaultAuthor.transfer,
+    effect=ExpectedEffect("cut", installed()),
     cost_s=TRANSFER_S,
     roles="follower",
 )
-MEMBER_IS_OUT: Final[ListedFault] = Fault(
+MEMBER_IS_OUT: Final[ListedFault] = FaultTemplate(
     name="restart while a member is out",
     applies=lambda target: target.is_cluster and target.scope.starts_in_parts,
     needs=("remove",),
-    steps=EntryAuthor.members_out,
-    effect=Effect("remove", needs_each_step=True),
+    steps=PlannedFaultAuthor.members_out,
+    effect=ExpectedEffect("remove", needs_each_step=True),
     cost_s=10,
     roles="none",
 )
-MINORITY_IS_DOWN: Final[ListedFault] = Fault(
+MINORITY_IS_DOWN: Final[ListedFault] = FaultTemplate(
     name="restart while a minority is down",
     applies=lambda target: target.is_majority_promised and len(target.scope.nodes) > 2,
     needs=("kill",),
-    steps=EntryAuthor.minority_down,
-    effect=Effect("kill", needs_each_step=True),
+    steps=PlannedFaultAuthor.minority_down,
+    effect=ExpectedEffect("kill", needs_each_step=True),
     cost_s=5,
     roles="none",
 )
-SILENCE_AFTER_MAINTENANCE: Final[ListedFault] = Fault(
+SILENCE_AFTER_MAINTENANCE: Final[ListedFault] = FaultTemplate(
     name="silence and a restart",
     applies=lambda target: target.is_cluster,
     needs=("kill", "hold-writes"),
     steps=operator_steps.silence_after_maintenance,
-    effect=Effect("kill", maintenance_worked, needs_each_step=True),
+    effect=ExpectedEffect("kill", maintenance_worked, needs_each_step=True),
     cost_s=5,
     roles="none",
     at_maintenance=True,
 )
-SILENCE_AFTER_NEW_MEMBERS: Final[ListedFault] = Fault(
+SILENCE_AFTER_NEW_MEMBERS: Final[ListedFault] = FaultTemplate(
     name="silence and a restart after a change of members",
     applies=lambda target: target.is_cluster and target.scope.starts_in_parts,
     needs=("remove", "kill", "hold-writes"),
     steps=operator_steps.silence_after_new_members,
-    effect=Effect("remove", needs_each_step=True),
+    effect=ExpectedEffect("remove", needs_each_step=True),
     cost_s=12,
     roles="none",
 )
@@ -307,20 +311,20 @@ LIFE_OF_A_NEW_MEMBER: Final = replace(
     name="life of a new member",
     steps=operator_steps.life_of_a_new_member,
 )
-WIPE: Final[ListedFault] = Fault(
+WIPE: Final[ListedFault] = FaultTemplate(
     name="wiped disk",
     applies=lambda target: target.is_cluster and target.scope.fails_over,
     needs=("wipe", "kill", "hold-writes"),
     steps=operator_steps.wipe,
-    effect=Effect("disk-empty", needs_each_step=True),
+    effect=ExpectedEffect("disk-empty", needs_each_step=True),
     cost_s=6,
 )
-RESTORE: Final[ListedFault] = Fault(
+RESTORE: Final[ListedFault] = FaultTemplate(
     name="backup and restore",
     applies=lambda target: _is_tested(target) and target.is_main,
     needs=(RESTORE_BACKUP, "kill", "hold-writes"),
     steps=operator_steps.restore,
-    effect=Effect("kill", counted(RESTORES), needs_each_step=True),
+    effect=ExpectedEffect("kill", counted(RESTORES), needs_each_step=True),
     cost_s=9,
     roles="leader",
 )
@@ -330,12 +334,12 @@ RESTORE_OF_A_FOLLOWER: Final = replace(
     applies=lambda target: target.is_cluster and target.scope.tells_leader,
     roles="follower",
 )
-UPGRADE: Final[ListedFault] = Fault(
+UPGRADE: Final[ListedFault] = FaultTemplate(
     name="upgrade after a whole life",
     applies=lambda target: _is_tested(target) and target.is_main,
     needs=("upgrade", "kill"),
     steps=operator_steps.upgrade,
-    effect=Effect(evidence=counted(UPGRADED)),
+    effect=ExpectedEffect(evidence=counted(UPGRADED)),
     cost_s=20,
     roles="none",
 )
@@ -344,15 +348,15 @@ DOWNGRADE: Final = replace(
     name="downgrade",
     needs=("upgrade", "downgrade", "kill"),
     steps=operator_steps.downgrade,
-    effect=Effect(evidence=counted(DOWNGRADED)),
+    effect=ExpectedEffect(evidence=counted(DOWNGRADED)),
     cost_s=10,
 )
-KILL_AT_FILES: Final[ListedFault] = Fault(
+KILL_AT_FILES: Final[ListedFault] = FaultTemplate(
     name="kill",
     applies=_is_tested,
     needs=("kill", "arm"),
     steps=lambda author: author.crash_at_site("kill"),
-    effect=Effect("kill", crashed_at_its_place),
+    effect=ExpectedEffect("kill", crashed_at_its_site),
     cost_s=1.5,
     at_files=lambda sites: sites,
 )
@@ -361,23 +365,23 @@ POWER_LOSS_AT_FILES: Final = replace(
     name="power loss",
     needs=("power", "arm"),
     steps=lambda author: author.crash_at_site("power"),
-    effect=Effect("power", crashed_at_its_place),
+    effect=ExpectedEffect("power", crashed_at_its_site),
 )
-FULL_DISK: Final[ListedFault] = Fault(
+FULL_DISK: Final[ListedFault] = FaultTemplate(
     name="full disk",
     applies=_is_tested,
     needs=("arm-error", "kill"),
     steps=lambda author: author.error_at_site(is_full=True),
-    effect=Effect("disk-full"),
+    effect=ExpectedEffect("disk-full"),
     cost_s=3,
     at_files=lambda sites: _one_for_each_file(sites, "write"),
 )
-FAILING_DISK: Final[ListedFault] = Fault(
+FAILING_DISK: Final[ListedFault] = FaultTemplate(
     name="failing disk",
     applies=_is_tested,
     needs=("arm-error", "power"),
     steps=lambda author: author.error_at_site(is_full=False),
-    effect=Effect("disk-eio"),
+    effect=ExpectedEffect("disk-eio"),
     cost_s=3,
     at_files=lambda sites: _one_for_each_file(sites, "fsync"),
 )
@@ -385,24 +389,24 @@ FAILING_DISK: Final[ListedFault] = Fault(
 CUT_TRANSFER: Final = replace(
     PARTITION,
     applies=_is_tested,
-    steps=EntryAuthor.cut_transfer,
-    effect=Effect("cut", counted(FILES_AWAITED)),
+    steps=PlannedFaultAuthor.cut_transfer,
+    effect=ExpectedEffect("cut", counted(FILES_AWAITED)),
     at_files=_created_in_install,
 )
 LARGE_STATE: Final = replace(
     SNAPSHOT_TRANSFER,
     name="large state",
     applies=_is_tested,
-    effect=Effect("cut", installed(LARGE_BYTES)),
+    effect=ExpectedEffect("cut", installed(LARGE_BYTES)),
     roles="each",
     at_files=lambda sites: sorted(_created_in_install(sites))[:1],
 )
-KILL_OF_CHILD: Final[ListedFault] = Fault(
+KILL_OF_CHILD: Final[ListedFault] = FaultTemplate(
     name="kill",
     applies=_is_tested,
     needs=("kill", "kill-process"),
     steps=lambda author: author.busy_and_idle("kill-child"),
-    effect=Effect("kill-process"),
+    effect=ExpectedEffect("kill-process"),
     cost_s=2,
     at_children=True,
     turns=2,
@@ -466,20 +470,20 @@ FAULTS: Final = (
 
 def fault_of(planned_name: str) -> ListedFault | None:
     """Return the fault of the planned fault with this name. A user's scenario may have any name."""
-    name, site = fault_and_place(target_and_fault(planned_name)[1])
-    wanted = (name, isinstance(site, FilePlace), isinstance(site, ChildPlace))
+    name, site = fault_and_site(target_and_fault(planned_name)[1])
+    wanted = (name, isinstance(site, FileSite), isinstance(site, ChildSite))
     found = (
         fault for fault in FAULTS if (fault.name, bool(fault.at_files), fault.at_children) == wanted
     )
     return next(found, None)
 
 
-def effect_of(name: str) -> Effect | None:
+def effect_of(name: str) -> ExpectedEffect | None:
     """Return how the effect of the planned fault with this name is seen."""
     return fault.effect if (fault := fault_of(name)) else None
 
 
 def needs_transfer(name: str) -> bool:
     """Return whether the planned fault with this name has no effect unless a snapshot is sent."""
-    site = fault_and_place(target_and_fault(name)[1])[1]
+    site = fault_and_site(target_and_fault(name)[1])[1]
     return fault_of(name) is SNAPSHOT_TRANSFER or is_in_install(site)

@@ -13,8 +13,8 @@ from typing import Any, cast
 
 from reprise.cluster.requests import Reply, Request
 from reprise.cluster.worlds.world import Programs
-from reprise.nemesis.episodes.course import Course
 from reprise.nemesis.episodes.crashes import Crashes
+from reprise.nemesis.episodes.episode_state import EpisodeState
 from reprise.nemesis.episodes.faults import Faults
 from reprise.nemesis.episodes.waits import wait_until
 
@@ -23,7 +23,7 @@ class MaintenanceSteps:
     """Has a method for each of these verbs. `limit_ns` returns how long an operation may take."""
 
     def __init__(
-        self, faults: Faults, episode: Course, crashes: Crashes, limit_ns: Callable[[], int]
+        self, faults: Faults, episode: EpisodeState, crashes: Crashes, limit_ns: Callable[[], int]
     ) -> None:
         self._world, self._faults, self._episode = faults.world, faults, episode
         self._crashes, self._limit_ns = crashes, limit_ns

@@ -11,15 +11,15 @@ from typing import Any, cast
 
 from reprise.cluster.worlds.run_signals import signals_of
 from reprise.harness.runner.timeouts import recovery_limits
-from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.episode_state import EpisodeState
 from reprise.nemesis.episodes.faults import Faults
-from reprise.nemesis.episodes.waits import Clients, wait_until
+from reprise.nemesis.episodes.waits import ClientProgress, wait_until
 
 
 class MajoritySteps:
     """Has the verb ``await-majority``."""
 
-    def __init__(self, faults: Faults, clients: Clients, episode: Course) -> None:
+    def __init__(self, faults: Faults, clients: ClientProgress, episode: EpisodeState) -> None:
         self._faults, self._clients, self._episode = faults, clients, episode
         self._world = cast("Any", faults.world)
 

@@ -11,15 +11,17 @@ from collections.abc import Sequence
 from typing import cast
 
 from reprise.cluster.worlds.world import MemberChanges
-from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.episode_state import EpisodeState
 from reprise.nemesis.episodes.faults import Faults
-from reprise.nemesis.episodes.waits import Patience, wait_until
+from reprise.nemesis.episodes.waits import FailoverTimeout, wait_until
 
 
 class MemberSteps:
     """Has the verbs ``remove`` and ``await-start``."""
 
-    def __init__(self, faults: Faults, episode: Course, failover_timeout: Patience) -> None:
+    def __init__(
+        self, faults: Faults, episode: EpisodeState, failover_timeout: FailoverTimeout
+    ) -> None:
         self._world, self._faults = faults.world, faults
         self._episode, self._failover_timeout = episode, failover_timeout
 

@@ -48,7 +48,7 @@ class _Part(NamedTuple):
     unwanted: tuple[_Word, ...] = ()
 
 
-class Group(NamedTuple):
+class MessageGroup(NamedTuple):
     """Of the sample, `point` matches only these `messages`. They all have the words `shared`, and
     the `telling` ones set them apart.
     """
@@ -61,7 +61,7 @@ class Group(NamedTuple):
     """They came only at the beginning of the sample, as those of a node's start do."""
 
 
-def groups_in(sample: Sequence[SampledMessage]) -> Iterator[Group]:
+def groups_in(sample: Sequence[SampledMessage]) -> Iterator[MessageGroup]:
     """Yield the groups. Their points lie before an answer, and after any other message."""
     for receiver in dict.fromkeys(message.receiver for message in sample):
         messages = [message for message in sample if message.receiver == receiver]
@@ -136,7 +136,7 @@ def _data_among(positions: dict[_Word, list[float]], limit: int, lasting: float)
     return data
 
 
-def _group(part: _Part, sample: Sequence[_Seen]) -> Group:
+def _group(part: _Part, sample: Sequence[_Seen]) -> MessageGroup:
     messages = [member.message for member in part.members]
     # A single message does not show which of its words are data.
     is_rare = (
@@ -164,7 +164,7 @@ def _group(part: _Part, sample: Sequence[_Seen]) -> Group:
         request=tuple(word.text for word in conditions if word.is_in_request),
     )
     has_ceased = len(messages) < len(sample) and part.members[-1].position < LASTING_SHARE
-    return Group(point, messages, _texts(shared), _texts(part.wanted), has_ceased)
+    return MessageGroup(point, messages, _texts(shared), _texts(part.wanted), has_ceased)
 
 
 def _needed(unwanted: Sequence[_Word], alike: Sequence[_Seen]) -> list[_Word]:

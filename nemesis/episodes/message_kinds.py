@@ -13,7 +13,7 @@ from enum import IntEnum
 from typing import Final, NamedTuple
 
 from reprise.cluster.worlds.message_points import STATEMENT, MessagePoint, SampledMessage
-from reprise.nemesis.episodes.message_groups import BEGINNING_WORDS, Group, groups_in
+from reprise.nemesis.episodes.message_groups import BEGINNING_WORDS, MessageGroup, groups_in
 
 SAMPLE_MIN, SAMPLE_ENOUGH = 40, 200
 SIGHTINGS: Final = 4
@@ -47,7 +47,7 @@ class Purpose(IntEnum):
     """Handshakes and pings."""
 
 
-class Kind(NamedTuple):
+class MessageKind(NamedTuple):
     """A kind of message. Its `name` is the same in other runs, and `point` is on its usual side."""
 
     name: str
@@ -73,14 +73,14 @@ def calls_statement(point: MessagePoint) -> bool:
     return any(word.startswith(STATEMENT) for word in point.further)
 
 
-def kinds_in(sample: Sequence[SampledMessage]) -> list[Kind]:
+def kinds_in(sample: Sequence[SampledMessage]) -> list[MessageKind]:
     """Return the kinds, the most promising first. No message of the sample is of two kinds."""
     kinds = [*map(_kind_of, groups_in(sample))]
     # The bookkeeping of a library has many kinds about one object, such as the prefix of its keys.
     # What the application itself does is less well tested.
     objects = Counter(word for kind in kinds for word in kind.words[1:NAME_WORDS])
 
-    def relatives(kind: Kind) -> int:
+    def relatives(kind: MessageKind) -> int:
         return max((objects[word] for word in kind.words[1:NAME_WORDS]), default=1)
 
     kinds.sort(key=lambda kind: (kind.purpose, relatives(kind)))
@@ -94,7 +94,7 @@ def kinds_in(sample: Sequence[SampledMessage]) -> list[Kind]:
     )
 
 
-def _numbered(kinds: Iterable[Kind]) -> Iterable[Kind]:
+def _numbered(kinds: Iterable[MessageKind]) -> Iterable[MessageKind]:
     """Count the variants of each beginning, and make equal names different."""
     beginnings: Counter[tuple[str, ...]] = Counter()
     names: Counter[str] = Counter()
@@ -106,7 +106,7 @@ def _numbered(kinds: Iterable[Kind]) -> Iterable[Kind]:
         beginnings[beginning] += 1
 
 
-def _kind_of(group: Group) -> Kind:
+def _kind_of(group: MessageGroup) -> MessageKind:
     point = group.point
     words = tuple(dict.fromkeys([*group.shared[:NAME_WORDS], *group.telling]))
     if calls_statement(point):  # its answers end with what it has done
@@ -115,10 +115,10 @@ def _kind_of(group: Group) -> Kind:
         )
         words = (*(verb for verb, _ in verbs.most_common(1)), "statement")
     name = f"{'to' if point.after else 'answers'} {point.receiver}: {' '.join(words) or 'other'}"
-    return Kind(name, point, len(group.messages), words, _purpose_of(group, words))
+    return MessageKind(name, point, len(group.messages), words, _purpose_of(group, words))
 
 
-def _purpose_of(group: Group, words: tuple[str, ...]) -> Purpose:
+def _purpose_of(group: MessageGroup, words: tuple[str, ...]) -> Purpose:
     if group.has_ceased or any(map(_ROUTINE.fullmatch, [*words[:1], *group.telling])):
         return Purpose.ROUTINE
     requests = {message.request_checksum for message in group.messages} - {0}

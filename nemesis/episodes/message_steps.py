@@ -24,11 +24,11 @@ from reprise.cluster.worlds.world import (
 )
 from reprise.harness.checkers.run.message_crashes import AT_MESSAGES
 from reprise.harness.generator import SECOND_NS
-from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.episode_state import EpisodeState
 from reprise.nemesis.episodes.faults import MS_NS, Faults
 from reprise.nemesis.episodes.message_kinds import (
     SAMPLE_MIN,
-    Kind,
+    MessageKind,
     Purpose,
     calls_statement,
     is_enough,
@@ -55,13 +55,13 @@ FIRST_MESSAGE_NS: Final = 15 * SECOND_NS
 class MessageSteps:
     """Has a method for each of these verbs. A step waits for a message for `work_ns`."""
 
-    def __init__(self, faults: Faults, episode: Course, work_ns: int) -> None:
+    def __init__(self, faults: Faults, episode: EpisodeState, work_ns: int) -> None:
         self._world, self._faults, self._episode = faults.world, faults, episode
         self._work_ns = work_ns
         self._messages = LearnedMessages()
         self._has_messages = False
         self._turns = SingleTurns()
-        self._kinds: dict[str, list[Kind]] = {}
+        self._kinds: dict[str, list[MessageKind]] = {}
         """Service -> its kinds for single turns, once it was watched."""
 
     def skip(self, names: Iterable[str]) -> None:
@@ -140,7 +140,7 @@ class MessageSteps:
             number = early_number(kind, Stream("message", int(seed)))
             await self._crash_exactly(role, nodes, how, kind.point, number)
 
-    async def _waiting_kinds(self, nodes: list[str]) -> list[Kind]:
+    async def _waiting_kinds(self, nodes: list[str]) -> list[MessageKind]:
         """Return the kinds that have had no turn, as soon as the nodes send something."""
         service = service_of(nodes[0])
         is_learned = service in self._kinds

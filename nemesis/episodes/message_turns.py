@@ -15,7 +15,7 @@ from msgspec.structs import replace
 
 from reprise.cluster.worlds.message_points import MessagePoint
 from reprise.cluster.worlds.tape import Stream
-from reprise.nemesis.episodes.message_kinds import Kind, Purpose
+from reprise.nemesis.episodes.message_kinds import MessageKind, Purpose
 
 TURNS_MAX: Final = 3
 """A frequent kind gets up to so many turns for each one of the others. It may stand for several
@@ -33,12 +33,12 @@ class LearnedMessages:
     """What the nodes of one service were last seen to send, and where they have crashed."""
 
     def __init__(self) -> None:
-        self._kinds: Sequence[Kind] = ()
+        self._kinds: Sequence[MessageKind] = ()
         self._tried: Counter[str] = Counter()
         self._has_usual_side: dict[int, bool] = {}
         """For the first turn of all kinds, their second, and so on."""
 
-    def see(self, kinds: Sequence[Kind]) -> None:
+    def see(self, kinds: Sequence[MessageKind]) -> None:
         """Replace the kinds of the last sample: roles may have changed since."""
         self._kinds = kinds
 
@@ -57,7 +57,7 @@ class LearnedMessages:
             return None
         usual = median_low(kind.sightings for kind in self._kinds)
 
-        def next_turn(kind: Kind) -> tuple[bool, bool, bool, float]:
+        def next_turn(kind: MessageKind) -> tuple[bool, bool, bool, float]:
             turns = min(TURNS_MAX, max(1, kind.sightings // usual))
             tried = self._tried[kind.name]
             due = (tried + draw.fraction()) / turns
@@ -83,7 +83,7 @@ class SingleTurns:
         """Note that these kinds have had their turn. They may be of any service."""
         self._had.update(names)
 
-    def waiting(self, service: str, kinds: Sequence[Kind]) -> list[Kind]:
+    def waiting(self, service: str, kinds: Sequence[MessageKind]) -> list[MessageKind]:
         """Return the `kinds` that still get a turn, with the name of `service` before theirs."""
         prefix = f"{service} "
         named = [kind._replace(name=prefix + kind.name) for kind in kinds]
@@ -91,7 +91,7 @@ class SingleTurns:
         return [kind for kind in named if kind.name not in self._had][:room]
 
 
-def early_number(kind: Kind, draw: Stream) -> int:
+def early_number(kind: MessageKind, draw: Stream) -> int:
     """Return at which message of its kind a single crash comes.
 
     The first is the soonest, and leaves a round of messages to several nodes half done. Messages

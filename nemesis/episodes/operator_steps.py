@@ -12,11 +12,11 @@ from __future__ import annotations
 
 from typing import Final
 
-from reprise.harness.list_entries import MaintenancePlace
-from reprise.nemesis.episodes.entry_steps import (
+from reprise.harness.planned_fault_names import MaintenanceSite
+from reprise.nemesis.episodes.planned_fault_steps import (
     IDLE_MS,
     MISSED_OPERATIONS,
-    EntryAuthor,
+    PlannedFaultAuthor,
     maintenance_steps,
 )
 from reprise.nemesis.episodes.program_schedule import LINK_DELAY_MS, SYNC_DELAY_MS, upgrade_steps
@@ -33,16 +33,16 @@ _SILENCE: Final = ("hold-clients", f"sleep {IDLE_MS}")
 _WRITES_AND_RESTART_OF_ALL: Final = ("await-writes 20", "await-work", "kill all", "await-work")
 
 
-def silence_after_maintenance(author: EntryAuthor) -> Steps:
+def silence_after_maintenance(author: PlannedFaultAuthor) -> Steps:
     """The operation is the last entry of the log when one node restarts."""
     site = author.planned.site
-    assert isinstance(site, MaintenancePlace)
+    assert isinstance(site, MaintenanceSite)
     steps = ["await-writes 5", *_SILENCE, *maintenance_steps("all", [site.name])]
     role = author.pick("follower", "leader") if author.is_repeat else "follower"
     return [*steps, f"sleep {IDLE_MS}", *author.restarts(role), *_WRITES_AND_RESTART_OF_ALL]
 
 
-def silence_after_new_members(author: EntryAuthor) -> Steps:
+def silence_after_new_members(author: PlannedFaultAuthor) -> Steps:
     """The same for the removal of a member, and then for its return."""
     node, other = author.victim, _another(author)
     removal = [*_SILENCE, f"remove {node}", f"sleep {IDLE_MS}", *author.restarts(other)]
@@ -51,7 +51,7 @@ def silence_after_new_members(author: EntryAuthor) -> Steps:
     return [*steps, *_WRITES_AND_RESTART_OF_ALL]
 
 
-def slow_joiner(author: EntryAuthor) -> Steps:
+def slow_joiner(author: PlannedFaultAuthor) -> Steps:
     """The node has much to catch up on, from before its removal and from after it."""
     node, burst = author.victim, f"burst {MISSED_OPERATIONS} {_MISSING_MS}"
     steps = [burst, *_removal(author), burst, "hold-writes", f"restore {node}"]
@@ -59,7 +59,7 @@ def slow_joiner(author: EntryAuthor) -> Steps:
     return [*steps, *_back_in_the_cluster(author)]
 
 
-def election_in_a_join(author: EntryAuthor) -> Steps:
+def election_in_a_join(author: PlannedFaultAuthor) -> Steps:
     """The leader is lost while it adds the node, and in a second join while that catches up."""
     node, lost = author.victim, [f"{_crash(author)} leader", "restore latest"]
     while_added = [f"slow-motion {LINK_DELAY_MS}", f"restore {node}", f"sleep {LINK_DELAY_MS}"]
@@ -67,7 +67,7 @@ def election_in_a_join(author: EntryAuthor) -> Steps:
     return [*steps, *_into_a_join(author), *lost, *_back_in_the_cluster(author)]
 
 
-def kill_of_a_joiner(author: EntryAuthor) -> Steps:
+def kill_of_a_joiner(author: PlannedFaultAuthor) -> Steps:
     """The node crashes again and again before it has caught up."""
     node = author.victim
     again = [f"restore {node}", f"slow-disk {node} {SYNC_DELAY_MS}"]
@@ -77,14 +77,14 @@ def kill_of_a_joiner(author: EntryAuthor) -> Steps:
     return [*steps, f"{_crash(author)} {node}", *_back_in_the_cluster(author)]
 
 
-def removal_in_a_failover(author: EntryAuthor) -> Steps:
+def removal_in_a_failover(author: PlannedFaultAuthor) -> Steps:
     """A member is removed during an election, and then a leader that is cut off or dead."""
     steps = [f"{_crash(author)} leader", "restore latest", *_removal(author), "await-calm"]
     steps += [f"{author.verb('cut') or 'kill'} leader", "remove latest", "await-writes 5"]
     return [*steps, "await-calm", *_WRITES_AND_RESTART_OF_ALL]
 
 
-def life_of_a_new_member(author: EntryAuthor) -> Steps:
+def life_of_a_new_member(author: PlannedFaultAuthor) -> Steps:
     """A node that has joined leads, restarts, and is removed again. So is one of the first members,
     while it leads.
     """
@@ -95,7 +95,7 @@ def life_of_a_new_member(author: EntryAuthor) -> Steps:
     return [*steps, *_removal(author), "await-calm", *_WRITES_AND_RESTART_OF_ALL]
 
 
-def wipe(author: EntryAuthor) -> Steps:
+def wipe(author: PlannedFaultAuthor) -> Steps:
     """Even correct Raft may lose a write that the wiped node has helped to commit, unless the
     others have it too.
     """
@@ -103,7 +103,7 @@ def wipe(author: EntryAuthor) -> Steps:
     return [*steps, *author.made_leader("touched"), *_WRITES_AND_RESTART_OF_ALL]
 
 
-def restore(author: EntryAuthor) -> Steps:
+def restore(author: PlannedFaultAuthor) -> Steps:
     """Writes lie on both sides of the maintenance, so the backup needs snapshot and log. Clients
     read the restored data before they overwrite it.
     """
@@ -112,7 +112,7 @@ def restore(author: EntryAuthor) -> Steps:
     return [*steps, RESTORE_BACKUP, "await-reads 10", *_WRITES_AND_RESTART_OF_ALL]
 
 
-def upgrade(author: EntryAuthor) -> Steps:
+def upgrade(author: PlannedFaultAuthor) -> Steps:
     """Only the new version may read what the old one has stored wrongly while it ran."""
     scope, steps = author.scope, ["await-writes 20"]
     if author.planned.target.is_cluster and scope.fails_over and "cut" in scope.verbs:
@@ -124,37 +124,37 @@ def upgrade(author: EntryAuthor) -> Steps:
     return [*steps, *upgrade_steps(scope), *_WRITES_AND_RESTART_OF_ALL]
 
 
-def downgrade(author: EntryAuthor) -> Steps:
+def downgrade(author: PlannedFaultAuthor) -> Steps:
     """The new version writes a log and a snapshot before the old one comes back."""
     scope = author.scope
     steps = [*upgrade_steps(scope), *maintenance_steps("all", scope.maintenance), "await-writes 20"]
     return [*steps, *["downgrade all"] * scope.upgrades, *_WRITES_AND_RESTART_OF_ALL]
 
 
-def _another(author: EntryAuthor) -> str:
+def _another(author: PlannedFaultAuthor) -> str:
     return next(node for node in author.scope.nodes if node != author.victim)
 
 
-def _crash(author: EntryAuthor) -> str:
+def _crash(author: PlannedFaultAuthor) -> str:
     return author.stop() if author.is_repeat else "kill"
 
 
-def _removal(author: EntryAuthor) -> Steps:
+def _removal(author: PlannedFaultAuthor) -> Steps:
     return [f"remove {author.victim}", *author.failover(), "await-writes 5"]
 
 
-def _moment_of_a_join(author: EntryAuthor) -> str:
+def _moment_of_a_join(author: PlannedFaultAuthor) -> str:
     """Nothing tells how far a joiner has come. With a slow disk, that takes about a second."""
     return f"sleep {author.pick(100, 300, 500, 700, 1000)}"
 
 
-def _into_a_join(author: EntryAuthor) -> Steps:
+def _into_a_join(author: PlannedFaultAuthor) -> Steps:
     node = author.victim
     steps = [*_removal(author), f"burst {MISSED_OPERATIONS // 4}", f"restore {node}"]
     slow = f"slow-disk {node} {SYNC_DELAY_MS}"
     return [*steps, slow, f"await-start {node}", _moment_of_a_join(author)]
 
 
-def _back_in_the_cluster(author: EntryAuthor) -> Steps:
+def _back_in_the_cluster(author: PlannedFaultAuthor) -> Steps:
     """What is wrong with the new member shows when it leads, or after a restart."""
     return ["await-calm", *author.made_leader(author.victim), *_WRITES_AND_RESTART_OF_ALL[2:]]

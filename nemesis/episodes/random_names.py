@@ -12,12 +12,12 @@ from itertools import takewhile
 from typing import Final
 
 from reprise.cluster.worlds.disks.file_kinds import LETTERS
-from reprise.harness.list_entries import FilePlace
+from reprise.harness.planned_fault_names import FileSite
 
 _LONG_WORD: Final = re.compile(r"[\w*]{5,}")
 
 
-def with_random_names_joined(counts: Mapping[FilePlace, int], least: int) -> Counter[FilePlace]:
+def with_random_names_joined(counts: Mapping[FileSite, int], least: int) -> Counter[FileSite]:
     """Return `counts`, with one kind for the files or folders with random letters in their names.
 
     Such a file shows by its use: it is created only once, and at `least` so many like it differ in
@@ -27,7 +27,7 @@ def with_random_names_joined(counts: Mapping[FilePlace, int], least: int) -> Cou
     for site, count in counts.items():
         created[site.files] += count if site.operation in ("create", "mkdir") else 0
     kinds = kinds_of_random_names(created, least)
-    joined: Counter[FilePlace] = Counter()
+    joined: Counter[FileSite] = Counter()
     for site, count in counts.items():
         joined[site._replace(files=kinds.get(site.files, site.files))] += count
     return joined

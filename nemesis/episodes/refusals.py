@@ -17,12 +17,12 @@ from msgspec.structs import replace
 from reprise.cluster.worlds.run_settings import settings_of
 from reprise.cluster.worlds.run_signals import signals_of
 from reprise.cluster.worlds.world import World
-from reprise.harness.checkers.run.kinds import is_answer
+from reprise.harness.checkers.run.operation_kinds import is_answer
 from reprise.harness.checkers.run.rejoin import broken_at
 from reprise.harness.generator import SECOND_NS
 from reprise.harness.history.joint import plain_name, workload_of
 from reprise.harness.history.operation import NEMESIS, SPARE_DELETE, Operation
-from reprise.harness.history.promised import ARGS, RESULT, is_call, is_read
+from reprise.harness.history.promise_calls import ARGS, RESULT, is_call, is_read
 from reprise.nemesis.episodes.waits import wait_until
 
 WRITES: Final = ("write", "add", "enqueue", "transfer")
@@ -65,7 +65,7 @@ def _kind_of(event: Operation) -> str:
     return event.f if is_left else ""
 
 
-class Refusals:
+class RefusalWatch:
     """Follows the operations that began since `count_from`."""
 
     def __init__(self, *, has_jobs: bool = False) -> None:

@@ -33,9 +33,9 @@ from reprise.harness.runner.node_states import (
     with_wrong_data,
     write_last,
 )
-from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.episode_state import EpisodeState
 from reprise.nemesis.episodes.faults import Faults
-from reprise.nemesis.episodes.waits import POLL_NS, Clients, wait_until
+from reprise.nemesis.episodes.waits import POLL_NS, ClientProgress, wait_until
 from reprise.nemesis.process import at_once
 from reprise.nemesis.ready import AwaitedNodes
 
@@ -46,7 +46,7 @@ NUDGE_NS: Final = 3 * SECOND_NS
 class ReplicaSteps:
     """Has the verb ``await-agreement``."""
 
-    def __init__(self, faults: Faults, clients: Clients, episode: Course) -> None:
+    def __init__(self, faults: Faults, clients: ClientProgress, episode: EpisodeState) -> None:
         self._world, self._faults, self._clients = faults.world, faults, clients
         self._episode = episode
         self._settings, self._signals = settings_of(self._world), signals_of(self._world)

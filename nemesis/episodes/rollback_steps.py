@@ -16,7 +16,7 @@ from reprise.cluster.worlds.run_signals import signals_of
 from reprise.cluster.worlds.world import FileDamage
 from reprise.harness.generator import SECOND_NS
 from reprise.harness.runner.timeouts import recovery_limits
-from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.episode_state import EpisodeState
 from reprise.nemesis.episodes.faults import Faults
 from reprise.nemesis.episodes.waits import wait_until
 
@@ -37,7 +37,7 @@ class RollbackSteps:
     def __init__(
         self,
         faults: Faults,
-        episode: Course,
+        episode: EpisodeState,
         await_calm: Callable[[], Awaitable[None]],
         await_writes: Callable[[int], Awaitable[bool]],
     ) -> None:

@@ -30,10 +30,10 @@ from reprise.cluster.worlds.world import (
     World,
 )
 from reprise.harness.checkers.run.episode_facts import (
-    ENTRY,
     IN_PLACE_OF_CRASH,
     OVERDUE,
-    PLACES,
+    PLANNED_FAULT,
+    SITES_SEEN,
     UNTIL_CRASH,
 )
 from reprise.harness.generator import SECOND_NS
@@ -41,9 +41,10 @@ from reprise.harness.history.operation import Operation
 from reprise.nemesis.episodes.backup_steps import BackupSteps
 from reprise.nemesis.episodes.calm_waits import CalmWaits
 from reprise.nemesis.episodes.child_steps import ChildSteps
-from reprise.nemesis.episodes.course import Course
 from reprise.nemesis.episodes.crash_points import LOG, REJOIN, START
+from reprise.nemesis.episodes.crash_site_watch import CrashSiteWatch
 from reprise.nemesis.episodes.crashes import Crashes
+from reprise.nemesis.episodes.episode_state import EpisodeState
 from reprise.nemesis.episodes.failed_steps import RunningStep
 from reprise.nemesis.episodes.faults import MS_NS, Faults
 from reprise.nemesis.episodes.first_power import FirstPower
@@ -52,13 +53,12 @@ from reprise.nemesis.episodes.maintenance_steps import MaintenanceSteps
 from reprise.nemesis.episodes.majority_steps import MajoritySteps
 from reprise.nemesis.episodes.member_steps import MemberSteps
 from reprise.nemesis.episodes.message_steps import MessageSteps
-from reprise.nemesis.episodes.place_watch import PlaceWatch
-from reprise.nemesis.episodes.refusals import Refusals
+from reprise.nemesis.episodes.refusals import RefusalWatch
 from reprise.nemesis.episodes.replica_steps import ReplicaSteps
 from reprise.nemesis.episodes.rollback_steps import RollbackSteps
 from reprise.nemesis.episodes.steps import EPISODE, FULL, check_steps
 from reprise.nemesis.episodes.version_steps import VersionSteps
-from reprise.nemesis.episodes.waits import REACTION_NS, Clients, Patience, wait_until
+from reprise.nemesis.episodes.waits import REACTION_NS, ClientProgress, FailoverTimeout, wait_until
 from reprise.nemesis.episodes.work_steps import WorkSteps
 from reprise.nemesis.fault_arguments import Arguments, FaultKind
 from reprise.nemesis.package import ListedNemesis
@@ -74,7 +74,7 @@ CALM_WRITES: Final = 10
 LEAD_TRIES: Final = 2
 LONG_OUTAGE_NS: Final = 2 * SECOND_NS
 
-MakeCrashes = Callable[[Faults, Course], Crashes]
+MakeCrashes = Callable[[Faults, EpisodeState], Crashes]
 """Gets the faults of a runner, and the course of its episodes."""
 
 
@@ -86,7 +86,7 @@ class _Steps(Arguments, kw_only=True):
     stage: str = ""
 
 
-def _program_crashes(faults: Faults, _episode: Course) -> Crashes:
+def _program_crashes(faults: Faults, _episode: EpisodeState) -> Crashes:
     return Crashes(faults)
 
 
@@ -97,10 +97,10 @@ class EpisodeNemesis(ListedNemesis):
 
     def __init__(self, make_crashes: MakeCrashes = _program_crashes) -> None:
         self._make_crashes = make_crashes
-        self._clients = Clients()
+        self._clients = ClientProgress()
         self._runners: dict[str, _Runner] = {}
         """Each service has its own leaders, crash points and times."""
-        self._refusals: Refusals | None = None
+        self._refusals: RefusalWatch | None = None
         """Only runs that judge them pay for following them."""
         self.watchers = (self._see,)
 
@@ -109,7 +109,7 @@ class EpisodeNemesis(ListedNemesis):
         await super().setup(world)
         settings = settings_of(world)
         if settings.recovery_ns:
-            self._refusals = Refusals(has_jobs=settings.has_jobs)
+            self._refusals = RefusalWatch(has_jobs=settings.has_jobs)
 
     def _see(self, event: Operation) -> None:
         self._clients.see(event)
@@ -128,7 +128,7 @@ class EpisodeNemesis(ListedNemesis):
         done = await self._runners[service].run(operation.value)
         for runner in self._runners.values():
             for target, sites in runner.sites.take().items():
-                done.setdefault(PLACES, {})[target] = sites
+                done.setdefault(SITES_SEEN, {})[target] = sites
         return operation.completed("info", {**operation.value, **done})
 
     async def undo(self, world: World) -> None:
@@ -145,16 +145,16 @@ class _Runner:
     def __init__(
         self,
         world: World,
-        clients: Clients,
-        refusals: Refusals | None = None,
+        clients: ClientProgress,
+        refusals: RefusalWatch | None = None,
         make_crashes: MakeCrashes = _program_crashes,
     ) -> None:
         self._world, self._clients, self._refusals = world, clients, refusals
         self._faults = Faults(world)
-        self._episode = Course(world)
+        self._episode = EpisodeState(world)
         is_program = isinstance(world, Programs)
         self._crashes = make_crashes(self._faults, self._episode)
-        self._failover_timeout = Patience(
+        self._failover_timeout = FailoverTimeout(
             getattr(world, "failover_ns", FIRST_PATIENCE_NS[is_program])
         )
         self._work_ns = WORK_NS[is_program]
@@ -173,7 +173,7 @@ class _Runner:
         self._work = WorkSteps(self._faults, clients, self._episode)
         self._calm = CalmWaits(self._faults, clients, self._episode, self._work_ns)
         self._children = ChildSteps(self._faults, self._episode)
-        self.sites = PlaceWatch(self._faults)
+        self.sites = CrashSiteWatch(self._faults)
         self._replicas = ReplicaSteps(self._faults, clients, self._episode)
         self._installs = InstallWatch(self._faults, self._episode, self._replicas, self.sites)
         rollbacks = RollbackSteps(self._faults, self._episode, self.await_calm, self._await_writes)
@@ -198,7 +198,7 @@ class _Runner:
             return {"nodes": []}
         self._episode.begin(value["steps"])
         self._end_ns = value.get("end_ns", 0)
-        self._messages.skip(self._settings.messages_tried.get(value.get(ENTRY, ""), ()))
+        self._messages.skip(self._settings.messages_tried.get(value.get(PLANNED_FAULT, ""), ()))
         done = self._episode.done
         self._is_exact = "targets" in value  # each fault of a scenario has them, no drawn episode
         if self._serve_everywhere is None:
@@ -206,7 +206,7 @@ class _Runner:
                 member in self._clients.served_at for member in faults.members
             )
             self._crashes.enter(faults.members)
-        if ENTRY in value and isinstance(self._world, Programs):
+        if PLANNED_FAULT in value and isinstance(self._world, Programs):
             await self.sites.begin()
         while self._episode.coming:
             text = self._episode.coming.popleft()

@@ -12,7 +12,7 @@ from typing import Any, Final, cast
 from reprise.cluster.trace import Stopped
 from reprise.cluster.worlds.world import Versions
 from reprise.harness.checkers.run.episode_facts import DOWNGRADED, UPGRADED
-from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.episode_state import EpisodeState
 from reprise.nemesis.episodes.faults import Faults
 from reprise.nemesis.upgrade import next_version
 
@@ -28,7 +28,7 @@ class VersionSteps:
     def __init__(
         self,
         faults: Faults,
-        episode: Course,
+        episode: EpisodeState,
         await_ready: Callable[[list[str]], Awaitable[None]],
         await_writes: Callable[[int], Awaitable[bool]],
     ) -> None:

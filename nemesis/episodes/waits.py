@@ -33,7 +33,7 @@ async def wait_until(
         await world.sleep(poll_ns)
 
 
-class Patience:
+class FailoverTimeout:
     """How long to wait for a new leader or a first write.
 
     Until a failover was seen that is `first_ns`, and half as long after each wait in vain, because
@@ -61,7 +61,7 @@ class Patience:
         self._guess_ns //= 2
 
 
-class Clients:
+class ClientProgress:
     """What clients have achieved with operations that began since `count_from`."""
 
     def __init__(self) -> None:

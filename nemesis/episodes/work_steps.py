@@ -15,9 +15,9 @@ from reprise.cluster.worlds.run_settings import settings_of
 from reprise.cluster.worlds.run_signals import outage, signals_of
 from reprise.cluster.worlds.time_spent import BACKLOG
 from reprise.harness.generator import SECOND_NS
-from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.episode_state import EpisodeState
 from reprise.nemesis.episodes.faults import MS_NS, Faults
-from reprise.nemesis.episodes.waits import Clients, wait_until
+from reprise.nemesis.episodes.waits import ClientProgress, wait_until
 
 BURST_GAP_NS: Final = SECOND_NS // 500
 POLL_GAP_NS: Final = SECOND_NS // 40
@@ -33,7 +33,7 @@ still, and a slow worker would never catch up.
 class WorkSteps:
     """Has a method for each of these verbs."""
 
-    def __init__(self, faults: Faults, clients: Clients, episode: Course) -> None:
+    def __init__(self, faults: Faults, clients: ClientProgress, episode: EpisodeState) -> None:
         self._world, self._faults, self._clients = faults.world, faults, clients
         self._episode = episode
         self._signals, self._settings = signals_of(self._world), settings_of(self._world)

@@ -29,7 +29,7 @@ from reprise.cluster.requests import CrashOrder, Request
 from reprise.cluster.worlds.world import World
 from reprise.harness.generator import SECOND_NS, Context, Generatorish, nemesis, once, stagger
 from reprise.harness.history.operation import Operation
-from reprise.nemesis.fault_arguments import Drawn, FaultKind, Nanoseconds
+from reprise.nemesis.fault_arguments import DrawnTargets, FaultKind, Nanoseconds
 from reprise.nemesis.members import members_in, members_of
 from reprise.nemesis.package import Package
 from reprise.nemesis.process import CrashCleanup
@@ -38,7 +38,7 @@ from reprise.nemesis.targets import leader_of, shuffled, targets_of
 
 _MS = 1_000_000
 
-STRIKE_WAIT_NS = 1000 * _MS
+FIRE_WAIT_NS = 1000 * _MS
 """How long to wait for a node to reach an armed point, unless the operation has a `wait_ns`."""
 _LAG_NS = 800 * _MS
 """How long a node stays down so that the others compact the log entries that it lacks."""
@@ -65,14 +65,14 @@ Only a halting node passes ``eng.halt``; workloads that cause a halt arm it.
 """
 
 
-class _DrawnCrashPoint(Drawn, kw_only=True):
+class _DrawnCrashPoint(DrawnTargets, kw_only=True):
     point: str
     action: str
     nth: int
     opcode: int
     again: bool
     stall_ns: Nanoseconds = 0
-    wait_ns: Nanoseconds = STRIKE_WAIT_NS
+    wait_ns: Nanoseconds = FIRE_WAIT_NS
 
 
 class CrashReplayNemesis(CrashCleanup):
@@ -118,7 +118,7 @@ class CrashReplayNemesis(CrashCleanup):
             for node in targets:
                 await world.connect(node).call(request, 200 * _MS)
         exits: list[int] = []
-        deadline_ns = world.now_ns() + value.get("wait_ns", STRIKE_WAIT_NS)
+        deadline_ns = world.now_ns() + value.get("wait_ns", FIRE_WAIT_NS)
         for node in targets:
             code = await world.wait_exit(node, max(0, deadline_ns - world.now_ns()))
             if code is None:
@@ -150,7 +150,7 @@ class CrashReplayNemesis(CrashCleanup):
         await world.sleep(_LAG_NS // 2)
         await world.arm(node, order)
         await world.start(node)
-        code = await world.wait_exit(node, value.get("wait_ns", STRIKE_WAIT_NS))
+        code = await world.wait_exit(node, value.get("wait_ns", FIRE_WAIT_NS))
         if code is None:
             await world.disarm(node)
             return node, []
@@ -167,7 +167,7 @@ class CrashReplayNemesis(CrashCleanup):
         if again and order.action != "error":
             await world.arm(node, order)
             await world.start(node)
-            code = await world.wait_exit(node, STRIKE_WAIT_NS // 3)
+            code = await world.wait_exit(node, FIRE_WAIT_NS // 3)
             if code is None:
                 await world.disarm(node)
                 return exits
@@ -175,7 +175,7 @@ class CrashReplayNemesis(CrashCleanup):
         repair = order.point == "reg.row_corrupt"
         if repair:
             await world.start(node)
-            code = await world.wait_exit(node, STRIKE_WAIT_NS // 3)
+            code = await world.wait_exit(node, FIRE_WAIT_NS // 3)
             if code is not None:
                 exits.append(code)
         await world.start(node, **({"force_restore_on_start": True} if repair else {}))

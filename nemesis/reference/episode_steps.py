@@ -15,8 +15,8 @@ from reprise.cluster.requests import CrashOrder, Reply, Request
 from reprise.cluster.worlds.damage import DamageImpossible
 from reprise.cluster.worlds.world import FileDamage, FileFaults, SpareNodes
 from reprise.harness.generator import SECOND_NS
-from reprise.nemesis.episodes.course import Course
 from reprise.nemesis.episodes.crashes import Crashes
+from reprise.nemesis.episodes.episode_state import EpisodeState
 from reprise.nemesis.episodes.faults import Faults
 from reprise.nemesis.episodes.runner import EpisodeNemesis
 from reprise.nemesis.episodes.waits import wait_until
@@ -40,7 +40,7 @@ class EpisodeNemesisOnReference(EpisodeNemesis):
 class ReferenceSteps(Crashes):
     """Each verb is the method with its name."""
 
-    def __init__(self, faults: Faults, episode: Course) -> None:
+    def __init__(self, faults: Faults, episode: EpisodeState) -> None:
         super().__init__(faults)
         self._episode = episode
         self._spares_used: list[str] = []

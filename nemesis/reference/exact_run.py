@@ -5,7 +5,7 @@ whose scenario lists *exact* faults, each with its targets and its moment, in pl
 from collections.abc import Sequence
 
 from reprise.harness.runner.client import Nemesis
-from reprise.harness.scenario import FaultEntry
+from reprise.harness.scenario import ExactFault
 from reprise.nemesis.catalogue import CATALOGUE, classes_of
 from reprise.nemesis.reference.last_write import LastWriteNemesis
 from reprise.nemesis.reference.membership import MembershipNemesis
@@ -19,7 +19,7 @@ def exact_nemeses() -> list[Nemesis]:
     return [*(make() for make in NEMESIS_CLASSES), LastWriteNemesis(), RestartHaltedNemesis()]
 
 
-def exact_ending(faults: Sequence[FaultEntry]) -> list[str]:
+def exact_ending(faults: Sequence[ExactFault]) -> list[str]:
     """Return the operations that undo `faults`, beside those that end every run."""
     changes_members = any(fault.f in MembershipNemesis.fs for fault in faults)
     return ["settle-membership"] if changes_members else []

@@ -30,7 +30,7 @@ from reprise.cluster.worlds.world import SpareNodes, World, groups_of
 from reprise.harness.checkers.run.missed_faults import FAILURE
 from reprise.harness.generator import SECOND_NS, Context, Generatorish
 from reprise.harness.history.operation import Operation
-from reprise.nemesis.fault_arguments import Arguments, Drawn, FaultKind, drawn
+from reprise.nemesis.fault_arguments import Arguments, DrawnTargets, FaultKind, drawn
 from reprise.nemesis.members import first_members
 from reprise.nemesis.package import ListedNemesis, Package, random_faults
 from reprise.nemesis.reference.configuration import configuration_of
@@ -74,8 +74,8 @@ class MembershipNemesis(ListedNemesis):
         "promote": FaultKind(_NEEDS, untargeted=_Spare, targeted=Arguments),
         "join": FaultKind(_NEEDS, untargeted=_Spare, targeted=Arguments),
         "remove": FaultKind(_NEEDS, untargeted=drawn(_Remove), targeted=_Remove),
-        "replace": FaultKind(_NEEDS, untargeted=Drawn, targeted=Arguments),
-        "transfer": FaultKind(_NEEDS, untargeted=Drawn, targeted=Arguments),
+        "replace": FaultKind(_NEEDS, untargeted=DrawnTargets, targeted=Arguments),
+        "transfer": FaultKind(_NEEDS, untargeted=DrawnTargets, targeted=Arguments),
         "settle-membership": FaultKind(_NEEDS, untargeted=Arguments),
     }
 

@@ -10,7 +10,7 @@ from reprise.cluster.worlds.world import World
 from reprise.harness.checkers.run.missed_faults import FAILURE
 from reprise.harness.generator import SECOND_NS, Context, Generatorish
 from reprise.harness.history.operation import Operation
-from reprise.nemesis.fault_arguments import Drawn, FaultKind
+from reprise.nemesis.fault_arguments import DrawnTargets, FaultKind
 from reprise.nemesis.package import ListedNemesis, Package, random_faults
 from reprise.nemesis.targets import shuffled, targets_of
 
@@ -20,7 +20,7 @@ TIMEOUT_NS = SECOND_NS // 2
 class SnapshotNemesis(ListedNemesis):
     """Ask nodes for local snapshots."""
 
-    faults: ClassVar = {"snapshot": FaultKind({"inspect"}, untargeted=Drawn)}
+    faults: ClassVar = {"snapshot": FaultKind({"inspect"}, untargeted=DrawnTargets)}
 
     async def invoke(self, world: World, operation: Operation) -> Operation:
         """Ask every running target for a snapshot."""

@@ -6,7 +6,7 @@ from typing import Final
 import msgspec
 
 from reprise.cluster.trace import Event, Stopped
-from reprise.harness.records.explanation import CrashStack, Excerpt, Frame
+from reprise.harness.records.explanation import CrashStack, Excerpt, StackFrame
 
 FRAMES_MAX: Final = 6
 _LIBRARY_FRAMES: Final = 2
@@ -22,7 +22,7 @@ class Stack(msgspec.Struct, frozen=True):
     code: dict[str, Excerpt] = {}
 
 
-def code_of(frames: Sequence[Frame]) -> dict[str, Excerpt]:
+def code_of(frames: Sequence[StackFrame]) -> dict[str, Excerpt]:
     """Return the source around those of `frames` that have it, by their words."""
     return {frame.words: frame.excerpt for frame in frames if frame.excerpt}
 
@@ -32,7 +32,7 @@ def crash_stacks(stacks: Sequence[CrashStack], trace: Sequence[Event]) -> dict[i
     return {id(_crash_near(stack.node, stack.time_ns, trace)): _shown(stack) for stack in stacks}
 
 
-def shown_stack(frames: Sequence[Frame]) -> Stack:
+def shown_stack(frames: Sequence[StackFrame]) -> Stack:
     """Return the stack of a step of the reference cluster, all of whose frames are its own."""
     first, *callers = (frame.words for frame in frames)
     return Stack([first], callers, "", code_of(frames))

@@ -6,7 +6,7 @@ from typing import Any, Final
 from reprise.cluster.node_names import service_of
 from reprise.harness.history.joint import plain_name, workload_of
 from reprise.harness.history.operation import NEMESIS, Operation
-from reprise.harness.history.promised import ARGS, RESULT, call_words, is_call, is_read
+from reprise.harness.history.promise_calls import ARGS, RESULT, describe_call, is_call, is_read
 from reprise.reports.element.subject import Subject, accesses
 from reprise.reports.finding_operations import Named
 from reprise.reports.wording import compact, counted
@@ -98,7 +98,7 @@ def answer_phrase(ended: Operation, subject: Subject) -> str:
         is_asked_for = value in scalars(ended.value[ARGS])
         if not isinstance(result, list | dict) or (is_asked_for and value not in scalars(result)):
             return ""
-        call = call_words(plain_name(ended.f), ended.value)
+        call = describe_call(plain_name(ended.f), ended.value)
         return f"{call} at {ended.node} returned {_part_with(value, result)}"
     if not compact(ended.value).endswith("…"):
         return ""

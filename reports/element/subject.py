@@ -7,7 +7,7 @@ from typing import Any, NamedTuple
 
 from reprise.harness.history.joint import plain_name
 from reprise.harness.history.operation import READ_BACK, SPARE_WRITE, Operation
-from reprise.harness.history.promised import ARGS, is_call
+from reprise.harness.history.promise_calls import ARGS, is_call
 from reprise.reports.finding_operations import Named, compared_operations
 from reprise.reports.wording import compact
 from reprise.workloads.recognisable import FOLLOWED, Scalar, scalars

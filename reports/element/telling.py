@@ -11,7 +11,7 @@ from reprise.cluster.trace import Fault, Started, Stopped
 from reprise.cluster.worlds.activity import DATA_BYTES
 from reprise.harness.checkers.run.paired_faults import PairedFault, paired_faults
 from reprise.harness.history.paired import NEVER
-from reprise.harness.history.promised import is_call
+from reprise.harness.history.promise_calls import is_call
 from reprise.harness.records.stuck_nodes import waits_in
 from reprise.reports.element.in_activity import last_deeds, search_activity
 from reprise.reports.element.in_history import (

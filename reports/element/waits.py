@@ -2,25 +2,25 @@
 
 from collections.abc import Sequence
 
-from reprise.harness.records.stuck_nodes import Wait, telling
+from reprise.harness.records.stuck_nodes import ThreadWait, telling
 from reprise.reports.element.crashes import FRAMES_MAX, Stack, code_of
 from reprise.reports.element.steps import DEAD_WAIT, STUCK, WAIT, Step
 from reprise.reports.wording import time_phrase
 
 
-def wait_steps(waits: Sequence[Wait]) -> list[Step]:
+def wait_steps(waits: Sequence[ThreadWait]) -> list[Step]:
     """Return a step for each wait. That of a stuck node has the time at which it fell silent."""
     return [_step(wait) for wait in waits if wait.dead or _is_worth_a_line(wait, waits)]
 
 
-def _is_worth_a_line(wait: Wait, waits: Sequence[Wait]) -> bool:
+def _is_worth_a_line(wait: ThreadWait, waits: Sequence[ThreadWait]) -> bool:
     """Idle threads say nothing, but a node without any stack must say why."""
     return bool(telling(wait.frames)) or wait is next(
         other for other in waits if other.node == wait.node
     )
 
 
-def _step(wait: Wait) -> Step:
+def _step(wait: ThreadWait) -> Step:
     who = "a thread" if wait.threads == 1 else f"{wait.threads} threads"
     if (dead := wait.dead) is None:
         text = f"had {who} here when Reprise stopped waiting"
@@ -40,7 +40,7 @@ def _step(wait: Wait) -> Step:
     return Step(quiet_ns, wait.node, STUCK, text, stack=_stack(wait))
 
 
-def _stack(wait: Wait) -> Stack:
+def _stack(wait: ThreadWait) -> Stack:
     first = telling(wait.frames)
     rest = [frame for frame in wait.frames if frame not in first]
     rest = [frame for frame in rest if frame.is_own or not first][: max(0, FRAMES_MAX - len(first))]

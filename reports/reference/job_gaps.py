@@ -12,7 +12,7 @@ from reprise.harness.checkers.reference.registry.figures import (
     under_key,
 )
 from reprise.harness.checkers.reference.registry.key_model import KEY_AGES
-from reprise.harness.checkers.run.struck_faults import struck_counts
+from reprise.harness.checkers.run.fired_faults import fired_counts
 from reprise.harness.run_result import RunResult
 
 _TRIED: Final = dict(
@@ -48,7 +48,7 @@ def keys_phrase(runs: Sequence[RunResult]) -> str:
 
 def gaps_phrase(runs: Sequence[RunResult]) -> str:
     """Return what a job or search of ``registry`` has not tried."""
-    fired = {fault for run in runs for fault, count in struck_counts(run.facts).items() if count}
+    fired = {fault for run in runs for fault, count in fired_counts(run.facts).items() if count}
     points = {point for run in runs for point in run.facts.get("crash_points_hit", ())}
     lacking = [description for description, faults in _FAULTS.items() if fired.isdisjoint(faults)]
     if not _has(runs, SEVERAL_GROUPS):

@@ -11,7 +11,7 @@ import numpy as np
 
 from reprise.harness.formats import jsonl
 from reprise.harness.formats.catalogue import events_located
-from reprise.harness.formats.source import Source
+from reprise.harness.formats.source import HistorySource
 from reprise.harness.history.columns import Events, EventsBuilder, without_collector
 from reprise.harness.history.operation import NEMESIS, Kind, Operation
 
@@ -26,7 +26,7 @@ def read_events(path: Path) -> Events:
     content = path.read_bytes()
     whole = io.BytesIO(content[: content.rfind(b"\n") + 1])
     with events_located(path, "jsonl"):
-        return jsonl.read_events(Source(whole, path), answers=True)
+        return jsonl.read_events(HistorySource(whole, path), answers=True)
 
 
 def events_of(history: Sequence[Operation]) -> Events:

@@ -14,10 +14,10 @@ from reprise.harness.migration.journals import observations_from_journal
 from reprise.harness.migration.nights import migrated_observation
 from reprise.harness.migration.runs import migrated_facts, migrated_project, migrated_results
 from reprise.harness.records.cause_groups import group_of_one
-from reprise.harness.records.night_causes import Memory, after_night
+from reprise.harness.records.night_causes import CauseMemory, after_night
 from reprise.harness.records.night_evidence import Observation, SeenCause
 from reprise.harness.records.night_folder import open_night
-from reprise.harness.records.night_progress import Done, Outcome, RunLine
+from reprise.harness.records.night_progress import EntryDone, EntryOutcome, RunLine
 from reprise.harness.scenario import Drawn, Scenario, dump_scenario, load_scenario
 from reprise.harness.store import NotARunFolder, RunFolder
 from reprise.harness.version import FORMAT
@@ -134,7 +134,7 @@ def test_a_night_without_observations_gets_them_from_its_journal(tmp_path):
     about = {"world": "sim", "workload": "set", "words": "", "command": "", "report": "a/b/c.html"}
     line = RunLine(**about, seed=0, seeds=5, valid=False, wall_s=1.0, cause="set: lost")
     with night.writing() as journal:
-        journal.write(Done(0, Outcome(state="done", wall_s=1.0, runs=(line,))))
+        journal.write(EntryDone(0, EntryOutcome(state="done", wall_s=1.0, runs=(line,))))
 
     [observation] = observations_from_journal(night, {"sets": {"name": "sets", "search": "set"}})
 
@@ -146,7 +146,7 @@ def test_a_cause_without_its_message_is_not_new_when_it_shows_with_one():
     """It keeps its first sighting. A further message is new in the night after that."""
     stored = {"entry": "db", "seen": [{"signature": "registry: replay-changes-nothing"}]}
     memory = after_night(
-        Memory(), "1", {}, [msgspec.convert(migrated_observation(stored), Observation)]
+        CauseMemory(), "1", {}, [msgspec.convert(migrated_observation(stored), Observation)]
     )
 
     for night, message in [("2", "halted"), ("3", "changed")]:

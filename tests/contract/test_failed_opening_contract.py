@@ -17,7 +17,7 @@ import pytest
 from reprise.cluster.reference.machine.components import Components
 from reprise.cluster.reference.node.config import NodeConfig
 from reprise.cluster.reference.node.fatal_errors import REFUSALS
-from reprise.cluster.reference.node.node import Node
+from reprise.cluster.reference.node.node import ReferenceNode
 from reprise.cluster.reference.probe import SilentProbe
 from reprise.cluster.reference.raft.messages import Message
 from reprise.cluster.reference.storage.disk import DiskFault
@@ -78,8 +78,8 @@ def unexpected(order: CrashOrder) -> None:
     raise AssertionError(order)
 
 
-def open_node(disk: Any, groups: int, **changes: Any) -> Node:
-    return Node.open(
+def open_node(disk: Any, groups: int, **changes: Any) -> ReferenceNode:
+    return ReferenceNode.open(
         NodeConfig(name="n1", peers=("n1",), groups=groups, **changes),
         disk=disk,
         parts=Components(),

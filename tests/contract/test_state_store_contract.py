@@ -7,7 +7,7 @@ import random
 
 import pytest
 
-from reprise.cluster.reference.probe import Crash, SilentProbe
+from reprise.cluster.reference.probe import SilentProbe, SimulatedCrash
 from reprise.cluster.reference.storage.directories import make_directories
 from reprise.cluster.reference.storage.memory_store import MemoryStore
 from reprise.cluster.reference.storage.real_disk import RealDisk
@@ -26,7 +26,7 @@ class CountingProbe(SilentProbe):
     def reach(self, point: str) -> None:
         self.reached.append(point)
         if point == self.deadly:
-            raise Crash(point, "power")
+            raise SimulatedCrash(point, "power")
 
 
 class MemoryHost:
@@ -260,7 +260,7 @@ def test_the_crash_point_stands_between_write_and_fsync(durable):
     store = durable.open()
     store.batch([(b"a", b"1")], sync=True)
     durable.probe.deadly = "reg.mid_set"
-    with pytest.raises(Crash):
+    with pytest.raises(SimulatedCrash):
         store.batch([(b"a", b"2")], sync=True, crash_point="reg.mid_set")
     durable.probe.deadly = ""
     assert durable.disk.unsynced("store") != []

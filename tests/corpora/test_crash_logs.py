@@ -12,14 +12,14 @@ import pytest
 
 from reprise.cluster.backtraces import crash_behind
 from reprise.cluster.error_line import error_line_of
-from reprise.harness.checkers.signature import error_and_place, signed_fields
+from reprise.harness.checkers.signature import error_and_location, signed_fields
 
 LOGS = json.loads(gzip.decompress(Path(__file__).with_name("crash_logs.json.gz").read_bytes()))
 
 
 def signature_of(log):
     line = error_line_of(log)
-    return error_and_place(signed_fields(line, crash_behind(line, log), ()))
+    return error_and_location(signed_fields(line, crash_behind(line, log), ()))
 
 
 @pytest.mark.slow

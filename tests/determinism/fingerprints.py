@@ -19,7 +19,7 @@ import msgspec
 sys.path.insert(0, str(Path(__file__).resolve().parents[2] / "src"))
 
 from reprise.commands.campaign.reference.simulation import simulate
-from reprise.harness.history.journal import Journal
+from reprise.harness.history.journal import HistoryJournal
 from reprise.harness.scenario import Scenario
 
 WORKLOADS = ("registry", "append", "register", "bank", "registry", "lock", "set", "session")
@@ -29,7 +29,7 @@ WORKLOADS = ("registry", "append", "register", "bank", "registry", "lock", "set"
 def line_of(workload, seed):
     finished = simulate(Scenario(workload=workload, seed=seed))
     history = io.BytesIO()
-    journal = Journal(history)
+    journal = HistoryJournal(history)
     for operation in finished.history:
         journal.record(operation, operation.time_ns)
     journal.close()

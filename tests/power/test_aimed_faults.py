@@ -8,7 +8,7 @@ import pytest
 
 from reprise.cluster.reference.encryption.applier import EncryptionApplier
 from reprise.cluster.reference.machine.components import Components
-from reprise.cluster.reference.node.journal import Journal
+from reprise.cluster.reference.node.journal import RaftJournal
 from reprise.cluster.reference.raft.core import Raft
 from reprise.cluster.worlds.tape import Tape
 from reprise.commands.campaign.reference.guarantees import EARNING
@@ -86,7 +86,7 @@ def test_a_commit_that_no_majority_has_on_disk_breaks_synced_writes(monkeypatch)
     assert "synced writes survived" in broken(simulated(0))
 
 
-class SyncsNoEntries(Journal):
+class SyncsNoEntries(RaftJournal):
     """Syncs only terms and votes."""
 
     def write(self, entries, hard_state, *, sync):

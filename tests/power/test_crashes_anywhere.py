@@ -22,7 +22,7 @@ from reprise.commands.campaign.reference.plan import make_plan
 from reprise.commands.campaign.reference.simulation import simulate_plan
 from reprise.harness.history.operation import Operation
 from reprise.harness.runner.client import Nemesis
-from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.scenario import At, ExactFault, Scenario
 
 LOAD_S = 5.0
 GAPS = (150, 400, 1200)
@@ -60,7 +60,7 @@ def scenario(workload: str, seed: int) -> Scenario:
         rate=40.0,
         time_limit_s=LOAD_S,
         options=options,
-        faults=[FaultEntry(f="start", targets=["down"], when=At(time_s=at)) for at in moments],
+        faults=[ExactFault(f="start", targets=["down"], when=At(time_s=at)) for at in moments],
     )
 
 

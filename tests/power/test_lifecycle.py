@@ -12,7 +12,7 @@ from reprise.cluster.worlds.tape import Tape
 from reprise.commands.campaign.reference.plan import make_plan
 from reprise.commands.campaign.reference.simulation import simulate, simulate_plan
 from reprise.commands.campaign.run.storing import store_finished
-from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.scenario import At, ExactFault, Scenario
 from reprise.harness.store import Store
 from reprise.reports.loading import write_report
 
@@ -102,7 +102,7 @@ def test_a_member_that_is_lost_for_ever_excuses_refused_cutovers():
     """
 
     def fault(time_s, f, **value):
-        return FaultEntry(f=f, targets=["n1"], value=value, when=At(time_s=time_s))
+        return ExactFault(f=f, targets=["n1"], value=value, when=At(time_s=time_s))
 
     damage = {"path": "g0/wal", "spared_bytes": 512}
     faults = [fault(1.5, "kill"), fault(1.6, "bitflip", **damage)]

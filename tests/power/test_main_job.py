@@ -13,7 +13,7 @@ from reprise.cluster.reference.encryption.errors import LocalEpochRollback
 from reprise.cluster.reference.encryption.key_applier import KeyApplier
 from reprise.cluster.reference.machine.components import Components
 from reprise.cluster.reference.node.crash_points import CATALOGUE, SEGMENT_POINTS
-from reprise.cluster.reference.node.journal import Journal
+from reprise.cluster.reference.node.journal import RaftJournal
 from reprise.cluster.reference.storage.wal import WriteAheadLog
 from reprise.cluster.trace import Halted, Started
 from reprise.cluster.worlds.tape import Tape
@@ -163,7 +163,7 @@ def test_a_log_that_ignores_a_failed_fsync_is_caught():
         def _fail(self, error):
             pass
 
-    journal = type("CarelessJournal", (Journal,), {"log": Careless})
+    journal = type("CarelessJournal", (RaftJournal,), {"log": Careless})
 
     assert "was not fsynced" in first_finding(journal=journal)
 
@@ -193,6 +193,6 @@ def test_a_log_that_removes_segments_too_early_is_caught():
         def release(self, before_segment):
             super().release(self.current_segment)
 
-    journal = type("HastyJournal", (Journal,), {"log": Hasty})
+    journal = type("HastyJournal", (RaftJournal,), {"log": Hasty})
 
     assert first_finding(journal=journal) != "every seed passed"

@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 from reprise.cluster.reference.machine.components import Components
-from reprise.cluster.reference.node.journal import Journal
+from reprise.cluster.reference.node.journal import RaftJournal
 from reprise.cluster.reference.storage.wal import LogDamaged, WriteAheadLog
 from reprise.cluster.worlds.tape import Tape
 from reprise.commands.campaign.reference.plan import make_plan
@@ -45,7 +45,7 @@ def crosses(results):
     ]
 
 
-class ForgetsOldSegments(Journal):
+class ForgetsOldSegments(RaftJournal):
     """After a start, it takes the segments that it has found for empty."""
 
     def __init__(self, log, recovered):
@@ -74,7 +74,7 @@ class RemovesASegmentInTheMiddle(WriteAheadLog):
 
 def test_so_do_those_that_are_missing_from_a_log_that_cannot_be_opened():
     """The other segments are read one by one."""
-    journal = type("Holey", (Journal,), {"log": RemovesASegmentInTheMiddle})
+    journal = type("Holey", (RaftJournal,), {"log": RemovesASegmentInTheMiddle})
 
     results = simulated(journal, stress_disks=True)
 
@@ -92,7 +92,7 @@ class RefusesSeveralSegments(WriteAheadLog):
 
 def test_a_node_that_refuses_a_whole_disk_has_lost_nothing():
     """Its failure gets a line of its own."""
-    results = simulated(type("Picky", (Journal,), {"log": RefusesSeveralSegments}))
+    results = simulated(type("Picky", (RaftJournal,), {"log": RefusesSeveralSegments}))
 
     assert results.valid is False
     assert results.checkers["durability"].valid is True
@@ -102,7 +102,7 @@ def test_a_node_that_refuses_a_whole_disk_has_lost_nothing():
 @pytest.mark.parametrize("nodes", [1, 3])
 def test_the_correct_cluster_survives_both_crashes_of_the_aimed_snapshot(nodes):
     """A single node commits its entries by itself."""
-    results = simulated(Journal, nodes=nodes)
+    results = simulated(RaftJournal, nodes=nodes)
 
     assert results.valid is True
     assert results.facts["crash_points_hit"] == {"wal.after_fsync": 1, "snap.purged": 1}

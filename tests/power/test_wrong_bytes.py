@@ -7,7 +7,7 @@ from __future__ import annotations
 import pytest
 
 from reprise.commands.campaign.reference.simulation import simulate
-from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.scenario import At, ExactFault, Scenario
 
 
 @pytest.mark.slow
@@ -27,7 +27,7 @@ def test_a_node_refuses_a_disk_that_returns_too_little_and_starts_later() -> Non
 def test_a_misdirected_write_is_found_at_the_next_start() -> None:
     """The checksum of the log shows it; the others go on."""
     faults = [
-        FaultEntry(f=f, targets=["n2"], value=value, when=At(time_s=time_s))
+        ExactFault(f=f, targets=["n2"], value=value, when=At(time_s=time_s))
         for time_s, f, value in (
             (2.0, "misdirect", {"path": "g0/wal", "count": 100}),
             (3.0, "kill", {}),

@@ -12,8 +12,14 @@ from reprise.commands.campaign.nightly.observer import causes_in
 from reprise.harness.checkers.acceptance import Sighting
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.records.confidence import clean_runs_needed
-from reprise.harness.records.night_causes import Memory, after_night
-from reprise.harness.records.night_evidence import Commit, Observation, Program, Sample, SeenCause
+from reprise.harness.records.night_causes import CauseMemory, after_night
+from reprise.harness.records.night_evidence import (
+    Commit,
+    Observation,
+    Sample,
+    SeenCause,
+    TestedProgram,
+)
 
 LOST = "set: acknowledged-survives (lost)"
 AFTER_POWER = f"{LOST}; after: a power loss"
@@ -31,7 +37,7 @@ def searched(day, version, *, hits=0, clean=0, masked=0, accept=(), source="usua
     return Observation(
         entry="db",
         commit=Commit(version),
-        program=Program({"server": version}),
+        program=TestedProgram({"server": version}),
         accept=accept,
         seen=(replace(SEEN, hits=hits, is_accepted=bool(accept)),) if hits else (),
         search=Sample(
@@ -54,7 +60,7 @@ def reproduced(day, version, *, hits=0, clean=0, source=SEEN.run):
 
 def memories(*nights):
     """Yield the memory after each night, which is an observation or a list of them."""
-    memory = Memory()
+    memory = CauseMemory()
     for day, night in enumerate(nights):
         observations = night if isinstance(night, list) else [night]
         memory = after_night(memory, f"{day:03}", {"db": "valid"}, observations)
@@ -95,7 +101,9 @@ def test_one_lucky_seed_of_a_short_night_does_not_replace_the_rate():
         pytest.param(searched(1, "b", clean=900, source="no faults"), id="another search"),
         pytest.param(searched(1, "b", clean=900, budget_s=1), id="a shorter search"),
         pytest.param(reproduced(1, "b", clean=900, source="set/2"), id="another reproducer"),
-        pytest.param(replace(searched(1, "b", clean=900), program=Program()), id="no program"),
+        pytest.param(
+            replace(searched(1, "b", clean=900), program=TestedProgram()), id="no program"
+        ),
         pytest.param([reproduced(1, "b", clean=900), searched(1, "b", hits=1)], id="seen later"),
         pytest.param(
             replace(searched(1, "b", clean=900), without_evidence={LOST: 900}),
@@ -208,9 +216,9 @@ def test_an_open_cause_fails_the_night_unless_it_is_expected_or_its_entry_is_gon
 )
 def test_what_counts_as_a_changed_program(parts, options, differs):
     """Another folder does not, nor a file that one run happened to open."""
-    before = Program({"image db": "1"}, {"conf": "/a/db.conf"})
+    before = TestedProgram({"image db": "1"}, {"conf": "/a/db.conf"})
 
-    assert Program(parts, options).differs_from(before) is differs
+    assert TestedProgram(parts, options).differs_from(before) is differs
 
 
 NIGHTS = st.lists(

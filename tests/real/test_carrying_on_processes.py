@@ -11,7 +11,7 @@ import pytest
 
 from reprise.commands.campaign.subjects.single_run import run_seed
 from reprise.commands.cli import main
-from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.scenario import At, ExactFault, Scenario
 from reprise.harness.store import Store
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
@@ -30,7 +30,7 @@ FAILING = Scenario(
         "exact_operations": [{"f": "txn", "at_s": 0.1, "value": [["append", 3, 34]]}],
     },
     faults=[
-        FaultEntry(
+        ExactFault(
             f="crash-point",
             when=At(time_s=0.1),
             value={

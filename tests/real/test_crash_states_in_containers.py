@@ -21,7 +21,7 @@ from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.harness.records.cluster_states import STAGES_PASSED
 from reprise.harness.scenario import Scenario, StateAim, dump_scenario
 from reprise.harness.store import RunFolder
-from reprise.nemesis.episodes.life import (
+from reprise.nemesis.episodes.recording_stages import (
     CATCHING_UP,
     CRASH_OF_ALL,
     NEW_MEMBER,

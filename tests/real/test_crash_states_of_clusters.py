@@ -16,7 +16,12 @@ import reprise
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.harness.records.cluster_states import STAGES_PASSED
 from reprise.harness.scenario import Scenario, StateAim, dump_scenario
-from reprise.nemesis.episodes.life import CATCHING_UP, CRASH_OF_ALL, RESTARTS, UNDER_LOAD
+from reprise.nemesis.episodes.recording_stages import (
+    CATCHING_UP,
+    CRASH_OF_ALL,
+    RESTARTS,
+    UNDER_LOAD,
+)
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]
 
@@ -116,7 +121,7 @@ def test_without_local_state_the_history_shows_writes_that_a_power_loss_takes(tm
         f"import sys; sys.path.insert(0, {str(ROOT / 'examples/raft_store')!r})\n"
         "import files, server\n"
         "files.Folder.sync = lambda *_: None\n"
-        "server.run(server.Server, sys.argv[1:-1])\n"
+        "server.run(server.NodeServer, sys.argv[1:-1])\n"
     )
     system = subclass(
         tmp_path,

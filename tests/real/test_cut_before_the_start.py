@@ -6,7 +6,7 @@ from billing_project import PROJECT, write
 from reprise.commands.campaign.nightly.observer import Observer
 from reprise.commands.campaign.run.cutting_off import cutting_off
 from reprise.commands.campaign.subjects.single_run import run_seed
-from reprise.harness.records.night_plan import Step
+from reprise.harness.records.night_plan import PlanEntry
 from reprise.harness.scenario import Scenario
 from reprise.harness.store import Store
 
@@ -20,7 +20,7 @@ def test_such_a_run_is_unknown_and_says_nothing_about_the_program(tmp_path, requ
     write(tmp_path, PROJECT)
     scenario = Scenario(workload="jobs", system=f"{tmp_path}/system.py", world="local", nodes=1)
     store = tmp_path / "store"
-    step = Step(
+    step = PlanEntry(
         name="shop",
         kind="run",
         budget_s=1,

@@ -9,7 +9,7 @@ import pytest
 
 import reprise
 from reprise.harness.checkers.run.episode_facts import FIRST_FILES_LOST
-from reprise.harness.list_entries import AFTER_FIRST_START
+from reprise.harness.planned_fault_names import AFTER_FIRST_START
 from reprise.harness.store import RunFolder
 from reprise.reports.services import limit_phrases
 

@@ -15,7 +15,7 @@ from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
 from reprise.cluster.worlds.disks.mounted.stream import read_stream
 from reprise.cluster.worlds.disks.mounted.writeback import Writeback
-from reprise.nemesis.episodes.life import UNDER_LOAD
+from reprise.nemesis.episodes.recording_stages import UNDER_LOAD
 from tests.real.test_crash_states_of_clusters import ROOT, states_of, subclass
 
 pytestmark = [pytest.mark.real, pytest.mark.slow]

@@ -16,8 +16,8 @@ from msgspec import structs
 from synthetic_runs import synthetic_run
 
 from reprise.harness.records.night_folder import open_night
-from reprise.harness.records.night_plan import NightPlan, Step
-from reprise.harness.records.night_progress import Done, Outcome, RunLine
+from reprise.harness.records.night_plan import NightPlan, PlanEntry
+from reprise.harness.records.night_progress import EntryDone, EntryOutcome, RunLine
 from reprise.harness.run_result import RunResult
 from reprise.harness.store import Store
 from reprise.reports.night_page import write_pages
@@ -124,7 +124,7 @@ def test_the_page_of_a_night_fits_desktop_and_phone(
     """Hostile names are text, the new failure is marked, and its command names the run in the
     store.
     """
-    step = Step(
+    step = PlanEntry(
         name=HOSTILE,
         kind="run",
         budget_s=9,
@@ -147,9 +147,9 @@ def test_the_page_of_a_night_fits_desktop_and_phone(
     )
     for day, valid in ((1, True), (2, False)):
         night = open_night(tmp_path, "night", f"plan {day}", 100, f"2026010{day}T000000Z")
-        outcome = Outcome(state="done", wall_s=2.0, runs=(structs.replace(line, valid=valid),))
+        outcome = EntryOutcome(state="done", wall_s=2.0, runs=(structs.replace(line, valid=valid),))
         with night.writing() as journal:
-            journal.write(Done(0, outcome))
+            journal.write(EntryDone(0, outcome))
         write_pages(NightPlan(name="night", text="", steps=(step,)), night)
     page = browser.page(night.index, width=width, height=844)
     text = page.evaluate("document.body.innerText")

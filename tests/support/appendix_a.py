@@ -14,7 +14,7 @@ from reprise.cluster.reference.encryption.identity import full_node_id
 from reprise.cluster.reference.encryption.registry_rows import decode_row
 from reprise.cluster.trace import Applied, HitPoint, Installed, SnapshotTaken, Started, Stopped
 from reprise.commands.cli.options import known
-from reprise.harness.scenario import After, FaultEntry, Scenario, load_scenario
+from reprise.harness.scenario import After, ExactFault, Scenario, load_scenario
 
 __all__ = [
     "EXAMPLES",
@@ -66,9 +66,9 @@ def equal_epoch_replay(mode: str, action: str, target: str, again: bool) -> Scen
     if again:
         acts += [("arm", ["down"], order), ("start", [], {})]
         acts += [("await-exit", [], {"timeout_s": 2.0}), ("dump", [], {})]
-    faults = [FaultEntry(f=f, targets=to, value=value, when=registered) for f, to, value in acts]
+    faults = [ExactFault(f=f, targets=to, value=value, when=registered) for f, to, value in acts]
     back = registered if target == "all" else After(f="write", nth=2)
-    faults.append(FaultEntry(f="start", when=back))
+    faults.append(ExactFault(f="start", when=back))
     return msgspec.structs.replace(
         base,
         time_limit_s=20.0,

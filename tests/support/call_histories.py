@@ -13,9 +13,9 @@ from collections.abc import Sequence
 import msgspec
 import numpy as np
 
-from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Kind
+from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, CallKind, Calls
 from reprise.harness.checkers.linearizable.segments import from_every_state
-from reprise.harness.checkers.linearizable.sequential import IMPOSSIBLE, MODELS, Action
+from reprise.harness.checkers.linearizable.sequential import IMPOSSIBLE, MODELS, ModelAction
 from reprise.harness.checkers.linearizable.vectors import register_accesses
 
 CRASHED = 0.15
@@ -43,35 +43,35 @@ def _drawn(rng, model, state, number, unique):
     """An action for the model that fits `state`, and its result where it has one."""
     value = number + 1 if unique else rng.randint(1, VALUES_REPEATED)
     kind = rng.choice(MODELS[model].kinds)
-    if kind == Kind.CAS:
+    if kind == CallKind.CAS:
         if rng.random() < 0.8 or state == NIL:
-            return Kind.CAS, state, value, ()
-        return Kind.WRITE, value, NIL, ()
-    if kind == Kind.READ:
+            return CallKind.CAS, state, value, ()
+        return CallKind.WRITE, value, NIL, ()
+    if kind == CallKind.READ:
         if model == "kv":
             return (
-                (Kind.READ, state[0] if state else NIL, NIL, ())
+                (CallKind.READ, state[0] if state else NIL, NIL, ())
                 if len(state) < 2
-                else (Kind.READ_LIST, NIL, NIL, state)
+                else (CallKind.READ_LIST, NIL, NIL, state)
             )
         return kind, state, NIL, ()
-    if kind == Kind.READ_LIST:
+    if kind == CallKind.READ_LIST:
         return kind, NIL, NIL, tuple(sorted(state)) if model == "set" else state
-    if kind == Kind.REMOVE:
+    if kind == CallKind.REMOVE:
         state = state[0] if model == "unordered-queue" else state
         if not state:
             return kind, NIL, NIL, ()
         return kind, state[-1 if model == "stack" else 0], NIL, ()
-    if kind in (Kind.READ_MANY, Kind.WRITE_MANY):
+    if kind in (CallKind.READ_MANY, CallKind.WRITE_MANY):
         chosen = sorted(rng.sample(range(REGISTERS), rng.randint(1, REGISTERS)))
         known = dict(state)
         items = []
         for register in chosen:
-            read = kind == Kind.READ_MANY
+            read = kind == CallKind.READ_MANY
             items += [register, known.get(register, NIL) if read else rng.randint(1, 2)]
         return kind, NIL, NIL, tuple(items)
     if model == "mutex":
-        value = NIL if unique else state if kind == Kind.RELEASE else rng.randint(1, 2)
+        value = NIL if unique else state if kind == CallKind.RELEASE else rng.randint(1, 2)
     if model == "reentrant-mutex":
         owner = state[0] if state[1] else rng.randint(1, 3)
         return kind, owner, 0 if unique else HOLDS_MAX, ()
@@ -87,7 +87,7 @@ def history(rng, model, count, unique):
     for number, (called, _, returned) in enumerate(_intervals(rng, count)):
         crashed = rng.random() < CRASHED
         kind, value, value_to, items = _drawn(rng, model, state, number, unique)
-        action = Action(kind, value, value_to, items, not crashed)
+        action = ModelAction(kind, value, value_to, items, not crashed)
         if not crashed or rng.random() < 0.5:
             after = MODELS[model].step(state, action)
             if after is IMPOSSIBLE:
@@ -110,11 +110,11 @@ def _ranked(rows):
 
 
 RESULTS = {
-    Kind.READ: 3,
-    Kind.CAS: 3,
-    Kind.REMOVE: 3,
-    Kind.READ_LIST: 5,
-    Kind.READ_MANY: 5,
+    CallKind.READ: 3,
+    CallKind.CAS: 3,
+    CallKind.REMOVE: 3,
+    CallKind.READ_LIST: 5,
+    CallKind.READ_MANY: 5,
 }
 """Kind -> which column of a row says what was seen."""
 
@@ -124,7 +124,7 @@ def spoiled(rng, rows, model):
     rows = [list(row) for row in rows]
     if model.endswith("mutex") and rows:
         row = rng.choice(rows)
-        row[2] = Kind.RELEASE if row[2] == Kind.ACQUIRE else Kind.ACQUIRE
+        row[2] = CallKind.RELEASE if row[2] == CallKind.ACQUIRE else CallKind.ACQUIRE
     seeing = [row for row in rows if row[2] in RESULTS and row[1] < INFINITY]
     for _ in range(rng.randint(1, 2)):
         if not seeing:
@@ -176,7 +176,7 @@ def joined(histories: Sequence[list]) -> Calls:
 def brute_force(rows, model) -> bool:
     """Whether some order explains the history: tries them all, remembering what was tried."""
     object_model = MODELS[model]
-    did = [Action(Kind(row[2]), row[3], row[4], row[5], row[1] < INFINITY) for row in rows]
+    did = [ModelAction(CallKind(row[2]), row[3], row[4], row[5], row[1] < INFINITY) for row in rows]
     definite = sum(1 << number for number, row in enumerate(rows) if row[1] < INFINITY)
     seen = set()
 
@@ -217,7 +217,14 @@ def window_from_any_state(calls: Calls, window: Sequence[int], model: str) -> li
 
 def _behind_puts(calls: Calls, held: Sequence[tuple[int, int]]) -> Calls:
     puts = [(1, register, value) for register, value in held if value != NIL]
-    front = {"called": 0, "returned": 1, "key": 0, "kind": Kind.TXN_MANY, "value": 0, "value_to": 0}
+    front = {
+        "called": 0,
+        "returned": 1,
+        "key": 0,
+        "kind": CallKind.TXN_MANY,
+        "value": 0,
+        "value_to": 0,
+    }
     later = msgspec.structs.replace(
         calls,
         called=calls.called + 2,

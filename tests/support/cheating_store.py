@@ -24,11 +24,11 @@ from reprise.commands.campaign.systems.resolved_run import resolve
 from reprise.harness.checkers.acceptance import Acceptance
 from reprise.harness.checkers.checker import Run
 from reprise.harness.checkers.run.availability import CATCH_UP
-from reprise.harness.history.journal import Journal
+from reprise.harness.history.journal import HistoryJournal
 from reprise.harness.runner import interpreter
 from reprise.harness.runner.client import WrongAnswer
 from reprise.harness.scenario import Scenario
-from reprise.harness.verdict import Judgement, judge
+from reprise.harness.verdict import RunJudgement, judge
 
 HABITS = {
     "honest": "has no habit",
@@ -330,7 +330,7 @@ def run_store(
     *,
     accept: tuple[str, ...] = (),
     **options: Any,
-) -> tuple[Judgement, Run]:
+) -> tuple[RunJudgement, Run]:
     """Run `workload` with a client that has `methods`, by default all."""
     scenario = Scenario(
         workload=workload,
@@ -343,7 +343,7 @@ def run_store(
         rate=rate * len(workload.split("+")),
         options=options,
     )
-    tape, journal = Tape(seed), Journal()
+    tape, journal = Tape(seed), HistoryJournal()
     system = Described()
     system.nodes = len(store.nodes)
     test = plan_system(resolve(scenario, system), tape, methods or all_methods(workload)).test

@@ -8,7 +8,7 @@ from collections import Counter
 from typing import Any
 
 from reprise.cluster.power_loss import Below
-from reprise.cluster.reference.probe import Crash
+from reprise.cluster.reference.probe import SimulatedCrash
 from reprise.cluster.reference.storage.sim_disk import SimDisk
 
 __all__ = ["CrashingDisk"]
@@ -71,7 +71,7 @@ class CrashingDisk(SimDisk):
             self.kill()
         else:
             self.power_loss(self._below if how == 1 else None)
-        raise Crash(operation, "power" if how else "kill")
+        raise SimulatedCrash(operation, "power" if how else "kill")
 
     def open(self, *arguments: Any, **options: Any) -> Any:
         self.pass_by("open")

@@ -18,7 +18,7 @@ from reprise.harness.generator import (
     Context,
     Generatorish,
     Item,
-    Log,
+    LogLine,
     Sleep,
     new_context,
     validate,
@@ -70,7 +70,7 @@ def simulate(
             item, left = answer
             time_ns = max(context.time_ns, item.time_ns)
             done.append(item)
-            if type(item) is Log:
+            if type(item) is LogLine:
                 context = context.at(time_ns)
                 continue
             context = context.busy(time_ns, context.thread_of(item.process))

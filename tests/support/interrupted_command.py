@@ -16,7 +16,7 @@ from reprise.cluster.worlds.reference.simulator.world import SimWorld
 from reprise.cluster.worlds.system.world import SystemWorld
 from reprise.commands.campaign.run import stages
 from reprise.commands.cli.__main__ import main
-from reprise.harness.runner.workers import Workers, _NemesisHandler
+from reprise.harness.runner.workers import RunWorkers, _NemesisHandler
 
 moment, delay_s, note, *words = sys.argv[1:]
 pressed = threading.Lock()
@@ -56,7 +56,7 @@ def hear(stage: stages.Stage) -> None:
         reach(*(("load", "faults") if stage.name == stages.LOAD else ("clean-up",)))
 
 
-watch(Workers, "start", "load")
+watch(RunWorkers, "start", "load")
 watch(_NemesisHandler, "invoke", "faults")
 for world in (ProcessWorld, SystemWorld, SimWorld):
     watch(world, "down", "clean-up")

@@ -19,7 +19,7 @@ from reprise.cluster.reference.machine.entries import encode_entry, encode_regis
 from reprise.cluster.reference.machine.kv_requests import KvRequest, encode_kv
 from reprise.cluster.reference.machine.machine import MachineConfig, StateMachine
 from reprise.cluster.reference.machine.snapshot_stream import restore_pairs
-from reprise.cluster.reference.probe import Crash
+from reprise.cluster.reference.probe import SimulatedCrash
 from reprise.cluster.reference.raft.messages import Entry
 from reprise.cluster.reference.storage.state_store import APPLIED_INDEX_KEY, StoreFailed
 
@@ -63,7 +63,7 @@ class LabProbe:
         if point == self.point:
             self._left -= 1
             if self._left == 0 and self._kind != "error":
-                raise Crash(point, self._kind)
+                raise SimulatedCrash(point, self._kind)
 
     def armed(self, point: str) -> bool:
         return point == self.point and self._left == 1

@@ -12,8 +12,8 @@ from reprise.cluster.reference.encryption.payloads import Registration
 from reprise.cluster.reference.machine.components import Components
 from reprise.cluster.reference.machine.entries import encode_registration_payload
 from reprise.cluster.reference.node.config import NodeConfig
-from reprise.cluster.reference.node.node import Node
-from reprise.cluster.reference.probe import Crash
+from reprise.cluster.reference.node.node import ReferenceNode
+from reprise.cluster.reference.probe import SimulatedCrash
 from reprise.cluster.reference.raft.messages import Message
 from reprise.cluster.reference.storage.sim_disk import SimDisk
 from reprise.cluster.requests import CrashOrder, Reply, Request
@@ -54,7 +54,7 @@ class Lab:
         )
         self.now_ns = 0
         self.lives = 0
-        self.node: Node | None = None
+        self.node: ReferenceNode | None = None
         self.sent: list[tuple[Message, list[str]]] = []
         self.answers: dict[int, Reply] = {}
         self.dirty_at_answer: dict[int, list[str]] = {}
@@ -74,12 +74,14 @@ class Lab:
 
     # -- incarnations ------------------------------------------------------------------------------
 
-    def start(self, *orders: CrashOrder, parts: Components | None = None, **changes: Any) -> Node:
+    def start(
+        self, *orders: CrashOrder, parts: Components | None = None, **changes: Any
+    ) -> ReferenceNode:
         """Start the next incarnation; raises what opening raises."""
         self.lives += 1
         fields = {**changes, "incarnation": self.lives}
         config = NodeConfig(**{**_fields(self.config), **fields})
-        self.node = Node.open(
+        self.node = ReferenceNode.open(
             config,
             disk=self.disk,
             parts=parts or Components(),
@@ -94,7 +96,7 @@ class Lab:
         )
         return self.node
 
-    def lead(self) -> Node:
+    def lead(self) -> ReferenceNode:
         """Start a cluster of one and let it elect itself."""
         node = self.start()
         self.wake(400 * MS)
@@ -169,4 +171,4 @@ def _fields(config: NodeConfig) -> dict[str, Any]:
 
 
 def _strike(order: CrashOrder) -> None:
-    raise Crash(order.point, order.action)
+    raise SimulatedCrash(order.point, order.action)

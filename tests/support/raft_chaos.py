@@ -12,7 +12,13 @@ from collections.abc import Callable
 
 from raft_network import MS, STAGES, Network
 
-from reprise.cluster.reference.raft.core import Change, ChangeRefused, NotNow, Raft, TooManyInFlight
+from reprise.cluster.reference.raft.core import (
+    ChangeRefused,
+    ConfigurationChange,
+    NotNow,
+    Raft,
+    TooManyInFlight,
+)
 
 
 class Chaos:
@@ -149,18 +155,18 @@ class Chaos:
             if self.below(2):
                 node.work()
 
-    def _some_change(self, raft: Raft) -> Change:
+    def _some_change(self, raft: Raft) -> ConfigurationChange:
         """Add, promote, remove, or replace: remove one voter or two for a learner, at once."""
         configuration = raft.configuration
         kind = self.below(4)
         if kind == 0 and self.unused:
-            return Change(adds=(self.unused.pop(),))
+            return ConfigurationChange(adds=(self.unused.pop(),))
         learners = configuration.learners
         promoted = (learners[self.below(len(learners))],) if learners and kind != 2 else ()
         removed = []
         if kind >= 2 and len(configuration.voters) > 2 - len(promoted):
             removed = [configuration.voters[self.below(len(configuration.voters))]]
-        return Change(promotes=promoted, removes=tuple(removed))
+        return ConfigurationChange(promotes=promoted, removes=tuple(removed))
 
     def transfer(self) -> None:
         """Let the leader give leadership away."""

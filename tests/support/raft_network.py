@@ -18,7 +18,7 @@ from reprise.cluster.reference.raft.configuration import (
     decode_configuration,
     is_configuration,
 )
-from reprise.cluster.reference.raft.core import Change, Raft, RaftConfig, Restored
+from reprise.cluster.reference.raft.core import ConfigurationChange, Raft, RaftConfig, Restored
 from reprise.cluster.reference.raft.messages import Entry, HardState, Message, SnapshotMeta
 from reprise.cluster.reference.raft.ready import Ready
 
@@ -439,7 +439,7 @@ class Network:
         self.nodes[name].work()
         return places
 
-    def change(self, name: str, change: Change) -> tuple[int, int]:
+    def change(self, name: str, change: ConfigurationChange) -> tuple[int, int]:
         """Ask a node for a change of membership, then let it work."""
         place = self.raft(name).change(change, self.now_ns)
         self.nodes[name].work()

@@ -42,7 +42,7 @@ from pathlib import Path
 import pytest
 from raft_network import MS, STAGES, Network, show, show_configuration, show_entries
 
-from reprise.cluster.reference.raft.core import Change, Raft
+from reprise.cluster.reference.raft.core import ConfigurationChange, Raft
 from reprise.cluster.reference.raft.quorum import majority_value, vote_result
 
 FOLDER = Path(__file__).parent
@@ -87,7 +87,7 @@ class Stage:
             for sign, field in {"+": "adds", "^": "promotes", "-": "removes"}.items()
         }
         try:
-            self.network.change(name, Change(**named))
+            self.network.change(name, ConfigurationChange(**named))
         except Exception as error:  # noqa: BLE001 - the refusal is the effect
             self.network.record(f"refused: {type(error).__name__}: {error}")
 

@@ -17,7 +17,7 @@ from typing import Any, Final, NamedTuple
 from reprise.harness.generator import SECOND_NS
 from reprise.harness.history.paired import NEVER
 from reprise.harness.history.values import frozen
-from reprise.workloads.promise.calls import Call, CallLog, Moment
+from reprise.workloads.promise.calls import Call, CallLog, CallView
 from reprise.workloads.promise.definition import Definition
 from reprise.workloads.promise.parts import Action
 from reprise.workloads.promise.rules import PromiseMistake, violation, without_order
@@ -138,7 +138,7 @@ class PromiseBacklog:
         """Return how `read` breaks a rule if only what was acknowledged before `time_ns` counts."""
         log = copy(self._log)
         log.returned = self._acknowledged_ns
-        moment = Moment(log, called=time_ns)
+        moment = CallView(log, called=time_ns)
         rules = self._definition.rules_of(read.name, eventual=True)
         found = (violation(self._definition, rule, moment, read) for rule in rules)
         try:

@@ -12,10 +12,10 @@ from typing import Any, ClassVar
 
 from reprise.harness.errors import UserMistake
 from reprise.harness.runner.test import Workload
-from reprise.workloads.promise.calls import Call, Moment
+from reprise.workloads.promise.calls import Call, CallView
 from reprise.workloads.promise.checker import PromiseChecker
 from reprise.workloads.promise.definition import define
-from reprise.workloads.promise.load import Load
+from reprise.workloads.promise.load import PromiseLoad
 from reprise.workloads.promise.parts import Action, Args_co
 
 
@@ -40,7 +40,7 @@ class Promise:
     """A plain class with a method for each operation, which returns what the client must return.
     The history must be linearizable with respect to it.
     """
-    _moment: Moment
+    _moment: CallView
 
     def __init_subclass__(cls, **more: Any) -> None:
         """Report mistakes while the line of the class is known."""
@@ -74,7 +74,7 @@ class Promise:
                 f"{cls.__name__} checks nothing; add a rule with @always or @eventually, or a model"
             )
         checkers = (PromiseChecker(definition),)
-        load = Load(definition).generator()
+        load = PromiseLoad(definition).generator()
         return Workload(name=definition.name, generator=load, checkers=checkers)
 
     def _name_of(self, action: object) -> str:

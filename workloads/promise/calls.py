@@ -16,7 +16,7 @@ from operator import attrgetter
 from typing import Any, Final, Generic, NamedTuple
 
 from reprise.harness.history.paired import NEVER, Paired
-from reprise.harness.history.promised import ARGS, RESULT
+from reprise.harness.history.promise_calls import ARGS, RESULT
 from reprise.workloads.promise.parts import Args_co
 from reprise.workloads.promise.results import restored
 
@@ -100,7 +100,7 @@ class CallLog:
         return [Call(name, copied(call.args), copied(call.result), call.ok) for call in calls]
 
 
-class Moment(NamedTuple):
+class CallView(NamedTuple):
     """The view of the call that lasts from `called` to `returned`; by default, that of the end."""
 
     log: CallLog

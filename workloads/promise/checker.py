@@ -23,15 +23,22 @@ from reprise.harness.checkers.run.read_back import all_can_serve, end_of_faults
 from reprise.harness.checkers.traits import Tick, Traits
 from reprise.harness.generator import SECOND_NS
 from reprise.harness.history.paired import NEVER, Paired, paired, shown
-from reprise.harness.history.promised import call_words, is_call, is_read
+from reprise.harness.history.promise_calls import describe_call, is_call, is_read
 from reprise.harness.history.values import frozen
 from reprise.workloads.promise.asserts import is_last_of_rule, name_of_assert
-from reprise.workloads.promise.calls import CallLog, Moment, call_of
+from reprise.workloads.promise.calls import CallLog, CallView, call_of
 from reprise.workloads.promise.definition import Definition
 from reprise.workloads.promise.offenders import offending_values
-from reprise.workloads.promise.parts import Rule
+from reprise.workloads.promise.parts import PromiseRule
 from reprise.workloads.promise.relapses import Relapses
-from reprise.workloads.promise.rules import Breach, Polling, PromiseMistake, Unmet, Wait, breach_of
+from reprise.workloads.promise.rules import (
+    Breach,
+    Polling,
+    PromiseMistake,
+    Unmet,
+    WaitState,
+    breach_of,
+)
 from reprise.workloads.promise.vanished import vanished_work
 from reprise.workloads.recognisable import FOLLOWED
 
@@ -63,7 +70,7 @@ class PromiseChecker:
             counter=self._fact(check),
         )
 
-    def _tick_of_rule(self, rule: Rule) -> Tick:
+    def _tick_of_rule(self, rule: PromiseRule) -> Tick:
         tick = self._tick(rule.name, _words(rule), "call" if rule.action else "operation")
         evidence, writes = tick.evidence, [action.name for action in self.definition.writes]
         if rule.action:
@@ -114,15 +121,15 @@ def definition_in(checkers: Iterable[Checker]) -> Definition | None:
     )
 
 
-def _words(rule: Rule) -> str:
+def _words(rule: PromiseRule) -> str:
     return rule.name.replace("_", " ").strip()
 
 
-def _invariant(rule: Rule) -> str:
+def _invariant(rule: PromiseRule) -> str:
     return _words(rule).replace(" ", "-")
 
 
-def _with_rule(message: str, rule: Rule) -> str:
+def _with_rule(message: str, rule: PromiseRule) -> str:
     return f"{message} (rule: {_words(rule)})"
 
 
@@ -140,7 +147,7 @@ class _Judge:
         self._log = CallLog(self._operations)
         end = end_of_faults(run.history)
         self._final = [operation for operation in self._operations if operation.called > end]
-        self._evaluated: dict[Rule, Paired | None] = {}
+        self._evaluated: dict[PromiseRule, Paired | None] = {}
         """With the last answer that each has judged."""
         self._undecided: list[str] = []
         self.counts: Counter[str] = Counter()
@@ -153,19 +160,19 @@ class _Judge:
         count = sum(len(self._log.acknowledged[action.name]) for action in self._definition.writes)
         return {f"{self._definition.name}_writes_acknowledged": count}
 
-    def always(self, rule: Rule) -> None:
+    def always(self, rule: PromiseRule) -> None:
         """Report the first violation of each assert of `rule`; later ones mostly repeat that."""
         try:
             if rule.action is not None:
                 self._each_answer(rule, rule.action.name)
             elif not self._run.is_cut_off:
                 self._count(rule, None, sum(operation.ok for operation in self._operations))
-                if breach := breach_of(self._definition, rule, Moment(self._log), None):
+                if breach := breach_of(self._definition, rule, CallView(self._log), None):
                     self._report(rule, breach)
         except PromiseMistake as mistake:
             self.obstacles.append(str(mistake))
 
-    def _each_answer(self, rule: Rule, name: str) -> None:
+    def _each_answer(self, rule: PromiseRule, name: str) -> None:
         # A call that is still pending may yet get a result which the rule needs.
         pending = (
             operation.called
@@ -191,7 +198,7 @@ class _Judge:
         polling = Polling(self._definition, wait_limit_ns)
         left: dict[Any, tuple[Paired, Unmet]] = {}
         relapses = Relapses(wait_limit_ns)
-        broken_again: list[tuple[Rule, Breach, Paired]] = []
+        broken_again: list[tuple[PromiseRule, Breach, Paired]] = []
         answers = sorted(
             (operation for operation in self._final if operation.ok), key=attrgetter("returned")
         )
@@ -224,9 +231,9 @@ class _Judge:
         if broken_again and all_can_serve(self._run):
             self._report_relapses(broken_again)
 
-    def _report_relapses(self, broken_again: Iterable[tuple[Rule, Breach, Paired]]) -> None:
+    def _report_relapses(self, broken_again: Iterable[tuple[PromiseRule, Breach, Paired]]) -> None:
         """Report the first of each assert, since the cause of another may be accepted."""
-        reported: set[tuple[Rule, str]] = set()
+        reported: set[tuple[PromiseRule, str]] = set()
         for rule, breach, answer in broken_again:
             if (cause := (rule, name_of_assert(breach.error))) not in reported:
                 reported.add(cause)
@@ -239,7 +246,7 @@ class _Judge:
         missing = {name for name in self._definition.actions if not log.acknowledged[name]}
         for rule, last in self._evaluated.items() if missing else ():
             log.asked.clear()
-            moment, call = (self._moment(last), call_of(last)) if last else (Moment(log), None)
+            moment, call = (self._moment(last), call_of(last)) if last else (CallView(log), None)
             with suppress(PromiseMistake):  # it is among the obstacles already
                 breach_of(self._definition, rule, moment, call)
             if log.asked & missing:
@@ -251,11 +258,11 @@ class _Judge:
         whole = _with_rule(message, unmet.rule)
         if not all_can_serve(self._run):
             self._undecided.append(f"{whole}; but a node is down or has a broken disk")
-        elif unmet.wait is Wait.OVERDUE:
+        elif unmet.wait is WaitState.OVERDUE:
             self._report(unmet.rule, Breach(message, unmet.error), last)
             option = "settle_s" if unmet.rule.within_s is None else "the within_s of the rule"
             self.evidence[-1]["advice"] = f"if your program may take longer, raise {option}"
-        elif unmet.wait is Wait.STILL_CHANGING:
+        elif unmet.wait is WaitState.STILL_CHANGING:
             self.obstacles.append(
                 f"{whole}; but the answers were still changing, so lower the --rate or raise "
                 "settle_s; a rule with within_s has a fixed limit"
@@ -298,18 +305,18 @@ class _Judge:
                 is_read(operation.argument)
                 and (operation.f, frozen(operation.argument)) not in answered
             ):
-                call = call_words(operation.f, operation.argument)
+                call = describe_call(operation.f, operation.argument)
                 yield f"{call} got no answer after the faults"
 
-    def _moment(self, operation: Paired) -> Moment:
-        return Moment(self._log, operation.called, operation.returned)
+    def _moment(self, operation: Paired) -> CallView:
+        return CallView(self._log, operation.called, operation.returned)
 
-    def _count(self, rule: Rule, answer: Paired | None, count: int = 1) -> None:
+    def _count(self, rule: PromiseRule, answer: Paired | None, count: int = 1) -> None:
         self.counts[rule.name] += count
         if count:
             self._evaluated[rule] = answer
 
-    def _report(self, rule: Rule, breach: Breach, *answers: Paired) -> None:
+    def _report(self, rule: PromiseRule, breach: Breach, *answers: Paired) -> None:
         what = _with_rule(breach.words, rule)
         fields = shown(*answers) if answers else {}
         if statement := name_of_assert(breach.error):

@@ -12,8 +12,16 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from reprise.harness.history.operation import BESIDE_THE_LOAD
-from reprise.workloads.promise.calls import Moment
-from reprise.workloads.promise.parts import RULES, Action, Earlier, Rule, operation, read, takes
+from reprise.workloads.promise.calls import CallView
+from reprise.workloads.promise.parts import (
+    RULES,
+    Action,
+    Earlier,
+    PromiseRule,
+    operation,
+    read,
+    takes,
+)
 
 _RESERVED: Final = ("acknowledged", "close", "key", "model", "name", "possible", "workload")
 
@@ -25,7 +33,7 @@ class Definition:
     kind: Any
     name: str
     actions: dict[str, Action[Any]]
-    rules: tuple[Rule, ...]
+    rules: tuple[PromiseRule, ...]
 
     @property
     def reads(self) -> list[Action[Any]]:
@@ -37,12 +45,12 @@ class Definition:
         """All other operations."""
         return [action for action in self.actions.values() if not action.reads]
 
-    def rules_of(self, name: str, *, eventual: bool) -> list[Rule]:
+    def rules_of(self, name: str, *, eventual: bool) -> list[PromiseRule]:
         """Return the rules of one kind about the answers of an operation."""
         about = [rule for rule in self.rules if rule.action and rule.action.name == name]
         return [rule for rule in about if rule.is_eventual == eventual]
 
-    def at(self, moment: Moment) -> Any:
+    def at(self, moment: CallView) -> Any:
         """Return the ``self`` of a rule. Each is new, since an answer may be judged repeatedly."""
         promise = self.kind()
         promise._moment = moment  # noqa: SLF001 - hidden from the user's subclass, not from us
@@ -68,7 +76,7 @@ def define(kind: Any) -> Definition:
         if name != action.name:
             raise TypeError(f"{name} and {action.name} each need a declaration of their own")
     sources = [source for action in actions.values() for source in action.sources]
-    used = [part.action for part in (*rules, *sources) if isinstance(part, Rule | Earlier)]
+    used = [part.action for part in (*rules, *sources) if isinstance(part, PromiseRule | Earlier)]
     if any(action is not None and action.name not in actions for action in used):
         raise TypeError("a rule or an argument names an operation that this class does not have")
     if kind.model is not None:

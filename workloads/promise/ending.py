@@ -40,15 +40,15 @@ from reprise.harness.generator import (
 )
 from reprise.harness.history.operation import Operation
 from reprise.harness.history.paired import NEVER
-from reprise.harness.history.promised import ARGS, RESULT
+from reprise.harness.history.promise_calls import ARGS, RESULT
 from reprise.workloads.ending import LAST_READS_NS, RETRY_NS, ReadLimits, at_each_node, when_due
-from reprise.workloads.promise.calls import Call, Moment
+from reprise.workloads.promise.calls import Call, CallView
 from reprise.workloads.promise.definition import Definition
-from reprise.workloads.promise.load import Load
+from reprise.workloads.promise.load import PromiseLoad
 from reprise.workloads.promise.parts import Action
 from reprise.workloads.promise.relapses import Relapses
 from reprise.workloads.promise.results import restored
-from reprise.workloads.promise.rules import Polling, PromiseMistake, Wait
+from reprise.workloads.promise.rules import Polling, PromiseMistake, WaitState
 
 _PAUSE_MAX_NS: Final = 2 * SECOND_NS
 _CONFIRMATIONS: Final = 12
@@ -77,12 +77,12 @@ def watch_ns(definition: Definition, limits: ReadLimits) -> int:
     return limits.settle_ns or (limits.recovery_ns + _PAUSE_MAX_NS if is_eventual else 0)
 
 
-class Ending:
+class PromiseEnding:
     """The final operations of one run, on one of `threads` for each node."""
 
     def __init__(
         self,
-        load: Load,
+        load: PromiseLoad,
         threads: range,
         limits: ReadLimits,
         linger_ns: int,
@@ -122,7 +122,7 @@ class Ending:
             self._polling.restart()
             self._relapses.restart()
         call = Call(read.f, tuple(read.value[ARGS]), restored(read.value[RESULT]), ok=True)
-        moment = Moment(self._load.log)
+        moment = CallView(self._load.log)
         try:
             unmet = self._polling.unmet(read.process, call, moment, read.time_ns)
         except PromiseMistake:  # the checker meets it too, and reports it
@@ -131,7 +131,7 @@ class Ending:
         if self._relapses.see(read.node, call, unmet, read.time_ns):
             self._has_relapsed_again = True
         is_over = self._limits.timeouts.is_hopeless or any(
-            pending.wait is not Wait.GOES_ON for pending in unmet
+            pending.wait is not WaitState.GOES_ON for pending in unmet
         )
         self._is_lost |= is_over
         self._signals.is_overdue |= is_over and bool(unmet)

@@ -17,7 +17,7 @@ FEW_VALUES: Final = 100
 """The ending of a run cannot go through every value of a longer list."""
 
 
-def listed_places(action: Action[Any]) -> tuple[int, ...]:
+def listed_positions(action: Action[Any]) -> tuple[int, ...]:
     """Return the positions of the arguments that a write takes from a short list."""
     sources = () if action.reads else enumerate(action.sources)
     return tuple(
@@ -48,7 +48,7 @@ class StalledValues:
         """Take the outcome of the next call, which was made at `node`."""
         if is_answered:
             self._serving.add((action.name, node))
-        for position in listed_places(action):
+        for position in listed_positions(action):
             key = (action.name, position, frozen(args[position]))
             if is_answered:
                 self._stalled.pop(key, None)

@@ -21,9 +21,9 @@ from reprise.cluster.worlds.run_signals import RunSignals, signals_of
 from reprise.harness.errors import UserMistake
 from reprise.harness.generator import Generator, RandomSource
 from reprise.harness.history.operation import Operation
-from reprise.harness.history.promised import ARGS, RESULT, call_value, is_call
+from reprise.harness.history.promise_calls import ARGS, RESULT, call_value, is_call
 from reprise.harness.history.values import frozen
-from reprise.harness.user_files import mistake_in_file, words_of
+from reprise.harness.user_files import describe_error, mistake_in_file
 from reprise.workloads.operation_mix import Mix, NextOperation, NumbersUsed
 from reprise.workloads.promise.backlog import PromiseBacklog
 from reprise.workloads.promise.calls import Call, CallLog, copied
@@ -41,7 +41,7 @@ _COMBINATIONS_MAX: Final = 1_000
 _SEEDS: Final = 1 << 30
 
 
-class Load:
+class PromiseLoad:
     """The calls of one run. Its unique numbers are above `base`.
 
     The last writes favour the listed values that have stalled.
@@ -308,5 +308,5 @@ def _made_by(function: Any, seed: int) -> Any:
         value = function(Random(seed))  # noqa: S311 - seeded from the run's tape
         require_plain(value)
     except Exception as error:
-        raise UserMistake(mistake_in_file(error) or words_of(error)) from error
+        raise UserMistake(mistake_in_file(error) or describe_error(error)) from error
     return value

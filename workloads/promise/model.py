@@ -19,13 +19,13 @@ from msgspec.structs import replace
 
 from reprise.cluster.systems.system import Fail
 from reprise.harness.checkers.checker import Valid
-from reprise.harness.checkers.linearizable.calls import Calls, Kind
-from reprise.harness.checkers.linearizable.search import Budget, Found, search
-from reprise.harness.checkers.linearizable.sequential import IMPOSSIBLE, Action, Model
+from reprise.harness.checkers.linearizable.calls import CallKind, Calls
+from reprise.harness.checkers.linearizable.search import Found, SearchLimits, search
+from reprise.harness.checkers.linearizable.sequential import IMPOSSIBLE, Model, ModelAction
 from reprise.harness.history.paired import NEVER, Paired
-from reprise.harness.history.promised import ARGS, call_words
+from reprise.harness.history.promise_calls import ARGS, describe_call
 from reprise.harness.history.shown import brief
-from reprise.workloads.promise.calls import IMMUTABLE, Call, CallLog, Moment, call_of, copied
+from reprise.workloads.promise.calls import IMMUTABLE, Call, CallLog, CallView, call_of, copied
 from reprise.workloads.promise.definition import Definition
 from reprise.workloads.promise.rules import PromiseMistake, mistake_of
 
@@ -41,7 +41,7 @@ _LATE_READS: Final = 20
 _REFUSED: Final = object()
 
 
-class Outcome(NamedTuple):
+class KeyVerdict(NamedTuple):
     """The verdict about one key; unless it is valid, with the operations that show why."""
 
     valid: Valid
@@ -57,11 +57,11 @@ class _OutOfBudget(Exception):
 
 def check_model(
     definition: Definition, operations: Sequence[Paired], work_max: int = WORK_MAX
-) -> list[Outcome]:
+) -> list[KeyVerdict]:
     """Return the outcome for each key, and a last one if a call has no key."""
-    promise = definition.at(Moment(CallLog()))
+    promise = definition.at(CallView(CallLog()))
     by_key: defaultdict[Hashable, list[Paired]] = defaultdict(list)
-    mistakes: list[Outcome] = []
+    mistakes: list[KeyVerdict] = []
     strays: list[Paired] = []
     for operation in operations:
         writes = operation.possible and not definition.actions[operation.f].reads
@@ -74,7 +74,7 @@ def check_model(
         except Exception as error:  # noqa: BLE001 - the user's code
             if not mistakes:
                 message = str(mistake_of("the key of the model", error))
-                mistakes.append(Outcome("unknown", message, is_mistake=True))
+                mistakes.append(KeyVerdict("unknown", message, is_mistake=True))
             if writes:
                 strays.append(operation)
     outcomes = []
@@ -85,10 +85,10 @@ def check_model(
             outcomes.append(_Key(definition, own).check(work))
             if outcomes[-1].valid is False and not _stands(definition, own, strays, work):
                 message = f"{mistakes[0].words}; without such calls, {outcomes[-1].words}"
-                outcomes[-1] = Outcome("unknown", message, is_mistake=True)
+                outcomes[-1] = KeyVerdict("unknown", message, is_mistake=True)
             undecided += outcomes[-1].valid == "unknown"
         except PromiseMistake as mistake:
-            outcomes.append(Outcome("unknown", str(mistake), is_mistake=True))
+            outcomes.append(KeyVerdict("unknown", str(mistake), is_mistake=True))
     return outcomes + mistakes
 
 
@@ -124,7 +124,7 @@ class _Key:
         self._applied: dict[tuple[int, int], tuple[int, Any]] = {}
         self._work_left = 0
 
-    def check(self, work: int) -> Outcome:
+    def check(self, work: int) -> KeyVerdict:
         """Return the verdict. Raises PromiseMistake.
 
         Each operation of unknown outcome may double the orders, for all the rest of the history.
@@ -137,14 +137,14 @@ class _Key:
             if found.valid is not True:
                 found = self._search(work, [NEVER] * len(self._calls))
         if found.valid is True:
-            return Outcome(True)
+            return KeyVerdict(True)
         if found.valid is False:
             return self._dead_end(found)
         message = "the search for an order that fits the model is out of budget"
         if first.valid is False:
             suspect = self._dead_end(first).words
             message += f"; unless an operation of unknown outcome took effect late, {suspect}"
-        return Outcome("unknown", f"{message}; split the model by key(), or lower the --rate")
+        return KeyVerdict("unknown", f"{message}; split the model by key(), or lower the --rate")
 
     def _expiries(self, further: int) -> list[int]:
         """Return for each operation the end of the first read that began after it was over, or
@@ -172,17 +172,22 @@ class _Key:
             called=np.array([operation.called for operation in self._operations]),
             returned=np.array([operation.returned for operation in self._operations]),
             key=zeros,
-            kind=np.where(self._reads, Kind.READ, Kind.WRITE),
+            kind=np.where(self._reads, CallKind.READ, CallKind.WRITE),
             value=np.array(self._alike),
             value_to=zeros,
         )
         self._work_left = work
         try:
-            return search(calls, Model(0, (Kind.READ, Kind.WRITE), self._step), Budget(), expiries)
+            return search(
+                calls,
+                Model(0, (CallKind.READ, CallKind.WRITE), self._step),
+                SearchLimits(),
+                expiries,
+            )
         except _OutOfBudget:
             return Found(valid="unknown", steps=0)
 
-    def _step(self, state: int, action: Action) -> Any:
+    def _step(self, state: int, action: ModelAction) -> Any:
         self._work_left -= _STEP_WORK
         if self._work_left < 0:
             raise _OutOfBudget
@@ -216,7 +221,7 @@ class _Key:
             self._sizes.append(snapshot.items)
         return number
 
-    def _dead_end(self, found: Found) -> Outcome:
+    def _dead_end(self, found: Found) -> KeyVerdict:
         """Return the operation at which the longest order ends, and what the model says there."""
         # The search has appended whatever operations of unknown outcome it could; none helped.
         order = [*found.order]
@@ -230,13 +235,13 @@ class _Key:
         stuck = self._operations[row]
         instead = "refuses that call" if expected is _REFUSED else f"returns {brief(expected)}"
         message = (
-            f"{call_words(stuck.f, stuck.argument)} returned {brief(self._calls[row].result)}, "
+            f"{describe_call(stuck.f, stuck.argument)} returned {brief(self._calls[row].result)}, "
             f"which fits no order of the operations; after the longest order, the model {instead}"
         )
         # The fault that matters mostly lies after the last read that still fitted.
         before = [index for index in order if self._operations[index].returned < stuck.called]
         witnesses = [index for index in before if self._reads[index]] or before
-        return Outcome(
+        return KeyVerdict(
             False, message, [self._operations[index] for index in [*witnesses[-1:], row]]
         )
 

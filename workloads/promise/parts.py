@@ -151,7 +151,7 @@ def result_of(action: Action[Any]) -> Supplied[Any]:
 
 
 @dataclass(frozen=True)
-class Rule:
+class PromiseRule:
     """A method that judges the answers of `action`, or without one the whole run."""
 
     method: Callable[..., object]
@@ -200,7 +200,7 @@ def _with_rule(
     if not takes_args and not takes(method, 1 if action is None else 2):
         wanted = "self, the answer, and all or none of the arguments" if action else "only self"
         raise TypeError(f"the rule {method.__name__} must take {wanted}")
-    rule = Rule(method, action, takes_args, is_eventual, within_s)
+    rule = PromiseRule(method, action, takes_args, is_eventual, within_s)
     setattr(method, RULES, (*getattr(method, RULES, ()), rule))
     return method
 

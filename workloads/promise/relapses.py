@@ -13,7 +13,7 @@ from typing import Any
 
 from reprise.harness.history.values import frozen
 from reprise.workloads.promise.calls import Call
-from reprise.workloads.promise.parts import Rule
+from reprise.workloads.promise.parts import PromiseRule
 from reprise.workloads.promise.rules import Unmet
 
 
@@ -24,7 +24,7 @@ class Relapses:
         """Work in the background may go on for `wait_limit_ns` after the first relapse."""
         self._wait_limit_ns = wait_limit_ns
         self._good: set[Any] = set()
-        self.first_ns: dict[Rule, int] = {}
+        self.first_ns: dict[PromiseRule, int] = {}
         """The time of the first relapse of each rule."""
 
     def restart(self) -> None:

@@ -17,10 +17,10 @@ from typing import Any, Final, NamedTuple
 from reprise.harness.generator import SECOND_NS
 from reprise.harness.history.shown import brief
 from reprise.harness.history.values import frozen
-from reprise.harness.user_files import mistake_in_file, words_of
-from reprise.workloads.promise.calls import Call, Moment, copied
+from reprise.harness.user_files import describe_error, mistake_in_file
+from reprise.workloads.promise.calls import Call, CallView, copied
 from reprise.workloads.promise.definition import Definition
-from reprise.workloads.promise.parts import Rule
+from reprise.workloads.promise.parts import PromiseRule
 
 BACKLOG_FACTOR: Final = 10
 """Answers that keep changing are polled this many times as long as those that stand still. A
@@ -34,7 +34,9 @@ class PromiseMistake(Exception):
 
 def mistake_of(what: str, error: Exception) -> PromiseMistake:
     """Return the mistake that `what`, a part of a promise, has raised `error`."""
-    return PromiseMistake(f"{what} cannot be checked: {mistake_in_file(error) or words_of(error)}")
+    return PromiseMistake(
+        f"{what} cannot be checked: {mistake_in_file(error) or describe_error(error)}"
+    )
 
 
 class Breach(NamedTuple):
@@ -44,14 +46,16 @@ class Breach(NamedTuple):
     error: AssertionError
 
 
-def violation(definition: Definition, rule: Rule, moment: Moment, call: Call[Any] | None) -> str:
+def violation(
+    definition: Definition, rule: PromiseRule, moment: CallView, call: Call[Any] | None
+) -> str:
     """Return how `call` breaks `rule`, or ``""`` if it does not. Raises PromiseMistake."""
     found = breach_of(definition, rule, moment, call)
     return found.words if found else ""
 
 
 def breach_of(
-    definition: Definition, rule: Rule, moment: Moment, call: Call[Any] | None
+    definition: Definition, rule: PromiseRule, moment: CallView, call: Call[Any] | None
 ) -> Breach | None:
     """Return the same as a `Breach`, or None."""
     given = [] if call is None else [call.result, *(call.args if rule.takes_args else ())]
@@ -84,7 +88,7 @@ def _failed_assert(error: AssertionError) -> str:
     return f"{PurePath(location.filename).name}:{location.lineno}: {location.line}{where}"
 
 
-class Wait(Enum):
+class WaitState(Enum):
     """Where the wait for a rule that does not hold stands."""
 
     GOES_ON = auto()
@@ -95,10 +99,10 @@ class Wait(Enum):
 class Unmet(NamedTuple):
     """An eventual rule that an answer does not meet."""
 
-    rule: Rule
+    rule: PromiseRule
     words: str
     error: AssertionError
-    wait: Wait
+    wait: WaitState
     waited_ns: int
 
 
@@ -121,7 +125,7 @@ class Polling:
         """Count the time anew from the next answer, because something was written."""
         self._began_ns = None
 
-    def unmet(self, process: int, call: Call[Any], moment: Moment, time_ns: int) -> list[Unmet]:
+    def unmet(self, process: int, call: Call[Any], moment: CallView, time_ns: int) -> list[Unmet]:
         """Take the next answer, and return the rules that it fails. Raises PromiseMistake."""
         rules = self._definition.rules_of(call.name, eventual=True)
         if not rules:
@@ -140,16 +144,18 @@ class Polling:
             for rule in rules
             if (found := breach_of(self._definition, rule, moment, call))
         ]
-        self._is_overdue |= any(pending.wait is Wait.OVERDUE for pending in unmet)
+        self._is_overdue |= any(pending.wait is WaitState.OVERDUE for pending in unmet)
         return unmet
 
-    def _wait(self, rule: Rule, waited_ns: int, unchanged_ns: int) -> Wait:
+    def _wait(self, rule: PromiseRule, waited_ns: int, unchanged_ns: int) -> WaitState:
         if rule.within_s is not None:
-            return Wait.OVERDUE if waited_ns >= rule.within_s * SECOND_NS else Wait.GOES_ON
+            return (
+                WaitState.OVERDUE if waited_ns >= rule.within_s * SECOND_NS else WaitState.GOES_ON
+            )
         if unchanged_ns >= self._wait_limit_ns:
-            return Wait.OVERDUE
+            return WaitState.OVERDUE
         is_late = waited_ns >= BACKLOG_FACTOR * self._wait_limit_ns
-        return Wait.STILL_CHANGING if is_late else Wait.GOES_ON
+        return WaitState.STILL_CHANGING if is_late else WaitState.GOES_ON
 
 
 def without_order(answer: Any) -> Any:

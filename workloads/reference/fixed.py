@@ -26,7 +26,7 @@ from reprise.harness.typed_values import converted
 ASK_AGAIN_NS = SECOND_NS // 10
 
 
-class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
+class FixedStep(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     """One operation; `delay_s` is the pause before it."""
 
     f: str
@@ -34,11 +34,11 @@ class Step(msgspec.Struct, frozen=True, forbid_unknown_fields=True):
     delay_s: Seconds = 0.0
 
 
-def steps_from(raw: Sequence[Any], fs: Sequence[str]) -> tuple[Step, ...]:
+def steps_from(raw: Sequence[Any], fs: Sequence[str]) -> tuple[FixedStep, ...]:
     """Return the steps in a scenario's option. `fs` are the workload's operations. Raises
     UserMistake.
     """
-    steps = converted(raw, tuple[Step, ...], "options.operations")
+    steps = converted(raw, tuple[FixedStep, ...], "options.operations")
     for step in steps:
         if step.f not in fs:
             raise UserMistake(
@@ -47,7 +47,7 @@ def steps_from(raw: Sequence[Any], fs: Sequence[str]) -> tuple[Step, ...]:
     return steps
 
 
-def fixed_load(steps: Sequence[Step]) -> Generator:
+def fixed_load(steps: Sequence[FixedStep]) -> Generator:
     """Return the generator of `steps` for client threads."""
     return _Fixed(tuple(steps))
 
@@ -57,7 +57,7 @@ class _Fixed(msgspec.Struct, frozen=True):
     time.
     """
 
-    steps: tuple[Step, ...]
+    steps: tuple[FixedStep, ...]
     position: int = 0
     invoked: bool = False
     not_before_ns: int = 0

@@ -57,7 +57,7 @@ ROLLBACKS = (NEW_ROW, *FAULTS_BEFORE)
 _POISONED_WRITER: Final = "w9"
 """The writer of the new row under a data key that the load uses too."""
 
-HALT_STRIKES = ("none", "none", "kill-leader", "kill-follower", "power-leader", "power-follower")
+HALT_CRASHES = ("none", "none", "kill-leader", "kill-follower", "power-leader", "power-follower")
 """How and where a node is crashed at ``eng.halt`` when the poison arrives; one is drawn."""
 
 POISONED_EPOCH = 5

@@ -59,14 +59,14 @@ from reprise.workloads.reference.aimed_faults import (
     aimed_power_loss,
     aimed_snapshot,
 )
-from reprise.workloads.reference.fixed import Step, fixed_load, steps_from
+from reprise.workloads.reference.fixed import FixedStep, fixed_load, steps_from
 from reprise.workloads.reference.key_changes import CUTOVERS, KEY_CHANGES, key_request
 from reprise.workloads.reference.kv_checkers import shared_checkers
 from reprise.workloads.reference.kv_client import answers_understood
 from reprise.workloads.reference.leader_client import LeaderConnection
 from reprise.workloads.reference.poisons import (
     COLLIDING,
-    HALT_STRIKES,
+    HALT_CRASHES,
     LAST_WRITE,
     NEW_ROW,
     POISONS,
@@ -200,9 +200,9 @@ OPCODE = OPCODE_REGISTRATION
 
 OPTIONS: dict[str, Any] = {
     "poison": Literal[POISONS],
-    "halt_strike": Literal[HALT_STRIKES],
+    "halt_strike": Literal[HALT_CRASHES],
     "writer_count": Annotated[int, msgspec.Meta(ge=1)],
-    "operations": list[Step],
+    "operations": list[FixedStep],
     "deks": Annotated[int, msgspec.Meta(ge=1, le=ENDING_DEK - 1)],
     "put_percent": Percent,
     "rollback": Literal[ROLLBACKS],
@@ -240,7 +240,7 @@ def swarm(draw: Stream, options: Mapping[str, Any]) -> dict[str, Any]:
     drawn = {
         "poison": poison,
         **({"rollback": rollback} if is_rollback else {}),
-        "halt_strike": HALT_STRIKES[draw.below(len(HALT_STRIKES))],
+        "halt_strike": HALT_CRASHES[draw.below(len(HALT_CRASHES))],
         "writer_count": (1, 3, 6)[draw.below(3)],
         "deks": 1 + draw.below(3),
         "put_percent": (5, 15, 40)[draw.below(3)],
@@ -304,7 +304,7 @@ def _fixed(raw: Sequence[Any]) -> Generator:
                     f"options.operations: {step.f} wants {wanted}, not {value!r}"
                 ) from None
             value = made["value"]
-        steps.append(Step(step.f, value, step.delay_s))
+        steps.append(FixedStep(step.f, value, step.delay_s))
     return fixed_load(steps)
 
 
@@ -339,7 +339,7 @@ def workload(options: Mapping[str, Any]) -> Workload:
     that need a cluster without data keys.
 
     Options: `poison` (one of `POISONS`), `rollback` (one of `ROLLBACKS`), `halt_strike` (one of
-    `HALT_STRIKES`), `aimed_kill`, `aimed_power_loss`, `aimed_snapshot`, `KEY_OPTIONS`,
+    `HALT_CRASHES`), `aimed_kill`, `aimed_power_loss`, `aimed_snapshot`, `KEY_OPTIONS`,
     `writer_count`, `deks` and `put_percent`; or `operations`, which replace the load.
     """
     poison = str(options["poison"])

@@ -10,7 +10,7 @@ from reprise.cluster.reference.bugs.bug import BugScenario, bug_of
 from reprise.cluster.reference.machine.entries import OPCODE_KV, body_of, opcode_of
 from reprise.cluster.reference.machine.kv_requests import KvRequest, KvResponse, decode_kv
 from reprise.cluster.reference.machine.machine import StateMachine
-from reprise.cluster.reference.machine.outcome import Outcome
+from reprise.cluster.reference.machine.outcome import ApplyOutcome
 from reprise.cluster.reference.machine.rows import SESSION_PREFIX, USER_PREFIX
 from reprise.cluster.reference.machine.snapshot_stream import (
     SnapshotHeader,
@@ -78,7 +78,7 @@ class LastEntryTwice(_ReplaysKnown):
         super().replay_volatile(data)
         self._last = data
 
-    def apply(self, entry: Entry) -> Outcome:
+    def apply(self, entry: Entry) -> ApplyOutcome:
         if self._last:
             last, self._last = self._last, b""
             self._apply_again(last)
@@ -148,7 +148,7 @@ class BatchNotSynced(StateMachine):
 
 
 _REPLAYING: dict[str, Any] = {"interval_s": 0.2}
-_STRIKES = ("crash-replay",)
+_CRASHES = ("crash-replay",)
 
 BUGS = (
     bug_of(
@@ -156,7 +156,7 @@ BUGS = (
         shows="a crash between the two batches",
         caught_by=("agreement", "set", "durability"),
         scenario=BugScenario(
-            workload="set", nemesis=_STRIKES, options={**_REPLAYING, "durability": "data"}
+            workload="set", nemesis=_CRASHES, options={**_REPLAYING, "durability": "data"}
         ),
         replay="data or every",
         machine=IndexBeforeEffect,
@@ -166,7 +166,7 @@ BUGS = (
         shows="a crash between the two batches",
         caught_by=("agreement", "isolation", "counter"),
         scenario=BugScenario(
-            workload="append", nemesis=_STRIKES, options={**_REPLAYING, "durability": "data"}
+            workload="append", nemesis=_CRASHES, options={**_REPLAYING, "durability": "data"}
         ),
         replay="data or every",
         machine=EffectBeforeIndex,

@@ -1,7 +1,7 @@
 """The definition of a seeded bug: the replica parts it replaces, its source, and a scenario that
 finds it. Data only.
 
-`Pending` describes known bugs of other systems that cannot be planted here yet.
+`PendingBug` describes known bugs of other systems that cannot be planted here yet.
 """
 
 from typing import Any
@@ -55,7 +55,7 @@ class Bug(msgspec.Struct, frozen=True, kw_only=True):
         return planted
 
 
-class Pending(msgspec.Struct, frozen=True, kw_only=True):
+class PendingBug(msgspec.Struct, frozen=True, kw_only=True):
     """A bug that cannot be planted yet; `waits_for` says what is missing."""
 
     id: str

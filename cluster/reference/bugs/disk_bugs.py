@@ -6,7 +6,7 @@ Known from real systems.
 from typing import Any
 
 from reprise.cluster.reference.bugs.bug import BugScenario, bug_of
-from reprise.cluster.reference.node.journal import Journal
+from reprise.cluster.reference.node.journal import RaftJournal
 from reprise.cluster.reference.node.replica import Replica
 from reprise.cluster.reference.raft.config import Restored
 from reprise.cluster.reference.raft.core import Raft
@@ -112,7 +112,7 @@ class _KeepsTornTail(WriteAheadLog):
         self._horizon = self._base + self._size
 
 
-class TornTailKept(Journal):
+class TornTailKept(RaftJournal):
     """R-B7: a torn tail counts as part of the log, and new records follow it (LazyFS on etcd;
     compare etcd #14098).
     """
@@ -125,7 +125,7 @@ class _CutsAnywhere(WriteAheadLog):
         self.torn_bytes += len(data) - end
 
 
-class DamageTakenForTornTail(Journal):
+class DamageTakenForTornTail(RaftJournal):
     """R-B8: damage in the middle of the log is cut off like a torn tail, with all acknowledged
     entries after it (Protocol-Aware Recovery, FAST 2018; NATS #7556).
     """

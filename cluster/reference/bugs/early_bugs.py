@@ -27,7 +27,7 @@ from reprise.cluster.reference.machine.kv_requests import (
     micro_operations,
 )
 from reprise.cluster.reference.machine.machine import StateMachine
-from reprise.cluster.reference.machine.outcome import Outcome
+from reprise.cluster.reference.machine.outcome import ApplyOutcome
 from reprise.cluster.reference.machine.rows import USER_PREFIX, user_key
 from reprise.cluster.reference.machine.transactions import Changes, transact
 from reprise.cluster.reference.node.replica import Replica
@@ -59,7 +59,7 @@ class _KeepsPastValues(StateMachine):
     _requested_at = 0
     _index = 0
 
-    def apply(self, entry: Entry) -> Outcome:
+    def apply(self, entry: Entry) -> ApplyOutcome:
         if opcode_of(entry.data) == OPCODE_KV:
             self._requested_at, self._index = proposal_id_of(entry.data), entry.index
         return super().apply(entry)

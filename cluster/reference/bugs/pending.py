@@ -3,13 +3,13 @@ is, switched on as deliberate mistakes for the checkers to find. Each says what 
 only.
 """
 
-from reprise.cluster.reference.bugs.bug import Pending
+from reprise.cluster.reference.bugs.bug import PendingBug
 
 _MIXED = "runs in which nodes differ in their settings"
 _DESIGN = "design and history of the public writer registry"
 
-PENDING: tuple[Pending, ...] = tuple(
-    Pending(id=bug_id, title=title, source=source, waits_for=waits_for)
+PENDING: tuple[PendingBug, ...] = tuple(
+    PendingBug(id=bug_id, title=title, source=source, waits_for=waits_for)
     for bug_id, title, source, waits_for in (
         (
             "B-S3",

@@ -6,7 +6,7 @@ Known from real systems.
 from typing import Any
 
 from reprise.cluster.reference.bugs.bug import BugScenario, bug_of
-from reprise.cluster.reference.machine.outcome import Outcome
+from reprise.cluster.reference.machine.outcome import ApplyOutcome
 from reprise.cluster.reference.node.queries import Query
 from reprise.cluster.reference.node.replica import Replica
 from reprise.cluster.reference.raft.core import Raft
@@ -72,7 +72,7 @@ class AnsweredByIndex(Replica):
     thesis 6.3: compare index and term).
     """
 
-    def _resolve(self, entry: Entry, outcome: Outcome) -> None:
+    def _resolve(self, entry: Entry, outcome: ApplyOutcome) -> None:
         proposal = self._proposals.pop(entry.index, None)
         if proposal is not None:
             done = {"index": entry.index, "decision": outcome.decision, "result": outcome.result}

@@ -5,7 +5,7 @@ snapshot and log.
 from typing import Any
 
 from reprise.cluster.reference.bugs.bug import BugScenario, bug_of
-from reprise.cluster.reference.node.journal import Journal
+from reprise.cluster.reference.node.journal import RaftJournal
 from reprise.cluster.reference.node.replica import Replica
 from reprise.cluster.reference.raft.core import Raft
 from reprise.cluster.reference.raft.log import NO_TERM
@@ -35,7 +35,7 @@ class RecordBeforeSnapshot(Replica):
         return started
 
 
-class InstallUnrecorded(Journal):
+class InstallUnrecorded(RaftJournal):
     """R-C2: a received snapshot is installed without a record in the log (curvine #1551; etcd
     #10219).
     """
@@ -44,7 +44,7 @@ class InstallUnrecorded(Journal):
         self._snapshot = meta
 
 
-class ReleasesTooMuch(Journal):
+class ReleasesTooMuch(RaftJournal):
     """R-C8: the remaining log begins after the entry that follows the snapshot (redisraft #43)."""
 
     def release(self, index: int) -> None:
@@ -76,7 +76,11 @@ class PurgesTooMuch(SnapshotFiles):
             self.disk.unlink(self.stream_path(index))
 
 
-_STRIKES: dict[str, Any] = {"interval_s": 0.1, "snapshot_threshold": 8, "log_entries_kept": 0}
+_FREQUENT_SNAPSHOTS: dict[str, Any] = {
+    "interval_s": 0.1,
+    "snapshot_threshold": 8,
+    "log_entries_kept": 0,
+}
 _PACE: dict[str, Any] = {"interval_s": 0.5}
 _CRASHES = ("crash-replay", "snapshot")
 _BOOT = ("errors", "restart loop", "raft")
@@ -87,21 +91,27 @@ BUGS = (
         LogDroppedFirst,
         shows="a crash while a snapshot is written",
         caught_by=_BOOT,
-        scenario=BugScenario(workload="set", nemesis=_CRASHES, options=_STRIKES, seeds=80),
+        scenario=BugScenario(
+            workload="set", nemesis=_CRASHES, options=_FREQUENT_SNAPSHOTS, seeds=80
+        ),
         replica=LogDroppedFirst,
     ),
     bug_of(
         RecordBeforeSnapshot,
         shows="a crash while a snapshot is written",
         caught_by=_BOOT,
-        scenario=BugScenario(workload="set", nemesis=_CRASHES, options=_STRIKES, seeds=80),
+        scenario=BugScenario(
+            workload="set", nemesis=_CRASHES, options=_FREQUENT_SNAPSHOTS, seeds=80
+        ),
         replica=RecordBeforeSnapshot,
     ),
     bug_of(
         InstallUnrecorded,
         shows="a follower that received a snapshot and restarts",
         caught_by=_BOOT,
-        scenario=BugScenario(workload="set", nemesis=_CRASHES, options=_STRIKES, seeds=80),
+        scenario=BugScenario(
+            workload="set", nemesis=_CRASHES, options=_FREQUENT_SNAPSHOTS, seeds=80
+        ),
         journal=InstallUnrecorded,
     ),
     bug_of(
@@ -109,7 +119,7 @@ BUGS = (
         shows="a restart after a segment was dropped",
         caught_by=_BOOT,
         scenario=BugScenario(
-            workload="set", nemesis=("kill", "snapshot"), options=_STRIKES, seeds=80
+            workload="set", nemesis=("kill", "snapshot"), options=_FREQUENT_SNAPSHOTS, seeds=80
         ),
         journal=ReleasesTooMuch,
     ),
@@ -133,7 +143,9 @@ BUGS = (
         PurgesTooMuch,
         shows="a crash between a snapshot and its record in the log",
         caught_by=_BOOT,
-        scenario=BugScenario(workload="set", nemesis=_CRASHES, options=_STRIKES, seeds=80),
+        scenario=BugScenario(
+            workload="set", nemesis=_CRASHES, options=_FREQUENT_SNAPSHOTS, seeds=80
+        ),
         snapshots=PurgesTooMuch,
     ),
 )

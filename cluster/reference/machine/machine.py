@@ -53,7 +53,7 @@ from reprise.cluster.reference.machine.kv_requests import (
     decode_kv,
     decode_value,
 )
-from reprise.cluster.reference.machine.outcome import Outcome
+from reprise.cluster.reference.machine.outcome import ApplyOutcome
 from reprise.cluster.reference.machine.row_keys import SESSION_PREFIX, user_key
 from reprise.cluster.reference.machine.rows import StagedRows
 from reprise.cluster.reference.machine.sealed_rows import SealedRows
@@ -72,7 +72,7 @@ from reprise.cluster.reference.raft.messages import Entry
 from reprise.cluster.reference.storage.state_store import StateStore, StoreFailed, StoreRefused
 from reprise.cluster.requests import Durability
 
-__all__ = ["Durability", "MachineConfig", "MachineHalted", "Outcome", "StateMachine"]
+__all__ = ["Durability", "MachineConfig", "MachineHalted", "ApplyOutcome", "StateMachine"]
 
 
 class MachineConfig(msgspec.Struct, frozen=True, kw_only=True):
@@ -121,7 +121,7 @@ class StateMachine:
         self.config = config
         self.applied = store.applied_index() if applied is None else applied
         self.hlc_ceiling_ms = 0
-        self.halted: Outcome | None = None
+        self.halted: ApplyOutcome | None = None
         self.skipped: frozenset[tuple[int, int]] = frozenset()
         """(index, term) of the entries that an operator has told this replica to skip."""
         self.keys = None if applier is None else applier.keys
@@ -161,7 +161,7 @@ class StateMachine:
 
     # -- entries -----------------------------------------------------------------------------------
 
-    def apply(self, entry: Entry) -> Outcome:
+    def apply(self, entry: Entry) -> ApplyOutcome:
         """Apply the entry after `applied`; key-value effects are staged until `flush`.
 
         An invalid entry or a failing store does not raise an exception but returns an outcome, with
@@ -203,7 +203,7 @@ class StateMachine:
             except entries.LeaseMalformed:
                 return  # `apply` rejected it too
 
-    def flush(self) -> Outcome | None:
+    def flush(self) -> ApplyOutcome | None:
         """Commit the staged entries in one synced batch with their applied index.
 
         Return None, or the outcome of a halt: then `applied` is below the first staged entry, and
@@ -222,7 +222,7 @@ class StateMachine:
         self._staged_range.clear()
         return None
 
-    def settle(self) -> Outcome | None:
+    def settle(self) -> ApplyOutcome | None:
         """Make the applied index durable after an encryption entry, if the durability is ``every``.
 
         This is separate from `apply` so that a crash can happen between the effect and the index.
@@ -329,7 +329,7 @@ class StateMachine:
     # -- one method per kind of entry
     # ----------------------------------------------------------------
 
-    def _dispatch(self, index: int, opcode: int, data: bytes) -> Outcome:
+    def _dispatch(self, index: int, opcode: int, data: bytes) -> ApplyOutcome:
         if opcode in entries.ENCRYPTION_OPCODES:
             return self._apply_encryption(index, opcode, entries.body_of(data))
         if opcode == entries.NO_OPCODE:
@@ -346,7 +346,7 @@ class StateMachine:
         unknown = UnknownOpcode(f"opcode 0x{opcode:02x} is not known")
         return self._applied(index, opcode, "rejected", None, unknown)
 
-    def _apply_kv(self, index: int, opcode: int, body: bytes) -> Outcome:
+    def _apply_kv(self, index: int, opcode: int, body: bytes) -> ApplyOutcome:
         """Apply a request or a batch. Raise KvMalformed, StoreFailed or StoreRefused."""
         stamp = index * BATCH_MAX
         if opcode == entries.OPCODE_KV:
@@ -356,7 +356,7 @@ class StateMachine:
         ]
         return self._applied(index, opcode, "kv", responses)
 
-    def _apply_encryption(self, index: int, opcode: int, body: bytes) -> Outcome:
+    def _apply_encryption(self, index: int, opcode: int, body: bytes) -> ApplyOutcome:
         """Apply an entry with an encryption opcode; no branch may skip an entry."""
         failure = self.flush()
         if failure is not None:
@@ -384,7 +384,7 @@ class StateMachine:
 
     def _apply_registration(
         self, applier: EncryptionApplier, index: int, registration: Registration
-    ) -> Outcome:
+    ) -> ApplyOutcome:
         try:
             ruling = applier.apply_registration(index, registration)
         except EncryptionApplyError as error:
@@ -393,7 +393,7 @@ class StateMachine:
         if ruling.row_writes:
             self._state_hash.note_put(ruling.key, ruling.value_after)
         self._encryption_applied(index, entries.OPCODE_REGISTRATION)
-        return Outcome(
+        return ApplyOutcome(
             index,
             entries.OPCODE_REGISTRATION,
             ruling.decision,
@@ -443,14 +443,14 @@ class StateMachine:
         decision: str,
         result: KvResponse | list[KvResponse] | None = None,
         error: Exception | None = None,
-    ) -> Outcome:
+    ) -> ApplyOutcome:
         """Advance `applied`, add a key-value entry to the staged range, and return the outcome."""
         self.applied = index
         if opcode in entries.STAGED_OPCODES:
             self._staged_range[1:] = [(index, opcode)]
         if error is None:
-            return Outcome(index, opcode, decision, result, self.state_hash())
-        return Outcome(
+            return ApplyOutcome(index, opcode, decision, result, self.state_hash())
+        return ApplyOutcome(
             index, opcode, decision, result, self.state_hash(), type(error).__name__, str(error)
         )
 
@@ -465,13 +465,13 @@ class StateMachine:
 
     def _halt(
         self, index: int, opcode: int, error: Exception, registration: Registration | None = None
-    ) -> Outcome:
+    ) -> ApplyOutcome:
         """Halt below `index` and all staged entries, whose effects never become durable."""
         if self._staged_range:
             index, opcode = self._staged_range[0]
             self.applied = index - 1
         seen = error.seen if isinstance(error, EncryptionApplyError) else None
-        self.halted = Outcome(
+        self.halted = ApplyOutcome(
             index,
             opcode,
             "halt",

@@ -1,4 +1,4 @@
-"""`Outcome`: the result of applying one log entry, and its trace event."""
+"""`ApplyOutcome`: the result of applying one log entry, and its trace event."""
 
 from typing import Any
 
@@ -7,7 +7,7 @@ import msgspec
 from reprise.cluster.trace import Applied
 
 
-class Outcome(msgspec.Struct, frozen=True):
+class ApplyOutcome(msgspec.Struct, frozen=True):
     """The result of one entry.
 
     `decision` is one of those of `cluster.trace.Applied`. With ``halt``, `halt` is true, the

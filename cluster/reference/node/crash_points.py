@@ -30,7 +30,7 @@ __all__ = [
     "SEGMENT_POINTS",
     "VERSION_POINTS",
     "NodeProbe",
-    "Strike",
+    "CrashAction",
     "UnknownCrashPoint",
     "check_order",
 ]
@@ -51,7 +51,7 @@ def check_order(order: CrashOrder) -> None:
         raise UnknownCrashPoint(f"crash point {order.point!r} takes the action {allowed}")
 
 
-class Strike(Protocol):
+class CrashAction(Protocol):
     """Ends or stalls the node: raises `Crash`, ends the process, or returns after a stall."""
 
     def __call__(self, order: CrashOrder) -> None:
@@ -76,7 +76,7 @@ class NodeProbe:
         incarnation: int,
         group: int,
         disk: Disk,
-        crash_action: Strike,
+        crash_action: CrashAction,
         sink: Callable[[Event], None] | None,
         watched: frozenset[str] = frozenset(),
     ) -> None:

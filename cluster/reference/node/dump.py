@@ -18,7 +18,7 @@ from reprise.cluster.reference.encryption.registry_rows import REGISTRY_PREFIX
 from reprise.cluster.reference.encryption.sidecar_file import read_sidecar
 from reprise.cluster.reference.machine.sealed_rows import is_encrypted
 from reprise.cluster.reference.machine.state_hash import StateHash
-from reprise.cluster.reference.node.journal import ENTRY, Journal, entry_index
+from reprise.cluster.reference.node.journal import ENTRY, RaftJournal, entry_index
 from reprise.cluster.reference.node.membership import configuration_as_data
 from reprise.cluster.reference.probe import SilentProbe
 from reprise.cluster.reference.raft.configuration import decode_configuration, is_configuration
@@ -90,7 +90,7 @@ def _dump_group(disk: SimDisk, root: str) -> dict[str, Any]:
 
 def _dump_log(disk: SimDisk, root: str) -> dict[str, Any]:
     try:
-        journal = Journal.open(disk, f"{root}/wal", SilentProbe(), 1 << 62)
+        journal = RaftJournal.open(disk, f"{root}/wal", SilentProbe(), 1 << 62)
     except LogDamaged as error:
         intact = sorted({*_intact_entries(disk, f"{root}/wal")})
         return {"unreadable": f"{type(error).__name__}: {error}", "intact_entries": intact}

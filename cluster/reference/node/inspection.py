@@ -50,7 +50,7 @@ from reprise.cluster.reference.machine.sealed_rows import is_encrypted, key_of
 from reprise.cluster.reference.machine.snapshot_stream import restore_pairs
 from reprise.cluster.reference.machine.state_hash import StateHash
 from reprise.cluster.reference.machine.versioned_rows import read_version
-from reprise.cluster.reference.node.journal import Journal
+from reprise.cluster.reference.node.journal import RaftJournal
 from reprise.cluster.reference.node.membership import configuration_as_data
 from reprise.cluster.reference.node.peers import Peers
 from reprise.cluster.reference.node.skipped_entries import read_skipped
@@ -146,7 +146,7 @@ def _skipped(disk: SimDisk, root: str) -> list[dict[str, Any]]:
 
 def _log(disk: SimDisk, root: str, cutover: int) -> dict[str, Any]:
     """Return log and hard state; entries after `cutover`, unless that is 0, are encrypted."""
-    journal = Journal.open(disk, f"{root}/wal", SilentProbe(), 1 << 62)
+    journal = RaftJournal.open(disk, f"{root}/wal", SilentProbe(), 1 << 62)
     found = journal.recovered
     journal.close()
     state = found.hard_state

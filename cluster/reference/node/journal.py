@@ -52,7 +52,7 @@ def entry_index(payload: bytes) -> int:
     return index
 
 
-class Journal:
+class RaftJournal:
     """Writes Raft's persistent state. Create one with `open` for each replica and incarnation."""
 
     log: type[WriteAheadLog] = WriteAheadLog
@@ -70,7 +70,7 @@ class Journal:
         """Highest entry index in each segment but the current one (or an upper bound of it)."""
 
     @classmethod
-    def open(cls, disk: Disk, directory: str, probe: Probe, segment_bytes: int) -> Journal:
+    def open(cls, disk: Disk, directory: str, probe: Probe, segment_bytes: int) -> RaftJournal:
         """Read the log, cutting off a torn tail. Raises LogDamaged (refuse to start), LogFailed."""
         log, records = cls.log.open(disk, directory, probe, segment_bytes)
         try:

@@ -30,14 +30,14 @@ from typing import Any
 from reprise.cluster.reference.machine.components import Components
 from reprise.cluster.reference.node.fatal_errors import EXIT_MISTAKE, REFUSALS
 from reprise.cluster.reference.node.key_file import key_source
-from reprise.cluster.reference.node.node import Node
+from reprise.cluster.reference.node.node import ReferenceNode
 from reprise.cluster.reference.node.process_config import (
     ConfigRefused,
     ProcessConfig,
     read_process_config,
 )
 from reprise.cluster.reference.node.replica import NodeHalted
-from reprise.cluster.reference.node.server import Server
+from reprise.cluster.reference.node.server import NodeServer
 from reprise.cluster.reference.node.start_rotation import rotate_once
 from reprise.cluster.reference.node.trace_file import TraceFile
 from reprise.cluster.reference.storage.mounted_disk import MountedDisk
@@ -83,7 +83,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 async def _run(config: ProcessConfig, parts: Components) -> None:
     """Open the node, serve it, close it. On an exception, lock and port are released first."""
     loop = asyncio.get_running_loop()
-    server = Server(config, lambda text: _write_line(f"{config.node.name}: {text}"))
+    server = NodeServer(config, lambda text: _write_line(f"{config.node.name}: {text}"))
     loop.add_signal_handler(signal.SIGTERM, server.stop)
     disk = (
         MountedDisk(config.data)
@@ -93,12 +93,12 @@ async def _run(config: ProcessConfig, parts: Components) -> None:
     trace = TraceFile(config.trace, config.run_start_ns, config.slowdown) if config.trace else None
     source = key_source(config.key_file, os.environ)
     kek = None if source is None else cache(source)
-    node = Node.open(
+    node = ReferenceNode.open(
         config.node,
         disk=disk,
         parts=parts,
         outbox=server,
-        crash_action=_Strike(disk, server),
+        crash_action=_CrashAction(disk, server),
         sink=trace,
         orders=config.orders,
         below=secrets.randbelow,
@@ -129,13 +129,13 @@ def _slowed_wall_ns(config: ProcessConfig) -> int:
     return time.time_ns() - real_ns + real_ns // config.slowdown
 
 
-class _Strike:
+class _CrashAction:
     """Carries out an armed crash point in a real process.
 
-    See `cluster.reference.node.crash_points.Strike`.
+    See `cluster.reference.node.crash_points.CrashAction`.
     """
 
-    def __init__(self, disk: RealDisk, server: Server) -> None:
+    def __init__(self, disk: RealDisk, server: NodeServer) -> None:
         self._disk = disk
         self._server = server
 

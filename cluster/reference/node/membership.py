@@ -16,7 +16,7 @@ import msgspec
 from reprise.cluster.decoding import prepared
 from reprise.cluster.reference.node.group_state import GroupState
 from reprise.cluster.reference.node.peers import Peers, save_peers
-from reprise.cluster.reference.raft.configuration import Change, Configuration
+from reprise.cluster.reference.raft.configuration import Configuration, ConfigurationChange
 from reprise.cluster.reference.raft.core import Raft
 from reprise.cluster.requests import Reply, ok, refused, unknown
 
@@ -34,7 +34,9 @@ def configuration_as_data(configuration: Configuration) -> dict[str, Any]:
     }
 
 
-def parse_change(body: Mapping[str, Any], reachable: tuple[str, ...]) -> tuple[Change, int]:
+def parse_change(
+    body: Mapping[str, Any], reachable: tuple[str, ...]
+) -> tuple[ConfigurationChange, int]:
     """Return the requested change, and the required index of the present configuration (-1: any).
 
     Raises ValueError for invalid arguments, and for a new node whose address this node does not
@@ -42,7 +44,7 @@ def parse_change(body: Mapping[str, Any], reachable: tuple[str, ...]) -> tuple[C
     """
     fields = {name: value for name, value in body.items() if name != "expected_index"}
     try:
-        change = msgspec.convert(fields, prepared(Change))
+        change = msgspec.convert(fields, prepared(ConfigurationChange))
         expected_index = msgspec.convert(body.get("expected_index", -1), int)
     except msgspec.ValidationError as error:
         raise ValueError(str(error)) from error

@@ -1,6 +1,6 @@
 """All Raft groups of one process; deterministic.
 
-`Node.open` locks the data directory, then opens group after group. If group k fails, groups 1..k-1
+`ReferenceNode.open` locks the data directory, then opens group after group. If group k fails, groups 1..k-1
 are closed and the lock is released, so that the same process may try again.
 
 A group that halts ends the process, because a restart repairs what was wrong with this node only.
@@ -19,7 +19,7 @@ from reprise.cluster.reference.encryption.node_keys import NodeKeys
 from reprise.cluster.reference.machine.components import Components
 from reprise.cluster.reference.node.clock import TimestampSource
 from reprise.cluster.reference.node.config import NodeConfig
-from reprise.cluster.reference.node.crash_points import NodeProbe, Strike
+from reprise.cluster.reference.node.crash_points import CrashAction, NodeProbe
 from reprise.cluster.reference.node.halted import NodeHalted
 from reprise.cluster.reference.node.key_guards import KeySource, open_keys
 from reprise.cluster.reference.node.replica import Outbox, Replica
@@ -30,7 +30,7 @@ from reprise.cluster.requests import CrashOrder, Request
 from reprise.cluster.trace import Event
 
 
-class Node:
+class ReferenceNode:
     """A running node. Create it with `open`; after `receive` or `request`, call `work`."""
 
     def __init__(
@@ -58,14 +58,14 @@ class Node:
         disk: Disk,
         parts: Components,
         outbox: Outbox,
-        crash_action: Strike,
+        crash_action: CrashAction,
         sink: Callable[[Event], None] | None,
         orders: Sequence[CrashOrder],
         below: Callable[[int], int],
         now_ns: int,
         wall_ns: Callable[[], int],
         kek: KeySource | None = None,
-    ) -> Node:
+    ) -> ReferenceNode:
         """Open every group and replay committed entries.
 
         `crash_action` carries out armed crash points, `sink` receives the trace (None: no trace),
@@ -180,7 +180,7 @@ def _probe(
     config: NodeConfig,
     group: int,
     disk: Disk,
-    crash_action: Strike,
+    crash_action: CrashAction,
     sink: Callable[[Event], None] | None,
 ) -> NodeProbe:
     return NodeProbe(

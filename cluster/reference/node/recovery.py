@@ -21,7 +21,7 @@ from reprise.cluster.reference.machine.machine import MachineConfig, StateMachin
 from reprise.cluster.reference.machine.snapshot_stream import restore_pairs
 from reprise.cluster.reference.node.config import NodeConfig
 from reprise.cluster.reference.node.crash_points import NodeProbe
-from reprise.cluster.reference.node.journal import Journal, RecoveredLog
+from reprise.cluster.reference.node.journal import RaftJournal, RecoveredLog
 from reprise.cluster.reference.node.key_guards import check_own_registrations
 from reprise.cluster.reference.node.peers import Peers, check_peers, save_peers
 from reprise.cluster.reference.node.skipped_entries import read_skipped
@@ -47,7 +47,7 @@ NO_SNAPSHOT = SnapshotMeta(index=0, term=0, voters=())
 class RecoveredGroup(msgspec.Struct, frozen=True, kw_only=True):
     """The parts of a replica after recovery."""
 
-    journal: Journal
+    journal: RaftJournal
     stored_snapshots: StoredSnapshots
     directory: StoreDirectory
     machine: StateMachine
@@ -77,7 +77,7 @@ def open_group(
         parts.registry(MemoryStore(), probe, f"{root}/store")
     make_directories(disk, root)
     peers_file = check_peers(disk, root, Peers(node=config.name, voters=config.peers), probe)
-    make_journal = parts.journal or Journal
+    make_journal = parts.journal or RaftJournal
     journal = make_journal.open(disk, f"{root}/wal", probe, config.wal_segment_bytes)
     try:
         opened = _open_after_log(
@@ -102,7 +102,7 @@ def open_group(
 
 
 def _open_after_log(
-    journal: Journal,
+    journal: RaftJournal,
     *,
     config: NodeConfig,
     group: int,

@@ -34,7 +34,7 @@ from reprise.cluster.reference.machine.entries import ENCRYPTION_OPCODES
 from reprise.cluster.reference.machine.row_keys import VERSION_PREFIX
 from reprise.cluster.reference.machine.versioned_rows import has_versions
 from reprise.cluster.reference.node.halted import SAME_EVERYWHERE, NodeHalted
-from reprise.cluster.reference.node.journal import Journal
+from reprise.cluster.reference.node.journal import RaftJournal
 from reprise.cluster.reference.node.peers import Peers
 from reprise.cluster.reference.node.skipped_entries import (
     SkippedEntry,
@@ -145,7 +145,7 @@ def plan_skip(disk: SimDisk, index: int, reason: str, halt: NodeHalted | None) -
             f"only this node halts at entry {index}, so it must apply it; remove the cause: "
             f"{halt.error_class}: {halt.message}"
         )
-    journal = Journal.open(disk, f"g{halt.group}/wal", SilentProbe(), 1 << 62)
+    journal = RaftJournal.open(disk, f"g{halt.group}/wal", SilentProbe(), 1 << 62)
     term = next(entry.term for entry in journal.recovered.entries if entry.index == index)
     journal.close()
     entry = SkippedEntry(index, term, f"{halt.error_class}: {halt.message}", reason)

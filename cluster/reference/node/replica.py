@@ -25,7 +25,7 @@ from reprise.cluster.reference.machine.entries import (
     opcode_of,
 )
 from reprise.cluster.reference.machine.halt_check import HaltCheck, NotReady, RegistrationRefused
-from reprise.cluster.reference.machine.outcome import Outcome
+from reprise.cluster.reference.machine.outcome import ApplyOutcome
 from reprise.cluster.reference.node.clock import no_wall_clock
 from reprise.cluster.reference.node.commit_stamps import CommitStamps
 from reprise.cluster.reference.node.compaction import Compaction
@@ -43,7 +43,12 @@ from reprise.cluster.reference.node.snapshots import install_received, take_snap
 from reprise.cluster.reference.node.trace_events import TraceEmitter
 from reprise.cluster.reference.node.waiting_reads import WaitingReads
 from reprise.cluster.reference.node.writer_registration import WriterRegistration
-from reprise.cluster.reference.raft.core import Change, NotLeader, NotNow, TooManyInFlight
+from reprise.cluster.reference.raft.core import (
+    ConfigurationChange,
+    NotLeader,
+    NotNow,
+    TooManyInFlight,
+)
 from reprise.cluster.reference.raft.messages import (
     Capability,
     CapabilityRequest,
@@ -274,7 +279,9 @@ class Replica(GroupState):
         except (NotLeader, NotNow, RegistrationRefused, TooManyInFlight):
             return
 
-    def change(self, request: int, change: Change, expected_index: int, now_ns: int) -> None:
+    def change(
+        self, request: int, change: ConfigurationChange, expected_index: int, now_ns: int
+    ) -> None:
         """Change the membership for `request`; the reply follows as for a proposal.
 
         Raises the exceptions of `Raft.change`.
@@ -425,7 +432,7 @@ class Replica(GroupState):
         machine = self.machine
         if probe.tracing:
             self._events.committed(committed[-1], self.raft.counted)
-        batch: list[tuple[Entry, Outcome]] = []
+        batch: list[tuple[Entry, ApplyOutcome]] = []
         for entry in committed:
             opcode = opcode_of(entry.data) if machine.keys is None else machine.opcode_of(entry)
             probe.index = entry.index
@@ -449,7 +456,7 @@ class Replica(GroupState):
         probe.index = 0
         probe.opcode = -1
 
-    def _finish(self, batch: Sequence[tuple[Entry, Outcome]]) -> None:
+    def _finish(self, batch: Sequence[tuple[Entry, ApplyOutcome]]) -> None:
         """Make the effects of `batch` durable, advance the applied index, answer the proposers."""
         if not batch:
             return
@@ -481,7 +488,7 @@ class Replica(GroupState):
         if self.probe.tracing:
             self._events.configuration(configuration, applied=True)
 
-    def _resolve(self, entry: Entry, outcome: Outcome) -> None:
+    def _resolve(self, entry: Entry, outcome: ApplyOutcome) -> None:
         if self._forwarded is not None:
             self._forwarded.resolve(entry, _reply(entry, outcome))
         waiting = self._proposals.pop(entry.index, None)
@@ -494,7 +501,7 @@ class Replica(GroupState):
             reply = _reply(entry, outcome)
         self._outbox.complete(request, reply)
 
-    def _halt(self, entry: Entry, outcome: Outcome, *, traced: bool = False) -> None:
+    def _halt(self, entry: Entry, outcome: ApplyOutcome, *, traced: bool = False) -> None:
         """Stop applying: the applied index stays below `entry`.
 
         The commit index is persisted so that the next start halts too. A leader first sends its
@@ -583,7 +590,7 @@ class Replica(GroupState):
         self.journal.close()
 
 
-def _reply(entry: Entry, outcome: Outcome) -> Reply:
+def _reply(entry: Entry, outcome: ApplyOutcome) -> Reply:
     """Return the reply to the proposer of an applied entry."""
     if outcome.error_class:
         return refused(outcome.error_class, outcome.message)

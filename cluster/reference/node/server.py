@@ -47,7 +47,7 @@ incarnation's read may still arrive, and its index is too old for a new read
 
 
 class ServedNode(Protocol):
-    """The part of `cluster.reference.node.node.Node` that the shell uses."""
+    """The part of `cluster.reference.node.node.ReferenceNode` that the shell uses."""
 
     def receive(self, group: int, message: Message, now_ns: int) -> None: ...
     def request(self, number: int, request: Request, now_ns: int) -> None: ...
@@ -56,7 +56,7 @@ class ServedNode(Protocol):
     def deadline_ns(self, now_ns: int) -> int: ...
 
 
-class Server:
+class NodeServer:
     """One node's process shell: its `Outbox`, and the `ConnectionOwner` of its connections.
 
     Create it inside the event loop.

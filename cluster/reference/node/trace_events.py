@@ -8,7 +8,7 @@ import zlib
 from collections.abc import Sequence
 from typing import Any
 
-from reprise.cluster.reference.machine.outcome import Outcome
+from reprise.cluster.reference.machine.outcome import ApplyOutcome
 from reprise.cluster.reference.node.config import NodeConfig
 from reprise.cluster.reference.node.crash_points import NodeProbe
 from reprise.cluster.reference.node.queries import Query
@@ -187,7 +187,7 @@ class TraceEmitter:
                 )
             )
 
-    def applied(self, entry: Entry, outcome: Outcome) -> None:
+    def applied(self, entry: Entry, outcome: ApplyOutcome) -> None:
         """Emit the outcome of an entry."""
         self._probe.emit(
             outcome.event(
@@ -200,7 +200,7 @@ class TraceEmitter:
             )
         )
 
-    def halted(self, index: int, outcome: Outcome) -> None:
+    def halted(self, index: int, outcome: ApplyOutcome) -> None:
         """Emit that the replica halts at entry `index`."""
         self._probe.emit(
             Halted(

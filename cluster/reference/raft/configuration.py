@@ -48,7 +48,7 @@ NOBODY = Configuration()
 """The configuration of a peer that was not added to a cluster yet."""
 
 
-class Change(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class ConfigurationChange(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """A membership change: new learners, learners that become voters, members to remove.
 
     All take effect at once.
@@ -59,7 +59,7 @@ class Change(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tr
     removes: tuple[str, ...] = ()
 
 
-def configuration_after(configuration: Configuration, change: Change) -> Configuration:
+def configuration_after(configuration: Configuration, change: ConfigurationChange) -> Configuration:
     """Return the configuration after `change`; it is joint if several voters change.
 
     `configuration` must not be joint. `index` of the result is 0. Raise ChangeRefused for an
@@ -78,7 +78,7 @@ def configuration_after(configuration: Configuration, change: Change) -> Configu
     return Configuration(voters, configuration.voters if moved > 1 else (), learners)
 
 
-def _validate(configuration: Configuration, change: Change) -> None:
+def _validate(configuration: Configuration, change: ConfigurationChange) -> None:
     """Raise ChangeRefused unless every name occurs once and has the required role."""
     named = (*change.adds, *change.promotes, *change.removes)
     if not named:

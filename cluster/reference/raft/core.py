@@ -9,7 +9,11 @@ from collections.abc import Callable, Sequence
 from typing import Any
 
 from reprise.cluster.reference.raft.config import RaftConfig, Restored, SnapshotSource
-from reprise.cluster.reference.raft.configuration import Change, Configuration, is_configuration
+from reprise.cluster.reference.raft.configuration import (
+    Configuration,
+    ConfigurationChange,
+    is_configuration,
+)
 from reprise.cluster.reference.raft.election import Election
 from reprise.cluster.reference.raft.errors import (
     ChangeRefused,
@@ -49,7 +53,7 @@ from reprise.cluster.reference.raft.transfer import LeadershipTransfer
 __all__ = [
     "COMMITTED_BYTES_MAX",
     "COMMITTED_ENTRIES_MAX",
-    "Change",
+    "ConfigurationChange",
     "ChangeRefused",
     "Configuration",
     "NotInLog",

@@ -14,8 +14,8 @@ at voters that hear from their leader (section 4.2.3).
 """
 
 from reprise.cluster.reference.raft.configuration import (
-    Change,
     Configuration,
+    ConfigurationChange,
     configuration_after,
     encode_configuration,
 )
@@ -33,7 +33,9 @@ class Membership(Peer):
 
     __slots__ = ()
 
-    def change(self, change: Change, now_ns: int, expected_index: int = -1) -> tuple[int, int]:
+    def change(
+        self, change: ConfigurationChange, now_ns: int, expected_index: int = -1
+    ) -> tuple[int, int]:
         """Append an entry with the configuration after `change`; return its (index, term).
 
         Like a proposal, the change is complete when this entry is returned as committed. A joint

@@ -45,7 +45,7 @@ class Lock(Protocol):
         """Release the lock; a second call does nothing."""
 
 
-class File(Protocol):
+class DiskFile(Protocol):
     """An open file. Offsets and sizes are in bytes."""
 
     def read(self, offset: int, length: int) -> bytes:
@@ -75,7 +75,7 @@ class Disk(Protocol):
 
     def open(
         self, path: str, *, create: bool = False, exclusive: bool = False, mode: int = 0o644
-    ) -> File:
+    ) -> DiskFile:
         """Open a file for reading and writing.
 
         With `create` a missing file is created with permission bits `mode`; without it, it raises

@@ -6,7 +6,7 @@ The records tell what is not durable now (`unsynced`). Reads are not recorded.
 from collections import deque
 
 from reprise.cluster.ledger import LedgerRecord
-from reprise.cluster.reference.storage.disk import Disk, File, Lines, Lock
+from reprise.cluster.reference.storage.disk import Disk, DiskFile, Lines, Lock
 from reprise.cluster.reference.storage.unsynced import TrackedFile, Unsynced
 
 _RECORDS_MAX = 1_000_000
@@ -31,7 +31,7 @@ class RecordingDisk:
 
     def open(
         self, path: str, *, create: bool = False, exclusive: bool = False, mode: int = 0o644
-    ) -> File:
+    ) -> DiskFile:
         fresh = create and not self.inner.exists(path)
         file = self.inner.open(path, create=create, exclusive=exclusive, mode=mode)
         tracked = self._unsynced.file(path)
@@ -117,7 +117,7 @@ class RecordingDisk:
 
 
 class _RecordedFile:
-    def __init__(self, disk: RecordingDisk, file: File, tracked: TrackedFile) -> None:
+    def __init__(self, disk: RecordingDisk, file: DiskFile, tracked: TrackedFile) -> None:
         self._disk = disk
         self._file = file
         self._tracked = tracked

@@ -15,7 +15,14 @@ from pathlib import Path
 from typing import NoReturn
 
 from reprise.cluster.power_loss import UNDO_DIRECTORY, Below
-from reprise.cluster.reference.storage.disk import DiskFault, DiskFull, File, Lines, Lock, LockHeld
+from reprise.cluster.reference.storage.disk import (
+    DiskFault,
+    DiskFile,
+    DiskFull,
+    Lines,
+    Lock,
+    LockHeld,
+)
 from reprise.cluster.reference.storage.undo_file import (
     DirectoryChange,
     UndoFile,
@@ -136,7 +143,7 @@ class RealDisk:
 
     def open(
         self, path: str, *, create: bool = False, exclusive: bool = False, mode: int = 0o644
-    ) -> File:
+    ) -> DiskFile:
         if self._undo is None:
             flags = os.O_RDWR | os.O_CLOEXEC
             flags |= os.O_CREAT if create else 0

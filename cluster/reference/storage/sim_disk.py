@@ -22,7 +22,7 @@ from reprise.cluster.entry_writes import EntryWrites
 from reprise.cluster.power_loss import Below, EntryChange, change_entries, left_unsynced
 from reprise.cluster.reference.storage.disk import DiskFault, DiskFull, Lines, Lock, LockHeld
 from reprise.cluster.reference.storage.sim_faults import DiskFaults
-from reprise.cluster.reference.storage.sim_tree import Directory, Inode, Node, copy_directory
+from reprise.cluster.reference.storage.sim_tree import Directory, Inode, TreeNode, copy_directory
 from reprise.cluster.reference.storage.unsynced import below_or_at, step_towards
 
 _EMPTY = bytearray()
@@ -309,7 +309,7 @@ class SimDisk:
             fsync_ns=self.fsync_ns,
             entry_ns=self.entry_ns,
         )
-        copies: dict[Node, Node] = {self._root: copy._root}
+        copies: dict[TreeNode, TreeNode] = {self._root: copy._root}
         copy_directory(self._root, copies)
         for node in self.dirty:
             copied = copies.get(node)
@@ -317,7 +317,7 @@ class SimDisk:
                 copy.dirty[copied] = None
         return copy
 
-    def charge_fsync(self, node: Node) -> None:
+    def charge_fsync(self, node: TreeNode) -> None:
         """Apply the active faults to an fsync: delay it, or let it fail and drop what
         is un-synced.
         """
@@ -346,15 +346,15 @@ class SimDisk:
 
     # -- the directory tree -----------------------------------------------------------------------
 
-    def _change(self, directory: Directory, operation: EntryChange[Node]) -> None:
+    def _change(self, directory: Directory, operation: EntryChange[TreeNode]) -> None:
         self.entry_writes.add()
         change_entries(directory.entries, operation)
         if not directory.operations:
             self.dirty[directory] = None
         directory.operations.append(operation)
 
-    def _find(self, path: str) -> Node | None:
-        node: Node = self._root
+    def _find(self, path: str) -> TreeNode | None:
+        node: TreeNode = self._root
         if not path:
             return node
         for name in path.split("/"):

@@ -10,7 +10,7 @@ from reprise.cluster.reference.storage.disk import DiskFault
 
 
 @dataclass(slots=True)
-class Rule:
+class DiskFaultRule:
     """One fault, active for all paths that begin with `prefix`."""
 
     kind: str
@@ -25,27 +25,27 @@ class DiskFaults:
     """The active faults; `rules` is empty if there are none."""
 
     def __init__(self) -> None:
-        self.rules: list[Rule] = []
+        self.rules: list[DiskFaultRule] = []
 
     def fail_fsync(self, prefix: str, *, once: bool = False) -> None:
         """Fail every fsync below `prefix` with EIO, or only the next one (`once`)."""
-        self.rules.append(Rule("fsync", prefix, once=once))
+        self.rules.append(DiskFaultRule("fsync", prefix, once=once))
 
     def fill_up(self, prefix: str, *, kept_bytes: int = 0) -> None:
         """Fail every write below `prefix` with ENOSPC after its first `kept_bytes` bytes."""
-        self.rules.append(Rule("full", prefix, kept_bytes))
+        self.rules.append(DiskFaultRule("full", prefix, kept_bytes))
 
     def shorten_reads(self, prefix: str, *, bytes_max: int) -> None:
         """Limit reads below `prefix` to `bytes_max` bytes, as a failing device may do."""
-        self.rules.append(Rule("read", prefix, bytes_max))
+        self.rules.append(DiskFaultRule("read", prefix, bytes_max))
 
     def misdirect(self, prefix: str, *, bytes_back: int) -> None:
         """Let the next write below `prefix` land `bytes_back` bytes before its place."""
-        self.rules.append(Rule("misdirect", prefix, bytes_back, once=True))
+        self.rules.append(DiskFaultRule("misdirect", prefix, bytes_back, once=True))
 
     def slow_fsync(self, prefix: str, *, extra_ns: int) -> None:
         """Delay every fsync below `prefix` by `extra_ns`."""
-        self.rules.append(Rule("slow", prefix, extra_ns))
+        self.rules.append(DiskFaultRule("slow", prefix, extra_ns))
 
     def heal(self) -> None:
         """End all faults; what a failed fsync dropped stays lost."""

@@ -15,7 +15,7 @@ from reprise.cluster.power_loss import (
 )
 
 
-class Node:
+class TreeNode:
     """A file or directory; `parent` is None after its name was removed."""
 
     __slots__ = ("doomed", "name", "parent")
@@ -41,7 +41,7 @@ class Node:
         return f"{above}/{self.name}" if above else self.name
 
 
-class Inode(Node):
+class Inode(TreeNode):
     """A file.
 
     `content` is visible; undoing the records in `dropped` and `undo`, newest first, gives the
@@ -76,16 +76,16 @@ class Inode(Node):
         self.dropped.clear()
 
 
-class Directory(Node):
+class Directory(TreeNode):
     """A directory. Invariant: applying `operations` to `durable`, in order, gives `entries`."""
 
     __slots__ = ("durable", "entries", "operations")
 
     def __init__(self, parent: Directory | None, name: str) -> None:
         super().__init__(parent, name)
-        self.entries: dict[str, Node] = {}
-        self.durable: dict[str, Node] = {}
-        self.operations: list[EntryChange[Node]] = []
+        self.entries: dict[str, TreeNode] = {}
+        self.durable: dict[str, TreeNode] = {}
+        self.operations: list[EntryChange[TreeNode]] = []
 
     def missing(self, path: str, only: str = "") -> list[str]:
         """Return one line for each un-synced entry, or for the name `only`."""
@@ -108,7 +108,7 @@ class Directory(Node):
             node.parent, node.name = self, name
 
 
-def copy_directory(source: Directory, copies: dict[Node, Node]) -> None:
+def copy_directory(source: Directory, copies: dict[TreeNode, TreeNode]) -> None:
     """Fill the copy of `source` in `copies`, including nodes that are only in its durable state."""
     copied = copies[source]
     assert isinstance(copied, Directory)

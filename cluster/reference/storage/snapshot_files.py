@@ -27,7 +27,7 @@ from crc32c import crc32c
 
 from reprise.cluster.reference.probe import Probe
 from reprise.cluster.reference.storage.directories import make_directories
-from reprise.cluster.reference.storage.disk import Disk, File
+from reprise.cluster.reference.storage.disk import Disk, DiskFile
 
 _TOKEN = struct.Struct(">4sBQI")
 _WORD = struct.Struct(">I")
@@ -81,7 +81,7 @@ class SnapshotPair:
 
 
 @dataclass(frozen=True, slots=True)
-class Search:
+class SnapshotSearch:
     """The newest usable snapshot, if any, and (index, error) of each newer one that was skipped."""
 
     found: SnapshotPair | None
@@ -91,7 +91,7 @@ class Search:
 class SnapshotWriter:
     """Writes a local snapshot in chunks. Created by `SnapshotFiles.create`."""
 
-    def __init__(self, files: SnapshotFiles, index: int, file: File) -> None:
+    def __init__(self, files: SnapshotFiles, index: int, file: DiskFile) -> None:
         self.index = index
         self._files = files
         self._file = file
@@ -135,7 +135,7 @@ class SnapshotFiles:
         self.disk = disk
         self.directory = directory
         self.probe = probe
-        self._spool: File | None = None
+        self._spool: DiskFile | None = None
         self._spool_index = 0
         make_directories(disk, directory)
         for name in disk.list(directory):
@@ -227,17 +227,17 @@ class SnapshotFiles:
     # -- reading
     # ------------------------------------------------------------------------------------
 
-    def newest(self, *, at_most: int) -> Search:
+    def newest(self, *, at_most: int) -> SnapshotSearch:
         """Find the newest usable snapshot at or below `at_most`. Whole files are read."""
         skipped: list[tuple[int, SnapshotUnusable]] = []
         for index in reversed(self._indexes(".snap")):
             if index > at_most:
                 continue
             try:
-                return Search(self.check(index), tuple(skipped))
+                return SnapshotSearch(self.check(index), tuple(skipped))
             except SnapshotUnusable as error:
                 skipped.append((index, error))
-        return Search(None, tuple(skipped))
+        return SnapshotSearch(None, tuple(skipped))
 
     def check(self, index: int) -> SnapshotPair:
         """Verify the snapshot at `index` and return it. Raise SnapshotUnusable."""
@@ -307,7 +307,7 @@ class SnapshotFiles:
     def _spool_path(self, index: int) -> str:
         return f"{self.directory}/{index:016x}.spool"
 
-    def _open_stream(self, index: int) -> File:
+    def _open_stream(self, index: int) -> DiskFile:
         try:
             return self.disk.open(self.stream_path(index))
         except FileNotFoundError as error:
@@ -335,7 +335,7 @@ class SnapshotFiles:
         return token, meta
 
 
-def _verify(file: File, path: str) -> int:
+def _verify(file: DiskFile, path: str) -> int:
     """Return the CRC-32C of the stream in `file`. Raise SnapshotTooSmall or SnapshotCorrupt."""
     size = file.size() - _FOOTER_BYTES
     if size < 0:
@@ -350,7 +350,7 @@ def _verify(file: File, path: str) -> int:
     return checksum
 
 
-def _read_exactly(file: File, path: str, offset: int, length: int) -> bytes:
+def _read_exactly(file: DiskFile, path: str, offset: int, length: int) -> bytes:
     """Read exactly `length` bytes; fewer are a device error."""
     data = file.read(offset, length)
     if len(data) < length:

@@ -58,7 +58,7 @@ class DirectoryChange:
 
 
 @dataclass(slots=True)
-class Pending:
+class PendingChanges:
     """All un-synced writes by file inode and changes by directory inode, oldest first."""
 
     writes: dict[int, list[Undo]] = field(default_factory=dict)
@@ -77,7 +77,7 @@ class UndoFile:
         self._size = os.fstat(self._descriptor).st_size
         self._compact_at = _LOG_BYTES_MAX
 
-    def pending(self) -> Pending:
+    def pending(self) -> PendingChanges:
         """Return the un-synced changes of an earlier process."""
         return _read_pending(self._path)
 
@@ -170,8 +170,8 @@ def _records(data: bytes) -> Iterator[tuple[int, bytes]]:
         offset = end
 
 
-def _read_pending(path: Path) -> Pending:
-    pending = Pending()
+def _read_pending(path: Path) -> PendingChanges:
+    pending = PendingChanges()
     for kind, body in _records(path.read_bytes() if path.exists() else b""):
         if kind == _WRITE:
             inode, first, end, length = _WRITE_FIELDS.unpack_from(body)

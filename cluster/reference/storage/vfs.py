@@ -1,6 +1,6 @@
 """The SQLite VFS on a `Disk`, which lets SQLite run on a simulated disk.
 
-It translates SQLite's file calls to `File` calls and adds page checksums and the fence. The store
+It translates SQLite's file calls to `DiskFile` calls and adds page checksums and the fence. The store
 itself is `sqlite_store`.
 
 * There is one VFS for the whole process, registered as SQLite's *default*: SQLite requests
@@ -35,7 +35,7 @@ import apsw
 from crc32c import crc32c
 
 from reprise.cluster.power_loss import SECTOR_BYTES
-from reprise.cluster.reference.storage.disk import Disk, File
+from reprise.cluster.reference.storage.disk import Disk, DiskFile
 
 PAGE_BYTES = 4096
 RESERVED_BYTES = 8
@@ -116,7 +116,7 @@ class _VfsFile:
 
     __slots__ = ("_created", "_file", "_opening", "path", "size")
 
-    def __init__(self, opening: Opening, path: str, file: File, *, created: bool) -> None:
+    def __init__(self, opening: Opening, path: str, file: DiskFile, *, created: bool) -> None:
         self._opening = opening
         self._file = file
         self._created = created
@@ -199,7 +199,7 @@ class _LogFile(_VfsFile):
 
     __slots__ = ("waiting",)
 
-    def __init__(self, opening: Opening, path: str, file: File, *, created: bool) -> None:
+    def __init__(self, opening: Opening, path: str, file: DiskFile, *, created: bool) -> None:
         super().__init__(opening, path, file, created=created)
         self.waiting = self.size
         """Upper bound for the bytes that the next checkpoint must copy."""
@@ -240,7 +240,9 @@ class _MainFile(_VfsFile):
         super().xWrite(seal_page(data, offset // PAGE_BYTES + 1), offset)
 
 
-def _vfs_file(opening: Opening, path: str, file: File, flags: int, *, created: bool) -> _VfsFile:
+def _vfs_file(
+    opening: Opening, path: str, file: DiskFile, flags: int, *, created: bool
+) -> _VfsFile:
     """Return the wrapper of `file` for the file type in `flags`."""
     if flags & apsw.SQLITE_OPEN_WAL:
         opening.log = _LogFile(opening, path, file, created=created)

@@ -29,7 +29,7 @@ from typing import NoReturn
 
 from reprise.cluster.reference.probe import Probe
 from reprise.cluster.reference.storage.directories import make_directories
-from reprise.cluster.reference.storage.disk import Disk, File
+from reprise.cluster.reference.storage.disk import Disk, DiskFile
 from reprise.cluster.reference.storage.wal_frames import (
     SEGMENT_HEADER_BYTES,
     Record,
@@ -69,7 +69,7 @@ class WriteAheadLog:
         self._probe = probe
         self._segment_bytes = segment_bytes
         self._failure: OSError | None = None
-        self._file: File | None = None
+        self._file: DiskFile | None = None
         self._base = 0
         self._size = 0
         """The offset in the current segment for the next frame."""
@@ -183,7 +183,7 @@ class WriteAheadLog:
     # -- segments
     # -----------------------------------------------------------------------------------
 
-    def _begin_segment(self) -> File:
+    def _begin_segment(self) -> DiskFile:
         """Sync the current segment, then create the next one, durable and empty."""
         base = self._base
         number = 1
@@ -209,7 +209,7 @@ class WriteAheadLog:
     def _path(self, number: int) -> str:
         return f"{self._directory}/{number:08d}{_SUFFIX}"
 
-    def _usable(self) -> File:
+    def _usable(self) -> DiskFile:
         if self._failure is not None or self._file is None:
             raise LogFailed(f"{self._directory}: the log is finished") from self._failure
         return self._file

@@ -22,7 +22,7 @@ from reprise.harness.records.crash_causes import (
     NOT_SYNCED,
     REORDERED,
     CrashCause,
-    Line,
+    OperationSource,
 )
 
 _LOST_SHOWN, _OUTPUT_SHOWN = 4, 40
@@ -30,7 +30,7 @@ _DRAWN_NAME = re.compile(r"[0-9a-f]{16,}|(?<=[_.-])(?=\w*[A-Z0-9])[A-Za-z0-9]{6,
 """Hashes, and what mkstemp and its kin make up."""
 _BEFORE, _OPERATIONS_SHOWN = 8, 60
 _SECOND_RUN = ", in a second run"
-_ZEROS = Line("and leaves", "zeros in its place")
+_ZEROS = OperationSource("and leaves", "zeros in its place")
 
 
 class Stories:
@@ -97,7 +97,7 @@ class Stories:
             operations=self.around(state),
         )
 
-    def second_crash(self, reduced: Reduced, first: list[Line]) -> CrashCause:
+    def second_crash(self, reduced: Reduced, first: list[OperationSource]) -> CrashCause:
         """Return the story of a failure in a run that began on the image of the `first` crash."""
         cause = self.cause(reduced, "then, in the next run,")
         cause.story[:0] = first
@@ -159,17 +159,17 @@ class Stories:
         cause.operations = self.around(reduced.state, since=failed)
         return cause
 
-    def crash(self, state: CrashState, lead: str = "after") -> list[Line]:
+    def crash(self, state: CrashState, lead: str = "after") -> list[OperationSource]:
         """Return a crash in a few lines."""
         return self._losses(state, lead) + ([_ZEROS] if needs_zeros(self._disk, state) else [])
 
-    def _losses(self, state: CrashState, lead: str) -> list[Line]:
+    def _losses(self, state: CrashState, lead: str) -> list[OperationSource]:
         last = state.point - 1
         if state.point == self._disk.recording.first_point:
-            return [Line(f"{lead} a crash", "before the first operation")]
+            return [OperationSource(f"{lead} a crash", "before the first operation")]
         if state.part is not None and state.lost == (last,):
             first, end = state.part
-            lost = Line("and loses", f"its bytes [{first}+{end - first}]")
+            lost = OperationSource("and loses", f"its bytes [{first}+{end - first}]")
             return [self.line(f"{lead} a power loss that tears", last), lost]
         if state.lost == (last,):
             return [self.line(f"{lead} a power loss that loses", last)]
@@ -182,10 +182,10 @@ class Stories:
         for number, index in enumerate(state.lost[:_LOST_SHOWN]):
             lines.append(self.line("and" if number else f"but loses{part}", index))
         if more := len(state.lost[_LOST_SHOWN:]):
-            lines.append(Line("and", f"{more} more"))
+            lines.append(OperationSource("and", f"{more} more"))
         return lines
 
-    def line(self, label: str, index: int) -> Line:
+    def line(self, label: str, index: int) -> OperationSource:
         """Return the line of an operation."""
         operation = self._operations[index]
         description = operation.words
@@ -195,9 +195,9 @@ class Stories:
             text = text if len(text) <= _OUTPUT_SHOWN else f"{text[:_OUTPUT_SHOWN]}..."
             description = f'output "{text}"'
         source, number = self._source(index), index + 1 - self._disk.recording.start
-        return Line(label, description, source, number, self._callers.named(source))
+        return OperationSource(label, description, source, number, self._callers.named(source))
 
-    def around(self, state: CrashState, since: int | None = None) -> list[Line]:
+    def around(self, state: CrashState, since: int | None = None) -> list[OperationSource]:
         """Return the operations before a crash, each with what has become of it."""
         undone, unsynced = image_of(self._disk, state).undone, set(self._disk.unsynced())
         first = min([*state.lost, state.point if since is None else since]) - _BEFORE

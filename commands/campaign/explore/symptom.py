@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import msgspec
 
-from reprise.harness.checkers.signature import EXPLORE, Cause, with_place
+from reprise.harness.checkers.signature import EXPLORE, Cause, with_location
 
 LINE_MAX = 300
 """Characters of a quoted line of a log."""
@@ -29,7 +29,7 @@ class Symptom(msgspec.Struct, frozen=True):
     @property
     def message(self) -> str:
         """The error with its place."""
-        return with_place(self.error, self.place)
+        return with_location(self.error, self.place)
 
     @property
     def cause(self) -> Cause:

@@ -15,14 +15,14 @@ from reprise.harness.checkers.acceptance import Sighting
 from reprise.harness.checkers.checker import Valid
 from reprise.harness.checkers.finding_order import summary
 from reprise.harness.checkers.run.cut_off import BUDGET, OVERDUE_WORK, WAITED
-from reprise.harness.checkers.run.episode_facts import ENTRIES_DONE
+from reprise.harness.checkers.run.episode_facts import PLANNED_DONE
+from reprise.harness.checkers.run.expired_waits import WAITED_OUT
 from reprise.harness.checkers.run.unused_disks import NEEDS_CONTROL
-from reprise.harness.checkers.run.waits_sat_out import WAITED_OUT
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.generator import SECOND_NS
 from reprise.harness.records.cause_groups import signatures_in
 from reprise.harness.records.coverage import Cell
-from reprise.harness.records.signs import Sign, signs_of
+from reprise.harness.records.finding_summaries import FindingSummary, finding_summaries
 from reprise.harness.run_result import RunResult
 
 Outcome = Literal["passed", "failed", "masked", "unknown", "error", "cut off"]
@@ -111,7 +111,7 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     waited_s: float = 0.0
     """See `harness.checkers.run.cut_off.WAITED`."""
     waited_out: tuple[str, ...] = ()
-    """See `harness.checkers.run.waits_sat_out`."""
+    """See `harness.checkers.run.expired_waits`."""
     further_causes: tuple[str, ...] = ()
     blocks_pass: bool = False
     """Whether it is unknown for a reason that no number of valid seeds makes up for."""
@@ -124,7 +124,7 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     """Those that are not accepted, the main one first. `cause` and `further_causes` are their
     texts.
     """
-    signs: tuple[Sign, ...] = ()
+    signs: tuple[FindingSummary, ...] = ()
     """The first finding of each cause, accepted or not, and of each consequence."""
     user_checkers: tuple[str, ...] = ()
     """The names of the user's own checkers that have judged it."""
@@ -171,7 +171,7 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     def covered(self) -> tuple[str, ...]:
         """The goals that it has tried. An accepted cause would stop a second attempt too."""
         if self.is_judged:
-            return (*self.goals, *self.facts.get(ENTRIES_DONE, ()))
+            return (*self.goals, *self.facts.get(PLANNED_DONE, ()))
         return self.goals if self.outcome == "masked" and self.accepted_causes else ()
 
     @property
@@ -215,7 +215,7 @@ def record_of(results: RunResult, run: str = "", kind: Kind = SEED) -> RunRecord
         facts=results.facts,
         cpu_s=0.0,
         causes=(CUT_CAUSE,) if is_cut_off else tuple(signatures_in(results)),
-        signs=signs_of(results),
+        signs=finding_summaries(results),
         run=run,
         state=CUT_OFF if is_cut_off else state,
         kind=kind,

@@ -30,11 +30,11 @@ from reprise.commands.campaign.judge.run_record import (
 from reprise.commands.campaign.run.cutting_off import budget_for_a_run
 from reprise.commands.campaign.run.outcome import fact_total
 from reprise.harness.checkers.checker import Valid
-from reprise.harness.checkers.run.accounts import SEARCH_LONGER, unanswered_kinds
+from reprise.harness.checkers.run.answer_counts import SEARCH_LONGER, unanswered_kinds
 from reprise.harness.checkers.run.crash_facts import (
     KINDS_OF_FAULT,
+    fired_kinds,
     kinds_without_effect,
-    struck_kinds,
 )
 from reprise.harness.checkers.run.cut_off import STUCK_MIN_S
 from reprise.harness.records.fix_evidence import UNPROVEN, Lack
@@ -168,7 +168,7 @@ def _what_seeds_lack(
     goals: Goals, seeds: Sequence[RunRecord], budget: str, *, is_masked: bool
 ) -> list[str]:
     facts = summed_facts(seeds)
-    has_no_fault = bool(_kinds_missing(goals, facts)) and not struck_kinds(facts)
+    has_no_fault = bool(_kinds_missing(goals, facts)) and not fired_kinds(facts)
     in_vain = kinds_without_effect(facts)
     reasons = []
     if workloads := ", ".join(goals.untested_workloads):
@@ -199,7 +199,7 @@ def _what_seeds_lack(
 
 
 def _kinds_missing(goals: Goals, facts: Mapping[str, Any]) -> list[str]:
-    fired = struck_kinds(facts)
+    fired = fired_kinds(facts)
     return [kind for kind in KINDS_OF_FAULT if kind in goals.kinds_of_fault and kind not in fired]
 
 
@@ -260,6 +260,6 @@ def _makes_up_for(masked: Sequence[RunRecord], valid: Sequence[RunRecord]) -> bo
     """Return whether a valid run has read its data back, after faults if the search had any."""
 
     def had_faults(records: Sequence[RunRecord]) -> bool:
-        return any(struck_kinds(record.facts) for record in records)
+        return any(fired_kinds(record.facts) for record in records)
 
     return had_faults(valid) if had_faults(masked) else bool(valid)

@@ -29,7 +29,7 @@ from reprise.harness.records.night_bisections import read_bisection, write_bisec
 from reprise.harness.records.night_causes import KnownCause
 from reprise.harness.records.night_folder import NightFolder
 from reprise.harness.records.night_memory import read_memory
-from reprise.harness.records.night_plan import NightPlan, Step
+from reprise.harness.records.night_plan import NightPlan, PlanEntry
 from reprise.harness.store import RunFolder, open_run
 from reprise.reports.night_page import write_pages
 
@@ -102,7 +102,7 @@ def _build_again(plan: NightPlan, night: NightFolder, notice: Say) -> None:
         notice(f"after the bisection, the plan's build {built.ending}; see {log}, and run it again")
 
 
-def _mask(plan: NightPlan, step: Step) -> Mask:
+def _mask(plan: NightPlan, step: PlanEntry) -> Mask:
     return secrets_around(Path(step.folder), kept=plan.keep_variables).mask()
 
 

@@ -13,7 +13,7 @@ from reprise.harness.errors import UserMistake
 from reprise.harness.records.night_bisections import KeptBisection
 from reprise.harness.records.night_causes import KnownCause
 from reprise.harness.records.night_evidence import digest
-from reprise.harness.records.night_plan import NightPlan, Step
+from reprise.harness.records.night_plan import NightPlan, PlanEntry
 from reprise.harness.records.project import Project
 from reprise.harness.records.shrunk import smallest_run
 from reprise.harness.store import RunFolder
@@ -24,14 +24,14 @@ BUDGET_S: Final = 20 * 60.0
 _ON_REQUEST: Final = f'the plan needs bisect = "{BUDGET_S / 60:g}m" for that'
 
 
-def budget_s(plan: NightPlan, cause: KnownCause, step: Step) -> float:
+def budget_s(plan: NightPlan, cause: KnownCause, step: PlanEntry) -> float:
     """Return how long after its entries a night may still work on `cause`."""
     if plan.bisect_s is not None:
         return plan.bisect_s
     return QUICK_BUDGET_S if is_quick(cause, step) else BUDGET_S
 
 
-def is_quick(cause: KnownCause, step: Step) -> bool:
+def is_quick(cause: KnownCause, step: PlanEntry) -> bool:
     """Return whether `cause` is a simulated failure of the reference cluster."""
     return cause.example.world == "sim" and all(
         subject_of(scenario.system).quick_seeds for scenario in step.scenarios
@@ -39,7 +39,7 @@ def is_quick(cause: KnownCause, step: Step) -> bool:
 
 
 def repository_and_build(
-    plan: NightPlan, step: Step, cause: KnownCause, run: RunFolder
+    plan: NightPlan, step: PlanEntry, cause: KnownCause, run: RunFolder
 ) -> tuple[Path, str]:
     """Return what to clone, and its build. Raises UserMistake with the reason for no bisection."""
     if plan.bisect_s == 0:
@@ -89,7 +89,7 @@ def begin_or_resume(
         kept.basis, kept.made = basis, {}
 
 
-def _require_own_program(project: Project, step: Step) -> None:
+def _require_own_program(project: Project, step: PlanEntry) -> None:
     """A build in the clone must not replace what the user has installed by an old version."""
     if project.files.keys() <= {project.main, *project.extensions.values()}:
         raise UserMistake(f"its program does not come from the repository; {_ON_REQUEST}")

@@ -15,11 +15,11 @@ from reprise.commands.campaign.project.commits import commits_between, commits_o
 from reprise.commands.campaign.subjects.catalogue import subject_of_run
 from reprise.commands.campaign.subjects.known_names import known_in
 from reprise.harness.errors import HarnessError
-from reprise.harness.records.changes import ChangedFiles, Changes, Hunk, hunks_of
+from reprise.harness.records.changes import ChangedFiles, CodeChanges, Hunk, hunks_of
 from reprise.harness.records.explanation import add_to_explanation
 from reprise.harness.records.night_causes import KnownCause
 from reprise.harness.records.night_evidence import Commit
-from reprise.harness.records.night_plan import NightPlan, Step
+from reprise.harness.records.night_plan import NightPlan, PlanEntry
 from reprise.harness.records.shrunk import shrunk_for
 from reprise.harness.scenario import load_scenario
 from reprise.harness.store import RunFolder
@@ -28,7 +28,7 @@ from reprise.reports.wording import counted
 _COMMITS_MAX, _HUNKS_MAX, _DROPPED_MAX = 50, 60, 5
 
 
-def note_changes(plan: NightPlan, step: Step, cause: KnownCause, store: Path) -> None:
+def note_changes(plan: NightPlan, step: PlanEntry, cause: KnownCause, store: Path) -> None:
     """Add them to the explanation of its reproducer, if an earlier night has tested a commit."""
     run, good = RunFolder(store / cause.example.run), cause.good_commit
     if not (good and step.commit.id and cause.example.run and run.path.is_dir()):
@@ -43,7 +43,7 @@ def note_changes(plan: NightPlan, step: Step, cause: KnownCause, store: Path) ->
             break
     else:
         remark = "The repository lacks that commit. In a shallow clone, fetch more of the history."
-        add_to_explanation(run.path, changes=Changes(since=good, remark=remark))
+        add_to_explanation(run.path, changes=CodeChanges(since=good, remark=remark))
         return
     mask = secrets_around(Path(step.folder), kept=plan.keep_variables).mask()
     hunks: list[Hunk] = []
@@ -59,7 +59,7 @@ def note_changes(plan: NightPlan, step: Step, cause: KnownCause, store: Path) ->
             "Tonight's commit is not based on that one. The branch has lost or rewritten "
             f"{counted(len(dropped), 'commit')}, the newest first: {names}"
         )
-    changes = Changes(
+    changes = CodeChanges(
         since=good,
         commits=tuple(
             replace(commit, subject=mask.text(commit.subject)) for commit in commits[:_COMMITS_MAX]

@@ -38,12 +38,12 @@ from reprise.harness.errors import HarnessError, UserMistake
 from reprise.harness.records.crash_causes import Exploration
 from reprise.harness.records.night_folder import read_runs, write_run
 from reprise.harness.records.night_memory import OWN_RUNS, observation_file
-from reprise.harness.records.night_plan import Step
+from reprise.harness.records.night_plan import PlanEntry
 from reprise.harness.records.night_progress import run_line
 from reprise.harness.run_result import Summary
 from reprise.harness.scenario import Scenario
 from reprise.harness.store import RunFolder, Store, open_run
-from reprise.harness.user_files import mistake_in_file, words_of
+from reprise.harness.user_files import describe_error, mistake_in_file
 from reprise.reports.loading import write_report
 
 ERROR_FILE = "error.txt"
@@ -62,7 +62,7 @@ class EntryOutput(NamedTuple):
 
 
 def run_entry(
-    step: Step,
+    step: PlanEntry,
     seed: int,
     store: Path,
     folder: Path,
@@ -125,7 +125,7 @@ def run_entry(
     except Exception as error:  # noqa: BLE001 - reported to the parent in a file
         traceback.print_exc()
         expected = isinstance(error, HarnessError)
-        message = str(error) if expected else mistake_in_file(error) or words_of(error)
+        message = str(error) if expected else mistake_in_file(error) or describe_error(error)
         (folder / ERROR_FILE).write_text(message, encoding="utf-8")
         sys.exit(1)
 
@@ -143,7 +143,7 @@ def _latencies_ns(run: RunFolder) -> list[int]:
 
 
 def _run_scenario(
-    step: Step,
+    step: PlanEntry,
     scenario: Scenario,
     store: Path,
     folder: Path,
@@ -195,7 +195,7 @@ def _run_scenario(
 
 
 def _as_the_command_run(
-    step: Step, scenario: Scenario, store: Store, observer: Observer
+    step: PlanEntry, scenario: Scenario, store: Store, observer: Observer
 ) -> Summary:
     """Make one run; but many quick ones if nothing fixes their seed or their faults."""
     if scenario.faults or not (step.fresh and is_quick(subject_of(scenario.system), scenario)):
@@ -214,7 +214,7 @@ def _as_the_command_run(
     )
 
 
-def _all_workloads(step: Step, scenario: Scenario, store: Store, say: Say) -> tuple[str, ...]:
+def _all_workloads(step: PlanEntry, scenario: Scenario, store: Store, say: Say) -> tuple[str, ...]:
     """Return the workloads at which seeds take turns, as in ``reprise search`` without one."""
     subject = subject_of(scenario.system)
     probe = Probe(prepare=prepare, store=store, start_time=start_time_now())

@@ -21,15 +21,15 @@ from reprise.commands.campaign.project.systems import is_python_file
 from reprise.commands.campaign.run.process_note import ProcessNote
 from reprise.commands.campaign.search.budget import slack_of
 from reprise.harness.records.night_folder import read_runs
-from reprise.harness.records.night_plan import Step
-from reprise.harness.records.night_progress import Outcome, took_s
+from reprise.harness.records.night_plan import PlanEntry
+from reprise.harness.records.night_progress import EntryOutcome, took_s
 
 CLEANUP_SHARE: Final = 0.8
 """The share of a budget's slack that an entry gets to clean up when its time is up."""
 
 
 def run_within_budget(
-    step: Step,
+    step: PlanEntry,
     seed: int,
     store: Path,
     folder: Path,
@@ -37,7 +37,7 @@ def run_within_budget(
     *,
     output: EntryOutput,
     spent_s: float = 0.0,
-) -> Outcome:
+) -> EntryOutcome:
     """Run `step` in a process within its budget and return the outcome. The process never outlives
     this call. A search is shorter by the time that its reproducers have `spent_s`.
     """
@@ -73,11 +73,11 @@ def run_within_budget(
     runs = tuple(lines[number] for number in sorted(lines))
     wall_s = round(took_s(step, time.monotonic() - began_s, runs), 3)
     if finished == planned:
-        return Outcome(state="done", wall_s=wall_s, runs=runs)
+        return EntryOutcome(state="done", wall_s=wall_s, runs=runs)
     if late:
         message = (
             f"timed out after {step.budget_s:g} s; {finished} of {planned} runs were finished"
         ) + (f" ({times})" if times else "")
-        return Outcome(state="late", wall_s=wall_s, runs=runs, words=message)
+        return EntryOutcome(state="late", wall_s=wall_s, runs=runs, words=message)
     message = error.read_text(encoding="utf-8") if error.exists() else exited
-    return Outcome(state="failed", wall_s=wall_s, runs=runs, words=masked(message))
+    return EntryOutcome(state="failed", wall_s=wall_s, runs=runs, words=masked(message))

@@ -23,9 +23,9 @@ from reprise.harness.errors import UserMistake
 from reprise.harness.records.crash_causes import FOR_LACK_OF_TIME, Exploration
 from reprise.harness.records.night_causes import KnownCause
 from reprise.harness.records.night_contents import TRACKED, Contents
-from reprise.harness.records.night_evidence import Observation, Program, Sample, digest
+from reprise.harness.records.night_evidence import Observation, Sample, TestedProgram, digest
 from reprise.harness.records.night_memory import OWN_RUNS, causes_of_step, observation_file
-from reprise.harness.records.night_plan import Step
+from reprise.harness.records.night_plan import PlanEntry
 from reprise.harness.records.night_progress import RunLine
 from reprise.harness.records.night_sightings import explored_files, seen_in_exploration
 from reprise.reports.crash_page import exploration_headline, main_finding
@@ -33,7 +33,7 @@ from reprise.reports.crash_page import exploration_headline, main_finding
 _MESSAGES_SHOWN = 5
 
 
-def request_of(step: Step) -> Request:
+def request_of(step: PlanEntry) -> Request:
     """Return what an entry with `explore` asks for. Raises UserMistake."""
     assert step.explore is not None
     given = msgspec.structs.asdict(step.explore)
@@ -46,7 +46,7 @@ def request_of(step: Step) -> Request:
 
 
 def explore_entry(
-    step: Step, store: Path, folder: Path, show: Callable[[Exploration], None]
+    step: PlanEntry, store: Path, folder: Path, show: Callable[[Exploration], None]
 ) -> RunLine:
     """Explore in the folder of the plan, `show` the result, and return its line. Its causes go to
     the entry's `folder`.
@@ -84,7 +84,7 @@ def explore_entry(
 
 
 def _observation(
-    step: Step, exploration: Exploration, known: Sequence[KnownCause], store: Path
+    step: PlanEntry, exploration: Exploration, known: Sequence[KnownCause], store: Path
 ) -> Observation:
     """An exploration needs no reproducers: if it comes to its end, it has tried their states."""
     explore = step.explore
@@ -117,7 +117,7 @@ def _observation(
     return Observation(
         entry=step.name,
         commit=step.commit,
-        program=Program(parts, contents=contents),
+        program=TestedProgram(parts, contents=contents),
         accept=accepted if is_complete else None,
         seen=seen,
         search=Sample(source=faults, runs=1, clean=int(is_clean), is_exhaustive=True),

@@ -28,7 +28,14 @@ from reprise.harness.fetching import is_installed
 from reprise.harness.records.night_folder import START_FORMAT, NightFolder, nights_of, open_night
 from reprise.harness.records.night_memory import restore_reproducers, save_memory
 from reprise.harness.records.night_plan import NightPlan
-from reprise.harness.records.night_progress import Begun, Done, Ended, Outcome, Stopped, given_up
+from reprise.harness.records.night_progress import (
+    EntryBegun,
+    EntryDone,
+    EntryOutcome,
+    EntryStopped,
+    NightEnded,
+    given_up,
+)
 from reprise.reports.night_page import view_of, write_pages
 
 
@@ -68,7 +75,7 @@ def run_night(
             save_memory(store, plan.name, has_ended=False)
             write_pages(plan, night)
             raise
-        journal.write(Ended())
+        journal.write(NightEnded())
         _finish_night(plan, night, store, bar)
     return night
 
@@ -77,7 +84,9 @@ def _fail_entries(plan: NightPlan, night: NightFolder, journal: Any, built: Buil
     """End the entries that are left. After a failed build they would test yesterday's program."""
     for number in sorted(range(len(plan.steps)) - night.progress().outcomes.keys()):
         (night.step(number) / LOG_FILE).write_text(built.output, encoding="utf-8")
-        journal.write(Done(number, Outcome(state="failed", wall_s=0.0, words=built.failure)))
+        journal.write(
+            EntryDone(number, EntryOutcome(state="failed", wall_s=0.0, words=built.failure))
+        )
 
 
 def _run_entries(
@@ -108,7 +117,7 @@ def _run_entries(
             if number not in progress.attempts and (outcome := skipped(step)):
                 (night.step(number) / LOG_FILE).write_text(f"{outcome.words}\n", encoding="utf-8")
             if outcome is None:
-                journal.write(Begun(number))
+                journal.write(EntryBegun(number))
                 spent_s = try_known_causes(plan, number, night, bar, output.notice)
                 folder = night.step(number)
                 outcome = run_within_budget(
@@ -121,9 +130,9 @@ def _run_entries(
                     spent_s=spent_s,
                 )
         except KeyboardInterrupt:
-            journal.write(Stopped(number))
+            journal.write(EntryStopped(number))
             raise
-        journal.write(Done(number, outcome))
+        journal.write(EntryDone(number, outcome))
         write_pages(plan, night)
         [row] = [row for row in view_of(plan, night).rows if row.number == number]
         bar.say(f"{step.name}: {row.grade} in {outcome.wall_s:.1f} s")

@@ -22,21 +22,28 @@ from reprise.commands.campaign.judge.verdict import judge
 from reprise.commands.campaign.nightly.contents import Gatherer, PlanBuild
 from reprise.commands.campaign.run.places import prepared_image_ids
 from reprise.commands.campaign.subjects.catalogue import subject_of
-from reprise.harness.checkers.run.crash_facts import struck_kinds
+from reprise.harness.checkers.run.crash_facts import fired_kinds
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.code_version import environment, release
 from reprise.harness.errors import HarnessError
 from reprise.harness.records.cause_families import consequences_by_cause
+from reprise.harness.records.finding_summaries import FindingSummary
 from reprise.harness.records.fix_evidence import Lack
 from reprise.harness.records.night_causes import FAILING, KnownCause
-from reprise.harness.records.night_evidence import Observation, Program, Sample, SeenCause, digest
+from reprise.harness.records.night_evidence import (
+    Observation,
+    Sample,
+    SeenCause,
+    TestedProgram,
+    digest,
+)
 from reprise.harness.records.night_memory import (
     memory_folder,
     observation_file,
     read_memory,
     read_observation,
 )
-from reprise.harness.records.night_plan import Step
+from reprise.harness.records.night_plan import PlanEntry
 from reprise.harness.records.night_sightings import (
     SCENARIO_KEYS,
     name_in_store,
@@ -46,7 +53,6 @@ from reprise.harness.records.night_sightings import (
 )
 from reprise.harness.records.project import read_project
 from reprise.harness.records.shrunk import shrunk_for
-from reprise.harness.records.signs import Sign
 from reprise.harness.run_result import RunResult
 from reprise.harness.scenario import Scenario
 from reprise.harness.store import RunFolder, open_run
@@ -98,7 +104,7 @@ def reproducer_of(cause: KnownCause, stores: Sequence[Path]) -> RunFolder:
     return shrunk_for(run, cause.example.cause) or run
 
 
-def never_the_program(step: Step, store: Path) -> list[Path]:
+def never_the_program(step: PlanEntry, store: Path) -> list[Path]:
     """Return the store and the file of accepted causes."""
     return [Path(path).resolve() for path in (store, step.accept) if path]
 
@@ -118,7 +124,7 @@ def with_run(sample: Sample, seed: int, *, is_hit: bool, is_clean: bool) -> Samp
 class Observer:
     """Observes runs of `scenario`, which is one of `step`, and writes to `file`."""
 
-    def __init__(self, step: Step, scenario: Scenario, file: Path, store: Path) -> None:
+    def __init__(self, step: PlanEntry, scenario: Scenario, file: Path, store: Path) -> None:
         self._step, self._scenario, self._file = step, scenario, file
         self.options = options_in(msgspec.to_builtins(scenario))
         self.reproduced: dict[str, Sample] = {}
@@ -136,7 +142,7 @@ class Observer:
             for cause in self._known
             if cause.state in FAILING and cause.first_seen.night != night.name
         ]
-        self._signs: list[Sequence[Sign]] = []
+        self._signs: list[Sequence[FindingSummary]] = []
         self._stores = [memory_folder(store, plan) / "runs", store]
         known = [self._contents, *(cause.program.contents for cause in self._known)]
         self._gatherer = Gatherer(
@@ -156,9 +162,9 @@ class Observer:
             self._parts["reference cluster"] = environment()["code"]
 
     @property
-    def program(self) -> Program:
+    def program(self) -> TestedProgram:
         """What the runs so far have tested."""
-        return Program(self._parts, self.options, self._contents)
+        return TestedProgram(self._parts, self.options, self._contents)
 
     @cached_property
     def _failures(self) -> list[tuple[KnownCause, RunResult]]:
@@ -180,7 +186,7 @@ class Observer:
         if record.signs:
             self._signs.append(record.signs)
         if record.state == COUNTED:
-            clean = not judge(Goals(), [record]).lack and bool(struck_kinds(record.facts))
+            clean = not judge(Goals(), [record]).lack and bool(fired_kinds(record.facts))
             self._search = with_run(self._search, record.seed, is_hit=False, is_clean=clean)
             for cause, failed in self._failures if clean else ():
                 if lack_of(record, cause, failed, has_exact_faults=bool(self._scenario.faults)):
@@ -258,7 +264,7 @@ def _written_so_far(step: Path) -> set[str]:
     return {name for program in programs if program.contents for name in program.contents.written}
 
 
-def _settings(step: Step, scenario: Scenario) -> str:
+def _settings(step: PlanEntry, scenario: Scenario) -> str:
     """Return a hash of what decides an entry's rates, apart from the program and the budget."""
     ignored = {"seed", "system", "options", "accept", *SCENARIO_KEYS}
     keys = {

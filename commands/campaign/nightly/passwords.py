@@ -3,10 +3,10 @@
 import os
 
 from reprise.cluster.masking.written import variables_for
-from reprise.harness.records.night_plan import Step
+from reprise.harness.records.night_plan import PlanEntry
 
 
-def supply_passwords(step: Step) -> None:
+def supply_passwords(step: PlanEntry) -> None:
     """Set the variables that fill the stand-ins in the stored scenarios of `step`."""
     for scenario in step.scenarios:
         os.environ.update(variables_for(scenario.options))

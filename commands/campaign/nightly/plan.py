@@ -33,10 +33,10 @@ from reprise.commands.campaign.project.extensions import files_in, register, reg
 from reprise.commands.campaign.project.systems import absolute_paths, load_system
 from reprise.commands.campaign.subjects.catalogue import scenario_from_file, subject_of
 from reprise.commands.campaign.systems.validation import found_system
-from reprise.harness.checkers.entries import EVERY_CAUSE
+from reprise.harness.checkers.accept_entries import EVERY_CAUSE
 from reprise.harness.errors import UserMistake, allowed_names
 from reprise.harness.records.accept_file import read_accepted
-from reprise.harness.records.night_plan import Expected, Explore, NightPlan, Step
+from reprise.harness.records.night_plan import Expected, Explore, NightPlan, PlanEntry
 from reprise.harness.scenario import (
     Known,
     Scenario,
@@ -46,7 +46,7 @@ from reprise.harness.scenario import (
     refuse_empty_episodes,
     with_stored_words,
 )
-from reprise.harness.toml_places import located
+from reprise.harness.toml_locations import located
 from reprise.harness.toml_reader import NotToml, parse_toml
 from reprise.harness.typed_values import converted
 from reprise.workloads.antithesis import TEST_COMMANDS
@@ -135,7 +135,7 @@ def _parsed(text: str) -> _File:
 def load_plan(text: str, about: PlanContext) -> NightPlan:
     """Return the plan in the TOML `text`. Raises UserMistake, and the errors of `about.read`."""
     file = _parsed(text)
-    steps: dict[str, Step] = {}
+    steps: dict[str, PlanEntry] = {}
     for number, entry in enumerate(file.entries):
         try:
             step = _with_accepted(_step(entry, about), entry.accept, file.accept, about)
@@ -158,7 +158,7 @@ def load_plan(text: str, about: PlanContext) -> NightPlan:
     )
 
 
-def _step(entry: Entry, about: PlanContext) -> Step:
+def _step(entry: Entry, about: PlanContext) -> PlanEntry:
     if entry.explore is not None:
         return _exploration(entry, about.folder)
     if bool(entry.search) == bool(entry.run):
@@ -183,7 +183,7 @@ def _step(entry: Entry, about: PlanContext) -> Step:
             "write an entry for each world"
         )
     in_file = parse_toml(about.read(what)) if what.endswith(".toml") else {}
-    return Step(
+    return PlanEntry(
         name=entry.name,
         kind="search" if entry.search else "run",
         budget_s=_seconds(entry.budget),
@@ -197,7 +197,7 @@ def _step(entry: Entry, about: PlanContext) -> Step:
     )
 
 
-def _search_of_all(entry: Entry, about: PlanContext) -> Step:
+def _search_of_all(entry: Entry, about: PlanContext) -> PlanEntry:
     """Check a search of all workloads with the first that fits. Which others do, only a client of
     the running system may be able to tell.
     """
@@ -217,7 +217,7 @@ def _search_of_all(entry: Entry, about: PlanContext) -> Step:
     raise mistakes[0]
 
 
-def _with_accepted(step: Step, own: str, of_plan: str, about: PlanContext) -> Step:
+def _with_accepted(step: PlanEntry, own: str, of_plan: str, about: PlanContext) -> PlanEntry:
     """Give `step` its file of accepted causes: its `own`, else that of the command or the plan."""
     if step.explore is not None:  # its causes have another form, and so a file of their own
         name = step.explore.accept or own
@@ -241,11 +241,11 @@ def _with_accepted(step: Step, own: str, of_plan: str, about: PlanContext) -> St
     )
 
 
-def _exploration(entry: Entry, folder: Path) -> Step:
+def _exploration(entry: Entry, folder: Path) -> PlanEntry:
     for key in ("search", "run", "worlds", "keep_going", "optional", "scenario"):
         if getattr(entry, key):
             raise UserMistake(f"explore and {key} exclude each other")
-    return Step(
+    return PlanEntry(
         name=entry.name,
         kind="explore",
         budget_s=_seconds(entry.budget),

@@ -24,7 +24,7 @@ from reprise.commands.campaign.project.commits import (
 from reprise.commands.campaign.project.keeping import Used, project_of
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.harness.records.night_evidence import digest
-from reprise.harness.records.night_plan import NightPlan, Step
+from reprise.harness.records.night_plan import NightPlan, PlanEntry
 
 BUILD_LOG: Final = "build.txt"
 BUILD_MAX_S: Final = 2 * 3600
@@ -66,7 +66,7 @@ def inputs_of(plan: NightPlan, store: Path) -> str:
     return digest(inputs)
 
 
-def with_commit(step: Step) -> Step:
+def with_commit(step: PlanEntry) -> PlanEntry:
     """Give an entry the commit of the repository that has its program, or else the plan."""
     folders = [Path(step.folder)]
     for scenario in step.scenarios[:1]:

@@ -34,7 +34,7 @@ from reprise.harness.records.night_memory import (
     memory_folder,
     observation_file,
 )
-from reprise.harness.records.night_plan import NightPlan, Step
+from reprise.harness.records.night_plan import NightPlan, PlanEntry
 from reprise.harness.store import Store
 
 REPRODUCERS_LOG = "reproducers.txt"
@@ -90,7 +90,7 @@ def _one_run_each_s(causes: Sequence[KnownCause], stores: Sequence[Path]) -> flo
 
 
 def try_reproducers(
-    step: Step,
+    step: PlanEntry,
     causes: Sequence[KnownCause],
     file: Path,
     *,

@@ -37,11 +37,11 @@ from reprise.harness.code_version import release
 from reprise.harness.errors import HarnessError, RunFailed, UserMistake
 from reprise.harness.records.cause_matching import stands_for
 from reprise.harness.records.failure_cause import causes_of, fails_for, findings_of
+from reprise.harness.records.finding_summaries import FindingSummary
 from reprise.harness.records.fix_evidence import NOT_ON_DISKS, Lack
 from reprise.harness.records.night_causes import KnownCause, needed_of_reproducer
 from reprise.harness.records.night_evidence import Sample, SeenCause
 from reprise.harness.records.night_sightings import SCENARIO_KEYS
-from reprise.harness.records.signs import Sign
 from reprise.harness.scenario import Known, Scenario, load_scenario
 from reprise.harness.store import RunFolder
 
@@ -241,7 +241,7 @@ def with_later_findings(record: RunRecord, causes: Sequence[KnownCause]) -> RunR
     results = RunFolder(Path(record.run)).read_results()
     missing = {cause.example.cause for cause in causes} - {sign.signature for sign in record.signs}
     later = [
-        Sign(cause, follows=record.causes[0].stored)
+        FindingSummary(cause, follows=record.causes[0].stored)
         for cause in missing
         if any(
             finding.signed_as and finding.invariant == cause.anomaly

@@ -22,12 +22,12 @@ from reprise.commands.campaign.run.places import (
 from reprise.commands.campaign.run.world_errors import BEFORE_REMEDY, remedies_for
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.harness.errors import HarnessError
-from reprise.harness.records.night_plan import Step
-from reprise.harness.records.night_progress import Outcome
+from reprise.harness.records.night_plan import PlanEntry
+from reprise.harness.records.night_progress import EntryOutcome
 from reprise.harness.scenario import Scenario
 
 
-def skipped(step: Step) -> Outcome | None:
+def skipped(step: PlanEntry) -> EntryOutcome | None:
     """Return the outcome of an entry that is skipped; None if it must run."""
     if not step.is_optional:
         return None
@@ -37,7 +37,7 @@ def skipped(step: Step) -> Outcome | None:
     except WorldUnavailable as missing:
         message = f"it is optional, and the world {scenario.world} cannot run here: {missing}"
         message = BEFORE_REMEDY.join(filter(None, (message, remedies_for(missing))))
-        return Outcome(state="skipped", wall_s=0.0, words=message)
+        return EntryOutcome(state="skipped", wall_s=0.0, words=message)
     except (WorldFailed, HarnessError, OSError):
         return None  # the entry meets it again, and reports it
     return None

@@ -38,10 +38,10 @@ from reprise.commands.campaign.extras import require_client
 from reprise.harness.errors import UserMistake, allowed_names
 from reprise.harness.scenario import REFERENCE, Scenario
 from reprise.harness.text_files import read_bytes
-from reprise.harness.toml_places import located
+from reprise.harness.toml_locations import located
 from reprise.harness.toml_reader import BYTES_MAX, read_toml, read_toml_text
 from reprise.harness.typed_values import converted
-from reprise.harness.user_files import load_module, missing_file, words_of
+from reprise.harness.user_files import describe_error, load_module, missing_file
 
 _KEY_MAX = 60
 _MESSAGE_MAX = 300
@@ -156,7 +156,9 @@ def _found(name: str) -> type[System]:
         with with_remedy():
             found = registered[name].load()
     except Exception as error:
-        raise UserMistake(f"the system {name} cannot be imported: {words_of(error)}") from error
+        raise UserMistake(
+            f"the system {name} cannot be imported: {describe_error(error)}"
+        ) from error
     return _checked(found, name)
 
 

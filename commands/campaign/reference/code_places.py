@@ -23,7 +23,7 @@ from reprise.commands.campaign.reference.step_watch import (
     without_breakpoints,
 )
 from reprise.commands.campaign.run.outcome import Finished
-from reprise.harness.records.explanation import CodePlaces, Excerpt, Frame
+from reprise.harness.records.explanation import CodePlaces, Excerpt, StackFrame
 from reprise.harness.scenario import Scenario
 from reprise.harness.store import RunFolder
 
@@ -91,6 +91,6 @@ def executed_lines(
     return lines if again.results.fingerprint == run.read_results().fingerprint else None
 
 
-def _frame(file: str, line: int, function: str) -> Frame:
+def _frame(file: str, line: int, function: str) -> StackFrame:
     in_checkout = Path(file).relative_to(NODE_CODE.parents[1]).as_posix()
-    return Frame(function=function, file=in_checkout, line=line, is_own=True)
+    return StackFrame(function=function, file=in_checkout, line=line, is_own=True)

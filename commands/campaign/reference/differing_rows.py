@@ -25,7 +25,7 @@ from reprise.cluster.reference.machine.kv_requests import (
     micro_operations,
 )
 from reprise.cluster.reference.machine.machine import StateMachine
-from reprise.cluster.reference.machine.outcome import Outcome
+from reprise.cluster.reference.machine.outcome import ApplyOutcome
 from reprise.cluster.reference.machine.row_keys import SESSION_PREFIX, USER_PREFIX, VERSION_PREFIX
 from reprise.cluster.reference.machine.sessions import Session
 from reprise.cluster.reference.machine.versioned_rows import read_version
@@ -105,7 +105,7 @@ def _observed(
         machine = make(*arguments)
         apply = machine.apply
 
-        def apply_and_read(entry: Entry) -> Outcome:
+        def apply_and_read(entry: Entry) -> ApplyOutcome:
             outcome = apply(entry)
             read(machine)
             return outcome

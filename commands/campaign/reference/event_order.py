@@ -24,8 +24,8 @@ from reprise.harness.generator import SECOND_NS, refused_without_leader
 from reprise.harness.history.faults import healing_position
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.history.paired import other_ends
-from reprise.harness.scenario import FaultEntry, InOrder, OnEvent, Scenario
-from reprise.nemesis.reference.crash_replay import STRIKE_WAIT_NS
+from reprise.harness.scenario import ExactFault, InOrder, OnEvent, Scenario
+from reprise.nemesis.reference.crash_replay import FIRE_WAIT_NS
 from reprise.workloads.exact import EXACT, ExactStep
 
 ARMING_S = 0.2
@@ -218,14 +218,14 @@ def _operation_order(positions: Sequence[tuple[Operation, InOrder]]) -> list[InO
     return [when for _, when in sorted(operations, key=lambda pair: pair[0].index)]
 
 
-def _transfer_to(node: str) -> FaultEntry:
+def _transfer_to(node: str) -> ExactFault:
     """Return the fault that makes `node` the leader as soon as there is any leader; it does nothing
     if `node` leads already.
     """
-    return FaultEntry(f="transfer", targets=[node], when=OnEvent(event="role", role="leader"))
+    return ExactFault(f="transfer", targets=[node], when=OnEvent(event="role", role="leader"))
 
 
-def _stretched(fault: FaultEntry, stretch: float) -> FaultEntry:
+def _stretched(fault: ExactFault, stretch: float) -> ExactFault:
     """Return the fault with its duration, and the time that it waits for a crash
     point, stretched.
     """
@@ -233,12 +233,12 @@ def _stretched(fault: FaultEntry, stretch: float) -> FaultEntry:
     if "duration_ns" in fault.value:
         times["duration_ns"] = round(fault.value["duration_ns"] * stretch)
     if fault.f in _WAIT_FOR_POINT:
-        wait_ns = fault.value.get("wait_ns", STRIKE_WAIT_NS)
+        wait_ns = fault.value.get("wait_ns", FIRE_WAIT_NS)
         times["wait_ns"] = max(wait_ns, round(wait_ns * stretch))
     return msgspec.structs.replace(fault, value={**fault.value, **times})
 
 
-def _pauses_s(steps: Sequence[ExactStep], faults: Sequence[FaultEntry]) -> float:
+def _pauses_s(steps: Sequence[ExactStep], faults: Sequence[ExactFault]) -> float:
     duration_s: float = sum(fault.value.get("duration_ns", 0) for fault in faults) / SECOND_NS
     waits = [*[step.when for step in steps], *[fault.when for fault in faults]]
     return duration_s + sum(when.delay_s for when in waits if isinstance(when, InOrder))

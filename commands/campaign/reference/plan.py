@@ -44,7 +44,7 @@ from reprise.harness.runner.client import NO_CLIENT
 from reprise.harness.runner.test import Workload, triggers_of
 from reprise.harness.scenario import CRASH_REPLAY, PROFILE, REFERENCE, Scenario
 from reprise.nemesis.aim import aimed
-from reprise.nemesis.catalogue import NEED_NOT_SURVIVE, NEMESES, strikes_of
+from reprise.nemesis.catalogue import NEED_NOT_SURVIVE, NEMESES, fault_operations_of
 from reprise.nemesis.episodes.schedule import EPISODES
 from reprise.nemesis.package import Package
 from reprise.nemesis.reference.catch_up import CatchUpNemesis
@@ -136,7 +136,9 @@ def make_plan(scenario: Scenario, tape: Tape) -> Plan:
         workload,
         faults,
         nodes=all_nodes,
-        strikes={} if PROFILE in given else {name: strikes_of(name, about) for name in asked},
+        strikes={}
+        if PROFILE in given
+        else {name: fault_operations_of(name, about) for name in asked},
         clocks=WallClocks(jump_needed=not intervals_s and EPISODES not in names),
         listed=listed,
         after_healing=[{"f": CATCH_UP}] if settles else [],

@@ -26,7 +26,7 @@ from reprise.harness.scenario import (
     SURVIVABLE,
     After,
     At,
-    FaultEntry,
+    ExactFault,
     Scenario,
 )
 from reprise.nemesis.episodes.schedule import EPISODES
@@ -180,7 +180,7 @@ def _compactions(draw: Stream) -> Changes:
 
 
 def _episode(steps: list[str]) -> Changes:
-    fault = FaultEntry(f=EPISODE, value={"steps": steps}, when=At(time_s=0.8))
+    fault = ExactFault(f=EPISODE, value={"steps": steps}, when=At(time_s=0.8))
     return {"nodes": 3, "time_limit_s": 1.0, "faults": [fault]}
 
 
@@ -193,9 +193,9 @@ def _old_copies(draw: Stream) -> Changes:
     first_s = 0.1 + 0.1 * draw.below(3)
     second_s = 0.2 + 0.1 * draw.below(3)
 
-    def after(cutover: str, delay_s: float, f: str, **value: Any) -> FaultEntry:
+    def after(cutover: str, delay_s: float, f: str, **value: Any) -> ExactFault:
         when = After(f=f"enable-{cutover}", delay_s=round(delay_s, 3))
-        return FaultEntry(f=f, targets=[node], value=value, when=when)
+        return ExactFault(f=f, targets=[node], value=value, when=when)
 
     return {
         "nodes": 3,
@@ -219,8 +219,8 @@ def _key_changes(draw: Stream) -> Changes:
     for before, path in (("bootstrap", "cutover_storage"), ("enable-storage", "cutover_raft")):
         point = f"{path}.{('validated', 'row', 'done')[draw.below(3)]}"
         order = {"point": point, "action": ("kill", "power")[draw.below(2)]}
-        arm = FaultEntry(f="arm", targets=["leader"], value=order, when=After(f=before))
-        faults += [arm, FaultEntry(f="start", when=After(f=before, delay_s=1.0))]
+        arm = ExactFault(f="arm", targets=["leader"], value=order, when=After(f=before))
+        faults += [arm, ExactFault(f="start", when=After(f=before, delay_s=1.0))]
     return {
         "nodes": 3,
         "concurrency": 10,

@@ -26,7 +26,7 @@ from reprise.commands.campaign.run.world_errors import world_errors
 from reprise.harness.checkers.reference.first_cause import explain_findings
 from reprise.harness.checkers.reference.raft.invariants import RaftChecker
 from reprise.harness.generator import SECOND_NS
-from reprise.harness.history.journal import Journal
+from reprise.harness.history.journal import HistoryJournal
 from reprise.harness.runner.test import Test
 from reprise.harness.scenario import NO_NEMESIS, Scenario, dump_scenario
 from reprise.harness.store import RunFolder
@@ -62,7 +62,7 @@ class _RealNodesTestbed(Testbed[Finished]):
     def open_world(self) -> Iterator[ProcessWorld]:
         folder = self._folder
         with folder.open_history() as file, LogWatch(folder.path, self._plan.test.nodes) as logs:
-            self.journal = Journal(file, time.monotonic_ns)
+            self.journal = HistoryJournal(file, time.monotonic_ns)
             with world_errors():
                 self._world = make_world(self._plan, folder.path, self._reach)
                 yield self._world

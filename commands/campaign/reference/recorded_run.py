@@ -18,7 +18,7 @@ from reprise.commands.campaign.shrink.recorded_schedule import (
 from reprise.harness.generator import SECOND_NS
 from reprise.harness.history.faults import healing_position, nemesis_invocations
 from reprise.harness.history.operation import Operation
-from reprise.harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
+from reprise.harness.scenario import NO_NEMESIS, At, ExactFault, Scenario
 from reprise.harness.store import RunFolder
 from reprise.nemesis.catalogue import OPERATIONS
 from reprise.workloads.exact import CLOSING, EXACT
@@ -93,8 +93,8 @@ def _until(operations: Sequence[Operation], f: str) -> list[Operation]:
     return list(operations[: names.index(f) + 1] if f in names else operations)
 
 
-def _fault(operation: Operation) -> FaultEntry:
+def _fault(operation: Operation) -> ExactFault:
     value: dict[str, Any] = dict(operation.value or {})
     targets = value.pop("targets", [])
     moment = At(time_s=operation.time_ns / SECOND_NS)
-    return FaultEntry(f=operation.f, when=moment, targets=list(targets), value=value)
+    return ExactFault(f=operation.f, when=moment, targets=list(targets), value=value)

@@ -26,7 +26,7 @@ from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.reference.first_cause import explain_findings
 from reprise.harness.checkers.reference.livelock import LivelockFound
 from reprise.harness.checkers.reference.raft.invariants import RaftInvariants
-from reprise.harness.history.journal import Journal
+from reprise.harness.history.journal import HistoryJournal
 from reprise.harness.history.operation import Operation
 from reprise.harness.runner.test import Test
 from reprise.harness.scenario import Scenario
@@ -101,7 +101,7 @@ class _SimulatorTestbed(Testbed[Finished]):
     """The simulated reference cluster. The plan comes first: it configures the nodes."""
 
     def __init__(self, plan: Plan, tape: Tape, world: SimWorld, invariants: RaftInvariants) -> None:
-        self.tape, self.journal = tape, Journal()
+        self.tape, self.journal = tape, HistoryJournal()
         self._plan, self._world, self._invariants = plan, world, invariants
         self._is_up = False
         self._state: dict[str, Any] = {}

@@ -20,15 +20,15 @@ from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar
 from msgspec.structs import replace
 
 from reprise.cluster.crash_points import ALL_POINTS, FAILURE_POINTS
-from reprise.harness.checkers.run.crash_facts import has_struck_alike
+from reprise.harness.checkers.run.crash_facts import has_fired_alike
 from reprise.harness.checkers.run.episode_facts import IN_PLACE_OF_CRASH, UNTIL_CRASH
 from reprise.harness.records.fix_evidence import NO_FAULTS, NO_RULE, Lack
-from reprise.harness.scenario import FaultEntry, Scenario
+from reprise.harness.scenario import ExactFault, Scenario
 
 _Run = TypeVar("_Run")
 _Run_co = TypeVar("_Run_co", covariant=True)
 _Facts = Mapping[str, Any]
-_Moved = tuple[bool, FaultEntry]
+_Moved = tuple[bool, ExactFault]
 """A fault with its crash at another point, and whether that is one of the nearest."""
 
 NEIGHBOURS_MAX: Final = 30
@@ -60,7 +60,7 @@ def deciding_run(scenario: Scenario, failed: _Facts, attempt: _Attempt[_Run]) ->
     """
     run, lack, facts = attempt(scenario, is_neighbour=False)
     own = Deciding(run, lack, is_neighbour=False)
-    if lack not in (NO_FAULTS, NO_RULE) or has_struck_alike(facts, failed):
+    if lack not in (NO_FAULTS, NO_RULE) or has_fired_alike(facts, failed):
         return own
     for neighbours in _nearest_and_farther(scenario, facts, failed):
         if len(neighbours) > NEIGHBOURS_MAX:
@@ -88,7 +88,7 @@ def _nearest_and_farther(
     return found
 
 
-def _moved(fault: FaultEntry, facts: _Facts, failed: _Facts) -> Iterator[_Moved]:
+def _moved(fault: ExactFault, facts: _Facts, failed: _Facts) -> Iterator[_Moved]:
     value = fault.value
     if "point" in value:
         for is_nearest, point, nth in _points(value["point"], value.get("nth", 1), facts, failed):

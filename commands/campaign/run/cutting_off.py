@@ -19,7 +19,7 @@ import msgspec
 from reprise.cluster.worlds.time_spent import describe_longest
 from reprise.commands.campaign.run.shared_plan import Planned
 from reprise.commands.campaign.run.stages import StageTimes, listening
-from reprise.harness.checkers.run.cut_off import Unfinished, Wait
+from reprise.harness.checkers.run.cut_off import OpenWait, Unfinished
 from reprise.harness.verdict import safety_checkers
 
 LOOK_S: Final = 0.05
@@ -111,7 +111,7 @@ def cut_words(spent: str, *, is_first: bool, budget: str, longest: str = "") -> 
 
 def for_safety(
     plan: AnyPlan,
-    wait: Wait | None = None,
+    wait: OpenWait | None = None,
     *,
     overdue: str = "",
     spent: Mapping[str, float] | None = None,

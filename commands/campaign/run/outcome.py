@@ -26,14 +26,19 @@ from reprise.harness.checkers.acceptance import EVERY_CAUSE, MASKED, Acceptance
 from reprise.harness.checkers.checker import Checker, Run, Valid
 from reprise.harness.checkers.composition import compose_checkers
 from reprise.harness.checkers.run.cut_off import Unfinished
-from reprise.harness.checkers.run.struck_faults import struck_faults
+from reprise.harness.checkers.run.fired_faults import fired_faults
 from reprise.harness.code_version import environment
-from reprise.harness.history.journal import Journal
+from reprise.harness.history.journal import HistoryJournal
 from reprise.harness.history.operation import Operation
 from reprise.harness.history.stores import StoreThreads, history_of_store
 from reprise.harness.records.armed_crashes import stacks_of_crashes
 from reprise.harness.records.cause_groups import groups_of_run
-from reprise.harness.records.explanation import CodePlaces, CrashStack, Frame, add_to_explanation
+from reprise.harness.records.explanation import (
+    CodePlaces,
+    CrashStack,
+    StackFrame,
+    add_to_explanation,
+)
 from reprise.harness.run_result import RunResult
 from reprise.harness.scenario import Scenario, dump_scenario
 from reprise.harness.store import RunFolder
@@ -69,7 +74,7 @@ class Finished(msgspec.Struct, frozen=True, kw_only=True):
 def judge_run(
     *,
     plan: Planned,
-    journal: Journal,
+    journal: HistoryJournal,
     trace: Sequence[Event],
     state: Mapping[str, Any],
     raft: Checker | None,
@@ -125,7 +130,7 @@ def judge_run(
             compat=scenario.compat,
             environment=environment(),
             notes=[[time_ns, text] for time_ns, text in journal.notes],
-            faults_struck=msgspec.to_builtins(struck_faults(run)),
+            faults_struck=msgspec.to_builtins(fired_faults(run)),
             **about_the_run,
         ),
         history=journal.operations,
@@ -208,7 +213,7 @@ def stored_text(scenario: Scenario) -> str:
 
 
 def _write_history(history: Sequence[Operation], file: BinaryIO) -> None:
-    journal = Journal(file)
+    journal = HistoryJournal(file)
     for operation in history:
         journal.record(operation, operation.time_ns)
     journal.close()
@@ -233,7 +238,7 @@ def store_stacks(finished: Finished, folder: RunFolder) -> None:
 def _without_unkept_source(stack: CrashStack, scenario: Scenario, run: RunFolder) -> CrashStack:
     """A stack quotes no file of which the run may keep no copy."""
 
-    def stored(frame: Frame) -> Frame:
+    def stored(frame: StackFrame) -> StackFrame:
         file = Path(frame.file)
         if scenario.keep_program and not is_closed(file, file.parent, run.scenario):
             return frame

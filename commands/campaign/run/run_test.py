@@ -21,7 +21,7 @@ from typing import Any, Protocol, TypeVar
 
 from reprise.cluster.worlds.tape import Tape
 from reprise.cluster.worlds.world import World
-from reprise.harness.history.journal import Journal
+from reprise.harness.history.journal import HistoryJournal
 from reprise.harness.runner.interpreter import run as interpret
 from reprise.harness.runner.test import Test
 
@@ -72,7 +72,7 @@ class Testbed(Protocol[Result_co]):
 
     tape: Tape
     """The source of all random choices."""
-    journal: Journal
+    journal: HistoryJournal
     """Records the history. It exists once the world is open."""
 
     def open_world(self) -> AbstractContextManager[WorldWithLoop]:

@@ -13,7 +13,7 @@ import msgspec
 
 from reprise.cluster.worlds.run_signals import RunSignals
 from reprise.harness.checkers.composition import compose_checkers
-from reprise.harness.checkers.run.entry_effects import EpisodeFacts
+from reprise.harness.checkers.run.episode_effects import EpisodeFacts
 from reprise.harness.checkers.run.exact_faults import ExactFaults
 from reprise.harness.checkers.run.named_faults import NamedFaults
 from reprise.harness.checkers.run.wall_clocks import WallClocks
@@ -33,7 +33,7 @@ from reprise.harness.scenario import (
     NO_NEMESIS,
     SURVIVABLE,
     At,
-    FaultEntry,
+    ExactFault,
     Scenario,
 )
 from reprise.nemesis.catalogue import (
@@ -163,7 +163,7 @@ def exact_package(
     )
 
 
-def _are_timed_episodes(faults: Sequence[FaultEntry]) -> bool:
+def _are_timed_episodes(faults: Sequence[ExactFault]) -> bool:
     """Return whether all of `faults` must happen however late: an episode takes as long as it
     needs.
     """

@@ -10,7 +10,7 @@ from reprise.cluster.command_name import stored_command
 from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
 from reprise.commands.campaign.project.commits import commit_of_system, own_commit
 from reprise.commands.campaign.run.outcome import Finished, store_run
-from reprise.harness.own_release import release_words
+from reprise.harness.own_release import describe_release
 from reprise.harness.run_result import Summary
 from reprise.harness.scenario import Scenario
 from reprise.harness.store import RunFolder
@@ -56,7 +56,7 @@ def store_finished(
         is_cut_off=finished.results.is_cut_off,
     )
     results = finished.results.replace(
-        command=command, started=folder.start_time, release=release_words()
+        command=command, started=folder.start_time, release=describe_release()
     )
     commit = commit_of_system(finished.scenario.system) if results.system else own_commit()
     if commit.id:

@@ -28,7 +28,7 @@ from reprise.commands.campaign.judge.run_record import (
 from reprise.harness.checkers.acceptance import Sighting
 from reprise.harness.checkers.checker import verdict_word
 from reprise.harness.checkers.signature import Cause
-from reprise.harness.records.cause_groups import Group, group_of_one, merged, with_entries
+from reprise.harness.records.cause_groups import CauseGroup, group_of_one, merged, with_entries
 
 OUTCOMES: Final = ("valid", "invalid", "unknown", "not_started", "cut_off")
 _WITHOUT_VERDICT: Final = {CUT_OFF: "cut_off", UNCHECKED: "cut_off", NOT_STARTED: "not_started"}
@@ -70,7 +70,7 @@ def accounts_of(seeds: Sequence[RunRecord], others: Sequence[RunRecord]) -> dict
     }
 
 
-def causes_in(seeds: Sequence[RunRecord], others: Sequence[RunRecord]) -> list[Group]:
+def causes_in(seeds: Sequence[RunRecord], others: Sequence[RunRecord]) -> list[CauseGroup]:
     """Return every cause of every seed, and of the findings among the other runs."""
     of_seeds = _by_cause(seeds)
     known = {group.signature for group in of_seeds}
@@ -101,7 +101,7 @@ def violations_of(records: Iterable[RunRecord]) -> list[dict[str, Any]]:
     return [*found.values()]
 
 
-def accepted_in(records: Sequence[RunRecord]) -> list[Group]:
+def accepted_in(records: Sequence[RunRecord]) -> list[CauseGroup]:
     """Return the accepted causes of these runs, each with a run that was kept."""
     records = [record for record in records if record.state != LATE]
     groups = merged(
@@ -117,7 +117,7 @@ def _sightings(records: Iterable[RunRecord], *, accepted: bool) -> list[Sighting
     return [sighting for sighting in every if sighting.is_accepted == accepted]
 
 
-def _by_cause(records: Iterable[RunRecord]) -> list[Group]:
+def _by_cause(records: Iterable[RunRecord]) -> list[CauseGroup]:
     return merged(
         group_of_one(cause, record.seed, record.run, valid=record.valid)
         for record in records

@@ -15,18 +15,18 @@ from reprise.commands.campaign.judge.fact_sums import sum_facts
 from reprise.commands.campaign.judge.goals import turn_by_age
 from reprise.commands.campaign.judge.run_record import RunRecord
 from reprise.harness.checkers.run.episode_facts import (
-    ENTRIES_BEGUN,
-    ENTRIES_DONE,
-    ENTRIES_MISSED,
-    ENTRIES_STRUCK,
-    ENTRIES_VOID,
     MESSAGES_TRIED,
-    PLACES,
+    PLANNED_BEGUN,
+    PLANNED_DONE,
+    PLANNED_FIRED,
+    PLANNED_MISSED,
+    PLANNED_WITHOUT_TARGET,
+    SITES_SEEN,
 )
-from reprise.harness.list_entries import TRANSFER, fault_and_place, target_and_fault
-from reprise.nemesis.episodes.entry_steps import AT_MESSAGE
-from reprise.nemesis.episodes.everyday import Seen
+from reprise.harness.planned_fault_names import TRANSFER, fault_and_site, target_and_fault
 from reprise.nemesis.episodes.listed_faults import FIRST_POWER_LOSS, fault_of
+from reprise.nemesis.episodes.planned_fault_steps import AT_MESSAGE
+from reprise.nemesis.episodes.planned_faults import SeenSites
 
 TRIES_MAX: Final = 5
 """An entry that is never completed must not keep the search from all other faults."""
@@ -43,11 +43,11 @@ AGES: Final = "nights since the last try"
 _TRIES: Final = "tries"
 _TURNS: Final = "turns of the draws"
 _OF_JUDGED_RUNS: Final = (
-    ENTRIES_BEGUN,
-    ENTRIES_DONE,
-    ENTRIES_MISSED,
-    ENTRIES_STRUCK,
-    ENTRIES_VOID,
+    PLANNED_BEGUN,
+    PLANNED_DONE,
+    PLANNED_MISSED,
+    PLANNED_FIRED,
+    PLANNED_WITHOUT_TARGET,
     MESSAGES_TRIED,
 )
 
@@ -81,7 +81,7 @@ class Checklist:
 
     def __init__(
         self,
-        list_with: Callable[[Seen], Costs],
+        list_with: Callable[[SeenSites], Costs],
         *,
         first: int,
         every: int,
@@ -95,7 +95,7 @@ class Checklist:
         self._earlier = earlier or {}
         self._progress = deepcopy({**self._earlier})
         # An entry that was tried and has no age counts as tried in the last night.
-        done = self._earlier.get(ENTRIES_DONE, ())
+        done = self._earlier.get(PLANNED_DONE, ())
         tried = [fault for fault in done if _state(fault, self._earlier) == "tried"]
         self.earlier_ages = dict.fromkeys(tried, 1) | self._progress.pop(AGES, {})
         self._turns: dict[int, _Turn] = {}
@@ -159,9 +159,9 @@ class Checklist:
         """Take the `record` of a seed. What it has not completed, or not judged, is due again."""
         turn, facts = self._turns[number], record.facts
         if record.valid is False:
-            self.failed += facts.get(ENTRIES_BEGUN, ())
-        names = (PLACES, *_OF_JUDGED_RUNS) if record.is_judged else (PLACES,)
-        tries = dict.fromkeys([*turn.entries[:1], *facts.get(ENTRIES_BEGUN, ())], 1)
+            self.failed += facts.get(PLANNED_BEGUN, ())
+        names = (SITES_SEEN, *_OF_JUDGED_RUNS) if record.is_judged else (SITES_SEEN,)
+        tries = dict.fromkeys([*turn.entries[:1], *facts.get(PLANNED_BEGUN, ())], 1)
         turn.progress = {_TRIES: tries} | {name: facts[name] for name in names if name in facts}
         if not self._is_repeatable:
             sum_facts(self._progress, self._turns.pop(number).progress or {})
@@ -169,15 +169,15 @@ class Checklist:
     def learn_from_life(self, turn: int, record: RunRecord) -> None:
         """Take the snapshot transfer of a recorded seed, if it had one with the draws of `turn`."""
         facts = record.facts
-        if record.is_judged and facts.get(ENTRIES_DONE):
+        if record.is_judged and facts.get(PLANNED_DONE):
             self._progress.setdefault(_TURNS, {TRANSFER: turn})
-            names = [name for name in (PLACES, *_OF_JUDGED_RUNS) if name in facts]
+            names = [name for name in (SITES_SEEN, *_OF_JUDGED_RUNS) if name in facts]
             sum_facts(self._progress, {name: facts[name] for name in names})
 
     @property
     def transfer_turn(self) -> int:
         """The turn of the draws that have brought a transfer, or else the next to try."""
-        missed = self._progress.get(ENTRIES_MISSED, {})
+        missed = self._progress.get(PLANNED_MISSED, {})
         misses = sum(count for entry, count in missed.items() if _is_transfer(entry))
         return int(self._progress.get(_TURNS, {}).get(TRANSFER, misses))
 
@@ -191,7 +191,7 @@ class Checklist:
         return True
 
     def _entries(self, progress: Progress) -> Costs:
-        return self._list_with(progress.get(PLACES, {}))
+        return self._list_with(progress.get(SITES_SEEN, {}))
 
     def _open(self) -> Costs:
         """Return the entries that wait for a seed, those first that were tried least lately."""
@@ -236,8 +236,8 @@ class Checklist:
     def tried_now(self) -> list[str]:
         """Return the entries that have taken effect in this search."""
         progress = self._all_progress()
-        done = progress.get(ENTRIES_DONE, {})
-        new = [fault for fault in done if done[fault] > _count(self._earlier, ENTRIES_DONE, fault)]
+        done = progress.get(PLANNED_DONE, {})
+        new = [fault for fault in done if done[fault] > _count(self._earlier, PLANNED_DONE, fault)]
         return [fault for fault in new if _state(fault, progress) == "tried"]
 
     def table(self) -> dict[str, dict[str, str]]:
@@ -257,7 +257,7 @@ class Checklist:
         """
         progress = self._all_progress()
         for entry in self.failed:
-            progress.get(ENTRIES_DONE, {}).pop(entry, None)
+            progress.get(PLANNED_DONE, {}).pop(entry, None)
         return (
             progress if any(_may_come(fault, progress) for fault in self._entries(progress)) else {}
         )
@@ -273,8 +273,8 @@ def _count(progress: Progress, fact: str, entry: str) -> int:
 
 def _is_settled(entry: str, progress: Progress) -> bool:
     """Return whether an entry is done, or more time would not bring its effect."""
-    misses = _count(progress, ENTRIES_MISSED, entry)
-    return _count(progress, ENTRIES_DONE, entry) > 0 or misses >= MISSES_MAX
+    misses = _count(progress, PLANNED_MISSED, entry)
+    return _count(progress, PLANNED_DONE, entry) > 0 or misses >= MISSES_MAX
 
 
 def _may_come(entry: str, progress: Progress) -> bool:
@@ -283,9 +283,9 @@ def _may_come(entry: str, progress: Progress) -> bool:
 
 def _state(entry: str, progress: Progress) -> str:
     done, fired, missed = (
-        _count(progress, fact, entry) for fact in (ENTRIES_DONE, ENTRIES_STRUCK, ENTRIES_MISSED)
+        _count(progress, fact, entry) for fact in (PLANNED_DONE, PLANNED_FIRED, PLANNED_MISSED)
     )
-    if done > _count(progress, ENTRIES_VOID, entry) or (done and fired):
+    if done > _count(progress, PLANNED_WITHOUT_TARGET, entry) or (done and fired):
         return "tried"
     if _is_settled(entry, progress):
         return "no effect" if missed else "nothing to strike"
@@ -299,7 +299,7 @@ def _shuffled(costs: Costs, draw: Stream) -> Costs:
 
     def without_place(entry: str) -> tuple[str, str]:
         target, fault = target_and_fault(entry)
-        return target, fault_and_place(fault)[0]
+        return target, fault_and_site(fault)[0]
 
     site_counts = Counter(map(without_place, costs))
     order = sorted(costs, key=lambda fault: draw.fraction() * site_counts[without_place(fault)])

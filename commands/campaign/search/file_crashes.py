@@ -27,13 +27,13 @@ from reprise.commands.campaign.search.attempt import Attempt
 from reprise.commands.campaign.search.attempt_result import AttemptResult
 from reprise.commands.campaign.search.many_seeds import Search
 from reprise.commands.campaign.search.planner import PLAIN, Planner
-from reprise.harness.checkers.run.episode_facts import ENTRY, PLACES
+from reprise.harness.checkers.run.episode_facts import PLANNED_FAULT, SITES_SEEN
 from reprise.harness.checkers.run.rejoin import Rejoin
 from reprise.harness.errors import RunFailed
 from reprise.harness.generator import SECOND_NS
-from reprise.harness.list_entries import SERVING, STARTING, FilePlace, place_from
+from reprise.harness.planned_fault_names import SERVING, STARTING, FileSite, site_from
 from reprise.harness.records.coverage import Cell
-from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.scenario import At, ExactFault, Scenario
 from reprise.harness.store import open_run
 from reprise.nemesis.disk_crash import REJOIN, arguments_of
 from reprise.nemesis.episodes.steps import EPISODE
@@ -94,7 +94,7 @@ class FileCrashes(Planner):
         self._controls.learn(self.scenario.workload, result.record)
         if result.record.goals or result.record.valid is not True:
             return ()
-        for entry in self._entries_at(result.record.facts.get(PLACES, {})):
+        for entry in self._entries_at(result.record.facts.get(SITES_SEEN, {})):
             if self._watched_s == WATCHED_S or entry.crash.operation == "rename":
                 self._entries[entry.name] = entry
         if self._watched_s < self._rare_s and not self._operations()["rename"]:
@@ -147,12 +147,12 @@ class FileCrashes(Planner):
     def _operations(self) -> Counter[str]:
         return Counter(entry.crash.operation for entry in self._entries.values())
 
-    def _watching(self) -> tuple[FaultEntry, tuple[str, ...]]:
+    def _watching(self) -> tuple[ExactFault, tuple[str, ...]]:
         steps = [f"sleep {round(1000 * self._watched_s)}"]
         if self._restart:
             steps = ["kill follower", "await-calm"]
-        value = {ENTRY: "places", "steps": steps}
-        return FaultEntry(f=EPISODE, when=_AFTER_WARM_UP, value=value), ()
+        value = {PLANNED_FAULT: "places", "steps": steps}
+        return ExactFault(f=EPISODE, when=_AFTER_WARM_UP, value=value), ()
 
     def _entries_at(self, seen: Mapping[str, Mapping[str, int]]) -> list[_Entry]:
         entries = []
@@ -163,9 +163,9 @@ class FileCrashes(Planner):
                 role, self.scenario.nodes
             )
             for site_name, count in sites.items():
-                site = place_from(site_name)
+                site = site_from(site_name)
                 phase = STARTING if self._restart else SERVING
-                if isinstance(site, FilePlace) and site.operation in KINDS and site.phase == phase:
+                if isinstance(site, FileSite) and site.operation in KINDS and site.phase == phase:
                     operation = cast("DiskOperation", site.operation)
                     crash = DiskCrash(operation, site.files, power=self._power)
                     entries += [
@@ -174,14 +174,14 @@ class FileCrashes(Planner):
                     ]
         return entries
 
-    def _crashing(self, entry: _Entry) -> tuple[FaultEntry, tuple[str, ...]]:
+    def _crashing(self, entry: _Entry) -> tuple[ExactFault, tuple[str, ...]]:
         value: dict[str, Any] = {
             **arguments_of(entry.crash),
             REJOIN: True,
             "restart": self._restart,
             "wait_ns": round(entry.wait_s * SECOND_NS),
         }
-        fault = FaultEntry(f="disk-crash", targets=[entry.target], value=value, when=_AFTER_WARM_UP)
+        fault = ExactFault(f="disk-crash", targets=[entry.target], value=value, when=_AFTER_WARM_UP)
         return fault, (entry.name,)
 
     def _finding(self, failure: RunRecord) -> CrashFinding:

@@ -39,7 +39,7 @@ from reprise.harness.records.coverage_files import Coverage, coverage_file, page
 from reprise.harness.run_result import Summary
 from reprise.harness.scenario import Scenario, workloads_in
 from reprise.harness.store import RunFolder, Store, open_run
-from reprise.harness.user_files import words_of
+from reprise.harness.user_files import describe_error
 from reprise.harness.verdict import STIMULI
 from reprise.reports.accounts import runs_phrase
 
@@ -240,7 +240,7 @@ def _summary(
     if isinstance(found.error, HarnessError):
         summary = summary.replace(error=str(found.error))
     elif found.error:
-        summary = summary.replace(error=words_of(found.error))
+        summary = summary.replace(error=describe_error(found.error))
     if found.valid == "unknown":
         summary = _with_passed_seeds(searching, scenario, summary, found, mode)
     return (

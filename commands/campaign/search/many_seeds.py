@@ -33,7 +33,7 @@ from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.systems.testbed import OF_REAL_RUNS
 from reprise.harness.checkers.checker import Valid
 from reprise.harness.checkers.checker_result import CheckerResult
-from reprise.harness.records.cause_groups import Group
+from reprise.harness.records.cause_groups import CauseGroup
 from reprise.harness.records.cluster_states import StateCounts
 from reprise.harness.records.coverage import Cell
 from reprise.harness.scenario import Scenario
@@ -76,8 +76,8 @@ class Search(msgspec.Struct, frozen=True, kw_only=True):
     facts: dict[str, Any]
     seeds_with: dict[str, int]
     """Fact -> number of runs in which it was above zero."""
-    causes: list[Group]
-    accepted: list[Group] = []
+    causes: list[CauseGroup]
+    accepted: list[CauseGroup] = []
     cells: dict[Cell, int]
     """Cell -> number of runs that covered it."""
     passed: dict[str, dict[str, CheckerResult]] = {}

@@ -32,11 +32,11 @@ from reprise.commands.campaign.subjects.interface import Subject
 from reprise.commands.campaign.subjects.searching import Searching
 from reprise.harness.checkers.checker_result import CheckerResult
 from reprise.harness.checkers.finding import Finding
-from reprise.harness.checkers.run.episode_facts import ENTRIES_BEGUN
+from reprise.harness.checkers.run.episode_facts import PLANNED_BEGUN
 from reprise.harness.records.coverage import Cell
 from reprise.harness.scenario import Scenario, workloads_in
-from reprise.nemesis.episodes.everyday import Seen
-from reprise.nemesis.episodes.life import LIFE
+from reprise.nemesis.episodes.planned_faults import SeenSites
+from reprise.nemesis.episodes.recording_stages import RECORDING_RUN
 from reprise.workloads.exact import EXACT
 
 SELF_CHECK_SHARE = 0.01
@@ -172,14 +172,14 @@ class Planner:
             return plan
         return replace(plan, obstacle="they need ten seeds" if mode.profiles else CHOSEN_FAULTS)
 
-    def _list_with(self, seen: Seen) -> Costs:
+    def _list_with(self, seen: SeenSites) -> Costs:
         has_states = self.states.replace_entries
         return self.searching.everyday_faults(self.scenario, seen, has_states=has_states)
 
     def _recall_entries(self, record: RunRecord) -> None:
         """Plan an earlier seed again, to know which entries of the list it had."""
         number = record.seed - self.scenario.seed
-        if ENTRIES_BEGUN not in record.facts or record.kind == RECORDING:
+        if PLANNED_BEGUN not in record.facts or record.kind == RECORDING:
             return
         if (alone := self._attempt(number, {}).scenario).kind == CRASH:
             self.checklist.reserve(number, alone.drawn.entries)
@@ -299,7 +299,12 @@ class Planner:
             self._lasting_exits |= dict.fromkeys(lasting)
         if result.record.is_masked:
             self._owed.add(scenario.workload)
-        if scenario.kind not in (CRASH, FULL_SPEED, QUIET, LIFE):  # these run only one workload
+        if scenario.kind not in (
+            CRASH,
+            FULL_SPEED,
+            QUIET,
+            RECORDING_RUN,
+        ):  # these run only one workload
             self._had_all_workloads = True
         opened = tuple(
             cell for cell in dict.fromkeys(result.cells) if cell not in self.runs_by_cell

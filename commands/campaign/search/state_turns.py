@@ -26,7 +26,7 @@ from reprise.commands.campaign.systems.lives.life import Life
 from reprise.commands.campaign.systems.lives.survey import Survey
 from reprise.harness.checkers.run.episode_facts import INSTALLED
 from reprise.harness.records.cluster_states import StateCounts
-from reprise.nemesis.episodes.life import CRASH_OF_ALL, NEW_LEADER, STAGE
+from reprise.nemesis.episodes.recording_stages import CRASH_OF_ALL, NEW_LEADER, STAGE
 
 _FOR_SEEDS_S, _LONG_BUDGET_S = 60.0, 180.0
 """In a search that is not long, states wait so long: the first seeds find most."""

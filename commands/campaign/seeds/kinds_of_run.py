@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from reprise.nemesis.episodes.everyday import EVERYDAY
+from reprise.nemesis.episodes.planned_faults import PLANNED_FAULTS
 from reprise.nemesis.episodes.program_schedule import MESSAGES
 from reprise.nemesis.episodes.schedule import EPISODES
 from reprise.nemesis.timed import TIMED
@@ -80,10 +80,10 @@ KINDS: Final = (
     Kind(MUCH_DATA,  Size( 1, 1,  8.0, _HEAVY),  Size( 1, 1, 4.0, _MEDIUM)),
     Kind(QUIET,      Size( 1, 1, 15.0, _QUIET),  Size( 1, 1, 8.0, _QUIET)),
     Kind(MESSAGES,   Size( 6, 0, 12.0, _STEADY), Size( 6, 0, 6.0, _THIN)),
-    Kind(EVERYDAY,   Size( 0, 0, 36.0, _EVEN),   Size( 0, 0, 14.0, _EVEN)),
+    Kind(PLANNED_FAULTS,   Size( 0, 0, 36.0, _EVEN),   Size( 0, 0, 14.0, _EVEN)),
     Kind(CRASH,      Size( 0, 0,  0.5, _MEDIUM), Size( 0, 0, 0.5, _BRISK)),
 )
-"""Of two kinds with equal shares, the upper one comes first in a search. `EVERYDAY` has its own
+"""Of two kinds with equal shares, the upper one comes first in a search. `PLANNED_FAULTS` has its own
 turns, and its seconds are what the entries of one seed may cost. `MESSAGES` is only for clusters
 that name no leader: most other episodes are about the failover of a replicated log, which such a
 system need not have.
@@ -108,7 +108,9 @@ SHORT_LISTED_SEEDS: Final = 2
 """After so many seeds, the entries of an application get `LATER_ENTRIES_S` in any world. The first
 ones find most bugs, and a short run is quick to confirm; later ones save starts and endings.
 """
-LATER_ENTRIES_S: Final = next(kind.real_time.seconds for kind in KINDS if kind.name == EVERYDAY)
+LATER_ENTRIES_S: Final = next(
+    kind.real_time.seconds for kind in KINDS if kind.name == PLANNED_FAULTS
+)
 ALL_LEAD_EVERY: Final = 3
 """In one of so many seeds of `EPISODES`, each node leads before the closing crash."""
 

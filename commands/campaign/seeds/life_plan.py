@@ -17,11 +17,17 @@ from reprise.commands.campaign.systems.everyday_list import is_application
 from reprise.commands.campaign.systems.faults import episode_scope
 from reprise.commands.campaign.systems.joint_scenarios import with_workloads
 from reprise.commands.campaign.systems.resolved_run import resolve
-from reprise.harness.checkers.run.episode_facts import ENTRY
-from reprise.harness.list_entries import entry_name, target_name
-from reprise.harness.scenario import At, Drawn, FaultEntry, Scenario
-from reprise.nemesis.episodes.life import CATCHING_UP, LIFE, NEW_MEMBER, STAGE, stages_for
+from reprise.harness.checkers.run.episode_facts import PLANNED_FAULT
+from reprise.harness.planned_fault_names import planned_fault_name, target_name
+from reprise.harness.scenario import At, Drawn, ExactFault, Scenario
 from reprise.nemesis.episodes.listed_faults import SNAPSHOT_TRANSFER
+from reprise.nemesis.episodes.recording_stages import (
+    CATCHING_UP,
+    NEW_MEMBER,
+    RECORDING_RUN,
+    STAGE,
+    stages_for,
+)
 from reprise.nemesis.episodes.schedule import EPISODES, Scope, Steps
 from reprise.nemesis.episodes.steps import EPISODE
 from reprise.workloads.exact import EXACT
@@ -73,15 +79,15 @@ class LifePlan(msgspec.Struct, frozen=True, kw_only=True):
             rate=min(given.rate, _RATE_HZ),
             time_limit_s=_TIME_LIMIT_S,
             options={**mix, **drawn_together(self.draws, turn), **given.options},
-            drawn=Drawn(kind=LIFE, waiting_rate=_WAITING_HZ),
+            drawn=Drawn(kind=RECORDING_RUN, waiting_rate=_WAITING_HZ),
         )
 
-    def _episode(self, stage: str, steps: Steps) -> FaultEntry:
+    def _episode(self, stage: str, steps: Steps) -> ExactFault:
         value: dict[str, Any] = {STAGE: stage, "steps": steps}
         if stage == CATCHING_UP:  # it is an entry of the list too, and shows the places of others
             target = target_name(OWN, "follower" if self.scope.tells_leader else "")
-            value[ENTRY] = entry_name(target, SNAPSHOT_TRANSFER.name)
-        return FaultEntry(f=EPISODE, when=_FIRST_STAGE, value=value)
+            value[PLANNED_FAULT] = planned_fault_name(target, SNAPSHOT_TRANSFER.name)
+        return ExactFault(f=EPISODE, when=_FIRST_STAGE, value=value)
 
 
 def plan_lives(given: Scenario, system: System, workloads: Collection[str]) -> LifePlan | None:
@@ -90,7 +96,9 @@ def plan_lives(given: Scenario, system: System, workloads: Collection[str]) -> L
         return None
     scope = Scope(nodes=(), verbs=())
     if draws_its_kind(given):
-        searched = replace(given, nemesis=[EPISODES, *given.nemesis], drawn=Drawn(kind=LIFE))
+        searched = replace(
+            given, nemesis=[EPISODES, *given.nemesis], drawn=Drawn(kind=RECORDING_RUN)
+        )
         scope = episode_scope(resolve(searched, system))
     usable = [name for name in RESUMABLE if name in workloads]
     further, is_recorded = ", ".join(further_nodes(system)), given.world in ("local", "docker")

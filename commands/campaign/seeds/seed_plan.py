@@ -27,7 +27,7 @@ from reprise.commands.campaign.systems.joint_scenarios import with_workloads
 from reprise.commands.campaign.systems.options import VALUE_BYTES
 from reprise.commands.campaign.systems.resolved_run import resolve
 from reprise.commands.campaign.systems.restorable import why_no_restore
-from reprise.harness.list_entries import entry_name
+from reprise.harness.planned_fault_names import planned_fault_name
 from reprise.harness.scenario import (
     ALL_NEMESES,
     NO_NEMESIS,
@@ -39,8 +39,6 @@ from reprise.harness.scenario import (
     workloads_in,
 )
 from reprise.nemesis.catalogue import nemeses_in
-from reprise.nemesis.episodes.entry_order import beside_crash_states
-from reprise.nemesis.episodes.everyday import EVERYDAY, Seen
 from reprise.nemesis.episodes.listed_faults import (
     FIRST_POWER_LOSS,
     LARGE_STATE,
@@ -49,6 +47,8 @@ from reprise.nemesis.episodes.listed_faults import (
     fault_of,
     needs_transfer,
 )
+from reprise.nemesis.episodes.planned_fault_order import beside_crash_states
+from reprise.nemesis.episodes.planned_faults import PLANNED_FAULTS, SeenSites
 from reprise.nemesis.episodes.program_schedule import MESSAGES, possible_openings
 from reprise.nemesis.episodes.schedule import EPISODES
 from reprise.nemesis.timed import TIMED
@@ -152,12 +152,12 @@ def plan_seed(
 
 
 def listed_faults(
-    given: Scenario, system: System, seen: Seen, *, has_states: bool = False
+    given: Scenario, system: System, seen: SeenSites, *, has_states: bool = False
 ) -> dict[str, float]:
     """Return the list of faults of a search in its order, with the seconds that each costs."""
     if given.faults or not draws_its_kind(given):
         return {}
-    plan = replace(given, nemesis=[EPISODES, *given.nemesis], drawn=Drawn(kind=EVERYDAY))
+    plan = replace(given, nemesis=[EPISODES, *given.nemesis], drawn=Drawn(kind=PLANNED_FAULTS))
     entries = everyday_list(resolve(plan, system), seen)
     entries = beside_crash_states(entries) if has_states else entries
     return {entry.name: entry.cost_s for entry in entries}
@@ -259,7 +259,7 @@ def _kind_at(
             return kinds.CRASH, 0
         number = max(0, number - 1)
     if position.due:
-        return EVERYDAY, position.listed
+        return PLANNED_FAULTS, position.listed
     order = _rotated(in_turns(_shares(given, system, chosen)), given, position)
     rounds, index = divmod(number, len(order))
     kind = order[index]
@@ -314,10 +314,10 @@ def _with_faults(
         nemesis=nemesis.get(kind, [EPISODES, *given.nemesis]),
         drawn=Drawn(kind=kind),
     )
-    if kind == EVERYDAY:
+    if kind == PLANNED_FAULTS:
         entries = _entries(position.due, _entry_seconds(plan, system, position))
         return replace(plan, drawn=replace(plan.drawn, entries=entries))
-    first_power_loss = entry_name(OWN, FIRST_POWER_LOSS.name)
+    first_power_loss = planned_fault_name(OWN, FIRST_POWER_LOSS.name)
     if kind == kinds.CRASH and first_power_loss in listed_faults(given, system, {}):
         return replace(plan, drawn=replace(plan.drawn, entries=(first_power_loss,)))
     if kind not in (EPISODES, kinds.ONE_NODE):
@@ -353,7 +353,7 @@ def _entry_seconds(plan: Scenario, system: System, position: Place) -> float:
     if is_application(system) and position.listed >= kinds.SHORT_LISTED_SEEDS:
         return kinds.LATER_ENTRIES_S
     is_cluster = not is_application(system) and not _is_single(plan, system)
-    return _sizes(plan)[EVERYDAY].seconds * (kinds.CLUSTER_LIST_LENGTH if is_cluster else 1)
+    return _sizes(plan)[PLANNED_FAULTS].seconds * (kinds.CLUSTER_LIST_LENGTH if is_cluster else 1)
 
 
 def _entries_slower(plan: Scenario, system: System) -> float:
@@ -373,7 +373,7 @@ def _first_episodes(order: Sequence[str], turn: int) -> tuple[str, ...]:
 def _with_deadline(plan: Scenario, system: System, position: Place, *, is_chosen: bool) -> Scenario:
     """Return `plan` with its time limit. This is the one place that decides how long a seed is."""
     length_s, left_s = plan.time_limit_s, max(position.left_s, LOAD_MIN_S)
-    if not is_chosen and plan.kind == EVERYDAY:
+    if not is_chosen and plan.kind == PLANNED_FAULTS:
         length_s = _time_for_entries(plan, system, position, left_s)
     elif not is_chosen:
         length_s = _sizes(plan)[plan.kind].seconds
@@ -382,7 +382,7 @@ def _with_deadline(plan: Scenario, system: System, position: Place, *, is_chosen
             length_s *= kinds.SINGLE_NODE_LENGTH
         length_s = min(round(length_s, 1), left_s)
     budget_s = max(length_s, left_s) if left_s < SECONDS_MAX else 0.0
-    if plan.kind in (EVERYDAY, MESSAGES) or is_application(system):
+    if plan.kind in (PLANNED_FAULTS, MESSAGES) or is_application(system):
         # With a lower limit of the user's, no seed would ever complete a long pause.
         first_s = sum(_costs_s(plan, system)[:1]) * _entries_slower(plan, system)
         budget_s = min(max(length_s, first_s * is_chosen) + OVERRUN_S, budget_s or SECONDS_MAX)
@@ -409,7 +409,9 @@ def _with_pace(plan: Scenario, system: System, draw: Stream) -> Scenario:
     """Return `plan` with the rates and the workloads of its kind."""
     is_light = plan.simulated or _leaves_backlog(plan)
     # A database comes to its rare places, such as a snapshot, only under the load of episodes.
-    is_of_database = plan.kind == EVERYDAY and not (is_application(system) or _leaves_backlog(plan))
+    is_of_database = plan.kind == PLANNED_FAULTS and not (
+        is_application(system) or _leaves_backlog(plan)
+    )
     name = EPISODES if is_of_database else plan.kind
     kind = next(kind for kind in kinds.KINDS if kind.name == name)
     load = (kind.simulated if is_light else kind.real_time).load
@@ -419,7 +421,7 @@ def _with_pace(plan: Scenario, system: System, draw: Stream) -> Scenario:
         burst=pick(draw, *BURSTS),
         waiting_rate=SIMULATED_WAITING_HZ if is_light else WAITING_HZ,
     )
-    if name == EVERYDAY or (name == MESSAGES and _leaves_backlog(plan)):
+    if name == PLANNED_FAULTS or (name == MESSAGES and _leaves_backlog(plan)):
         drawn = replace(drawn, burst=1, waiting_rate=BACKLOG_WAITING_HZ)
     plan = replace(plan, rate=pick(draw, *load.rates_hz), drawn=drawn)
     names = workloads_in(plan.workload)

@@ -14,12 +14,12 @@ from reprise.commands.campaign.shrink.recorded_schedule import are_timed, moment
 from reprise.commands.campaign.shrink.smaller_scenarios import RATE_MIN_HZ, trimmed
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.run.circumstances import UNSYNCED
-from reprise.harness.checkers.run.struck_faults import StruckFault
+from reprise.harness.checkers.run.fired_faults import FiredFault
 from reprise.harness.generator import SECOND_NS
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.records.stuck_nodes import waits_in
 from reprise.harness.run_result import RunResult
-from reprise.harness.scenario import FaultEntry, Scenario
+from reprise.harness.scenario import ExactFault, Scenario
 from reprise.nemesis.episodes.fixed_waits import at_recorded_times
 from reprise.nemesis.episodes.steps import EPISODE, VERBS
 from reprise.workloads.exact import EXACT
@@ -41,7 +41,7 @@ def blamed_s(
     for wait in waits_in(found):
         if wait.is_stuck and wait.power_lost_ns is not None:
             return wait.power_lost_ns / SECOND_NS
-    fired = msgspec.convert(results.faults_struck or [], prepared(list[StruckFault]))
+    fired = msgspec.convert(results.faults_struck or [], prepared(list[FiredFault]))
     fired = [fault for fault in fired if fault.at_ns < end_s * SECOND_NS]
     losses = [fault for fault in fired if fault.fault == "power" and found.get(UNSYNCED)]
     times_ns = [fault.at_ns for fault in losses or fired]
@@ -72,7 +72,7 @@ def with_blamed_fault(
     yield trimmed(scenario, [fault])
 
 
-def _between_calms(fault: FaultEntry, history: Sequence[Operation], at_s: float) -> FaultEntry:
+def _between_calms(fault: ExactFault, history: Sequence[Operation], at_s: float) -> ExactFault:
     """Return an episode with only those of its steps around `at_s` that no calm divides.
 
     The calm after them goes too: the ending of the run waits for the same, without any load.

@@ -12,7 +12,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from reprise.commands.campaign.shrink.recorded_schedule import RecordedSchedule
-from reprise.harness.scenario import FaultEntry
+from reprise.harness.scenario import ExactFault
 
 _SLEEP: Final = "sleep "
 _ARMING: Final = "arm-"
@@ -58,11 +58,11 @@ def single_crash_points(schedule: RecordedSchedule) -> Iterator[RecordedSchedule
                 yield replace(schedule, faults=(alone,))
 
 
-def _steps_of(fault: FaultEntry) -> list[str]:
+def _steps_of(fault: ExactFault) -> list[str]:
     return list(fault.value.get("steps", ()))
 
 
-def _with_steps(fault: FaultEntry, steps: Iterable[str]) -> FaultEntry:
+def _with_steps(fault: ExactFault, steps: Iterable[str]) -> ExactFault:
     """Return the episode with these steps; sleeps that follow each other become one."""
     merged: list[str] = []
     for step in steps:

@@ -19,7 +19,7 @@ from reprise.commands.campaign.run.cutting_off import OutOfTime, give_up_at
 from reprise.commands.campaign.run.executor import Threads
 from reprise.commands.campaign.run.outcome import Finished
 from reprise.commands.campaign.systems.simulation import simulate_system
-from reprise.harness.checkers.run.crash_facts import has_struck_alike
+from reprise.harness.checkers.run.crash_facts import has_fired_alike
 from reprise.harness.errors import RunFailed, RunStuck
 from reprise.harness.records.failure_cause import Cause, fails_for
 from reprise.harness.scenario import Scenario
@@ -37,7 +37,7 @@ def outcome_of(finished: Finished, cause: Cause, facts: Mapping[str, Any] = {}) 
         return "unknown"
     if not finished.results.valid:
         return "otherwise"
-    return "valid" if has_struck_alike(finished.results.facts, facts) else "fewer faults"
+    return "valid" if has_fired_alike(finished.results.facts, facts) else "fewer faults"
 
 
 def further_seeds(

@@ -21,7 +21,7 @@ from reprise.commands.campaign.shrink.recorded_schedule import RecordedSchedule,
 from reprise.commands.campaign.shrink.smaller_scenarios import with_fewer_nodes
 from reprise.harness.fault_names import fault_name
 from reprise.harness.list_shrinking import without
-from reprise.harness.scenario import At, FaultEntry
+from reprise.harness.scenario import At, ExactFault
 from reprise.nemesis.episodes.steps import with_fewer_steps
 from reprise.workloads.exact import ExactStep
 
@@ -272,7 +272,7 @@ def _put(items: tuple[One, ...], position: int, item: One) -> tuple[One, ...]:
     return (*items[:position], item, *items[position + 1 :])
 
 
-def _order(part: ExactStep | FaultEntry) -> tuple[bool, float]:
+def _order(part: ExactStep | ExactFault) -> tuple[bool, float]:
     """Return the position of a step or fault in the schedule; last steps come after everything
     else.
     """

@@ -9,16 +9,16 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from reprise.harness.checkers.checker import Valid
-from reprise.harness.checkers.run.crash_facts import has_struck_alike
+from reprise.harness.checkers.run.crash_facts import has_fired_alike
 from reprise.harness.checkers.run.episode_facts import UNTIL_CRASH
-from reprise.harness.checkers.run.struck_faults import STRUCK
+from reprise.harness.checkers.run.fired_faults import FIRED
 from reprise.harness.records.fix_evidence import NO_FAULTS, UNPROVEN, Lack
 
 NOT_REACHED: Final = (
     "the run has passed without the faults and crashes of the failure; if a file or a step has "
     "another name now, give the scenario that name"
 )
-_NEEDED: Final = (STRUCK, "disk_crashes", "crash_points_hit", UNTIL_CRASH)
+_NEEDED: Final = (FIRED, "disk_crashes", "crash_points_hit", UNTIL_CRASH)
 
 
 def faults_to_reach(facts: Mapping[str, Any]) -> dict[str, Any]:
@@ -32,4 +32,4 @@ def lack_of_faults(
     """Return why a run with this verdict and these `facts` shows no fix; None if it does."""
     if valid is not True:
         return UNPROVEN
-    return None if has_struck_alike(facts, must_reach) else NO_FAULTS
+    return None if has_fired_alike(facts, must_reach) else NO_FAULTS

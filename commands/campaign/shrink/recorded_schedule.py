@@ -14,7 +14,7 @@ import msgspec
 from reprise.harness.generator import SECOND_NS
 from reprise.harness.history.faults import healing_position
 from reprise.harness.history.operation import NEMESIS, Operation
-from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.scenario import At, ExactFault, Scenario
 from reprise.workloads.exact import EXACT, ExactStep, toml_value
 
 _AFTER_LAST_S = 1.0
@@ -30,7 +30,7 @@ class RecordedSchedule(msgspec.Struct, frozen=True, kw_only=True):
 
     scenario: Scenario
     steps: tuple[ExactStep, ...]
-    faults: tuple[FaultEntry, ...]
+    faults: tuple[ExactFault, ...]
 
     @property
     def size(self) -> tuple[int, int, int]:
@@ -81,11 +81,11 @@ def step_of(operation: Operation, concurrency: int, origin_ns: int, *, last: boo
     )
 
 
-def moment_s(fault: FaultEntry) -> float:
+def moment_s(fault: ExactFault) -> float:
     """Return the time of a fault; 0 if it waits for an event, which may come at any time."""
     return fault.when.time_s if isinstance(fault.when, At) else 0.0
 
 
-def are_timed(faults: Sequence[FaultEntry]) -> bool:
+def are_timed(faults: Sequence[ExactFault]) -> bool:
     """Return whether none of `faults` waits for an event."""
     return all(isinstance(fault.when, At) for fault in faults)

@@ -16,8 +16,8 @@ from reprise.commands.campaign.run.shared_plan import node_names
 from reprise.commands.campaign.shrink.recorded_schedule import are_timed, moment_s
 from reprise.commands.campaign.systems.joint_scenarios import with_fewer_workloads
 from reprise.harness.list_shrinking import shorter_lists
-from reprise.harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
-from reprise.nemesis.episodes.life import CRASH_OF_ALL, STAGE, UNDER_LOAD
+from reprise.harness.scenario import NO_NEMESIS, At, ExactFault, Scenario
+from reprise.nemesis.episodes.recording_stages import CRASH_OF_ALL, STAGE, UNDER_LOAD
 from reprise.nemesis.episodes.steps import with_fewer_steps
 
 LEAD_S = 1.0
@@ -103,7 +103,7 @@ def _without(value: Any, nodes: Sequence[str]) -> Any:
     return [_without(item, nodes) for item in value if item not in nodes]
 
 
-def _at_leader(fault: FaultEntry) -> FaultEntry:
+def _at_leader(fault: ExactFault) -> ExactFault:
     """Return a partition around the leader, and any other fault as it is."""
     if fault.value.get("around_leader") is not False:
         return fault
@@ -117,13 +117,13 @@ def _halves(scenario: Scenario) -> Iterator[Scenario]:
     return (trimmed(scenario, kept) for kept in few if kept)
 
 
-def with_faults(scenario: Scenario, faults: Sequence[FaultEntry]) -> Scenario:
+def with_faults(scenario: Scenario, faults: Sequence[ExactFault]) -> Scenario:
     """Return the scenario with these faults in place of its own; none does not mean random ones."""
     nemesis = [NO_NEMESIS] if scenario.faults and not faults else scenario.nemesis
     return msgspec.structs.replace(scenario, faults=list(faults), nemesis=nemesis)
 
 
-def trimmed(scenario: Scenario, faults: Sequence[FaultEntry]) -> Scenario:
+def trimmed(scenario: Scenario, faults: Sequence[ExactFault]) -> Scenario:
     """Return the scenario with these faults only, and with little load before and after them."""
     if not faults or not are_timed(faults):
         return with_faults(scenario, faults)
@@ -144,9 +144,9 @@ def _squeezed(scenario: Scenario) -> Scenario:
     return msgspec.structs.replace(scenario, faults=moved, time_limit_s=limit_s)
 
 
-def _moved(fault: FaultEntry, at_s: float) -> FaultEntry:
+def _moved(fault: ExactFault, at_s: float) -> ExactFault:
     return msgspec.structs.replace(fault, when=At(time_s=round(at_s, 3)))
 
 
-def _lasts_s(fault: FaultEntry) -> float:
+def _lasts_s(fault: ExactFault) -> float:
     return float(fault.value.get("duration_ns", 0) + fault.value.get("wait_ns", 0)) / 1e9

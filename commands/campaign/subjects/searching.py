@@ -14,7 +14,7 @@ from reprise.commands.campaign.systems.supported_workloads import Probe
 from reprise.harness.errors import UserMistake
 from reprise.harness.scenario import Scenario
 from reprise.harness.store import RunFolder
-from reprise.nemesis.episodes.everyday import Seen
+from reprise.nemesis.episodes.planned_faults import SeenSites
 
 
 class Searching(Protocol):
@@ -38,7 +38,7 @@ class Searching(Protocol):
         """
 
     def everyday_faults(
-        self, scenario: Scenario, seen: Seen, *, has_states: bool = False
+        self, scenario: Scenario, seen: SeenSites, *, has_states: bool = False
     ) -> Mapping[str, float]:
         """Return the list that a search works through once its runs have `seen` these places, with
         the seconds of each entry. It is shorter if the search `has_states`.

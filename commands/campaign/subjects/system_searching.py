@@ -28,7 +28,7 @@ from reprise.harness.errors import UserMistake, allowed_names
 from reprise.harness.history.joint import JOINABLE
 from reprise.harness.scenario import Scenario
 from reprise.harness.store import RunFolder
-from reprise.nemesis.episodes.everyday import Seen
+from reprise.nemesis.episodes.planned_faults import SeenSites
 
 
 class SystemSearching(Searching):
@@ -57,7 +57,7 @@ class SystemSearching(Searching):
         return faults_left_out(scenario, self.system(scenario), profiles=profiles)[0]
 
     def everyday_faults(
-        self, scenario: Scenario, seen: Seen, *, has_states: bool = False
+        self, scenario: Scenario, seen: SeenSites, *, has_states: bool = False
     ) -> Mapping[str, float]:
         return listed_faults(scenario, self.system(scenario), seen, has_states=has_states)
 

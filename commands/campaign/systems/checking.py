@@ -27,7 +27,7 @@ from reprise.commands.campaign.systems.plan import SystemPlan
 from reprise.commands.campaign.systems.resolved_run import ResolvedRun
 from reprise.commands.campaign.systems.versions import running_versions
 from reprise.harness.checkers.run.cut_off import WAITED, longest_wait
-from reprise.harness.checkers.run.waits_sat_out import WAITED_OUT, waits_sat_out
+from reprise.harness.checkers.run.expired_waits import WAITED_OUT, expired_waits
 from reprise.harness.records.stuck_nodes import SeenNode, with_waits
 from reprise.harness.runner.timeouts import recovery_limits
 from reprise.workloads.antithesis import TEST_COMMANDS
@@ -92,7 +92,7 @@ def judge_system(
 
 def _waits_sat_out(run: ResolvedRun, plan: SystemPlan, observed: Observed) -> list[str]:
     limit_ns = recovery_limits(run.system, observed.first_start_ns).serve_ns
-    return waits_sat_out(observed.journal.operations, limit_ns, plan.timeouts.final_ns)
+    return expired_waits(observed.journal.operations, limit_ns, plan.timeouts.final_ns)
 
 
 def _about_services(system: System, plan: SystemPlan, observed: Observed) -> dict[str, Any]:

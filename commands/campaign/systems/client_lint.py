@@ -38,7 +38,7 @@ from reprise.commands.campaign.systems.lint_verdicts import (
 from reprise.commands.campaign.systems.options import VALUE_BYTES
 from reprise.commands.campaign.systems.promise_lint import PromiseLint
 from reprise.commands.campaign.systems.services import naming_the_port
-from reprise.harness.user_files import mistake_in_file, words_of
+from reprise.harness.user_files import describe_error, mistake_in_file
 from reprise.workloads.promise.definition import Definition
 
 _SETTLE_S = 0.05
@@ -389,7 +389,7 @@ class _Method:
             if mistake_in_file(error):
                 raise
             raise ClientFails(
-                f"the client's {self._reads} returns something else than it must: {words_of(error)}"
+                f"the client's {self._reads} returns something else than it must: {describe_error(error)}"
             ) from error
 
     async def _lose(self, number: int, *, closes: bool) -> Lost | None:

@@ -25,7 +25,7 @@ from reprise.cluster.worlds.disks.recording.source_lines import (
 from reprise.cluster.worlds.hosts.simulator.armed_calls import ArmedCall
 from reprise.cluster.worlds.look import NativeStack
 from reprise.commands.campaign.systems.python_stacks import NoStack, python_threads, runs_python
-from reprise.harness.records.explanation import CrashStack, Excerpt, Frame
+from reprise.harness.records.explanation import CrashStack, Excerpt, StackFrame
 
 STACKS_MAX: Final = 200
 FRAMES_MAX: Final = 32
@@ -77,7 +77,7 @@ def masked_text(text: str, secrets: Secrets) -> str:
     return _shown(secrets.mask(), text)
 
 
-def frames_of(lines: Sequence[SourceLine], pid: int, secrets: Secrets) -> tuple[Frame, ...]:
+def frames_of(lines: Sequence[SourceLine], pid: int, secrets: Secrets) -> tuple[StackFrame, ...]:
     """Return the stack of a thread of the process `pid` as it is stored."""
     mask = secrets.mask()
     return tuple(_frame(line, pid, mask) for line in most_telling(lines))
@@ -123,12 +123,12 @@ def _is_own(line: SourceLine) -> bool:
     return bool(line.number) and not is_standard(line) and not _OF_OTHERS.search(line.file)
 
 
-def _frame(line: SourceLine, pid: int, mask: Mask) -> Frame:
+def _frame(line: SourceLine, pid: int, mask: Mask) -> StackFrame:
     source = with_stand_ins(_source(line, pid), line.file) if _is_own(line) else ""
     lines, masked = source.split("\n"), mask.text(source).split("\n")
     # A secret of several lines would shift the numbers, and a part of it could not be masked.
     has_excerpt = source and len(masked) == len(lines)
-    return Frame(
+    return StackFrame(
         function=_shown(mask, line.function),
         file=_shown(mask, line.file),
         line=line.number,

@@ -16,8 +16,8 @@ from reprise.cluster.systems.services import (
     tells_leader,
 )
 from reprise.cluster.systems.system import System
-from reprise.nemesis.episodes.entry_order import cheapest_first, entries_of
-from reprise.nemesis.episodes.everyday import Entry, Seen, Target
+from reprise.nemesis.episodes.planned_fault_order import cheapest_first, planned_faults_of
+from reprise.nemesis.episodes.planned_faults import FaultTarget, PlannedFault, SeenSites
 from reprise.nemesis.episodes.schedule import Scope
 
 
@@ -26,18 +26,20 @@ def is_application(system: System) -> bool:
     return bool(services_of(system)) and not tells_leader(type(system))
 
 
-def list_for(system: System, scopes: Iterable[Scope], settle_s: float, seen: Seen) -> list[Entry]:
+def list_for(
+    system: System, scopes: Iterable[Scope], settle_s: float, seen: SeenSites
+) -> list[PlannedFault]:
     """Return the entries for the services with these `scopes`, in the order of a search."""
     targets = [_target(system, scope) for scope in scopes]
     return cheapest_first(
-        [entry for target in targets for entry in entries_of(target, settle_s, seen)]
+        [entry for target in targets for entry in planned_faults_of(target, settle_s, seen)]
     )
 
 
-def _target(system: System, scope: Scope) -> Target:
+def _target(system: System, scope: Scope) -> FaultTarget:
     service = service_of(scope.nodes[0])
     kind, is_dependency = kind_of(system, service), is_of_dependency(system, scope.nodes[0])
-    return Target(
+    return FaultTarget(
         scope,
         is_dependency=is_dependency,
         has_clients=has_client(kind),

@@ -26,15 +26,20 @@ from reprise.commands.campaign.systems.services import at_services, further_scop
 from reprise.commands.campaign.systems.versions import FIRST_VERSIONS
 from reprise.harness.errors import UserMistake
 from reprise.harness.generator import SECOND_NS, Generatorish
-from reprise.harness.list_entries import entry_name, fault_and_place, target_and_fault, target_name
+from reprise.harness.planned_fault_names import (
+    fault_and_site,
+    planned_fault_name,
+    target_and_fault,
+    target_name,
+)
 from reprise.harness.runner.client import Nemesis
 from reprise.harness.scenario import ALL_NEMESES, Drawn, Scenario, workloads_in
-from reprise.nemesis.catalogue import nemeses_in, strikes_of
-from reprise.nemesis.episodes.entry_order import ROLES
-from reprise.nemesis.episodes.entry_steps import everyday_episodes
-from reprise.nemesis.episodes.everyday import EVERYDAY, Entry, Seen
+from reprise.nemesis.catalogue import fault_operations_of, nemeses_in
 from reprise.nemesis.episodes.first_power import services_hit
 from reprise.nemesis.episodes.listed_faults import FIRST_POWER_LOSS, fault_of
+from reprise.nemesis.episodes.planned_fault_order import ROLES
+from reprise.nemesis.episodes.planned_fault_steps import planned_episodes
+from reprise.nemesis.episodes.planned_faults import PLANNED_FAULTS, PlannedFault, SeenSites
 from reprise.nemesis.episodes.program_schedule import (
     MESSAGES,
     OPENINGS,
@@ -89,10 +94,10 @@ def system_faults(run: ResolvedRun, *ending: Nemesis) -> SystemFaults:
             f"nemesis {EPISODES}: none can be made of these faults with so few nodes; "
             "add kill or power, or leave out episodes"
         )
-    strikes = {name: strikes_of(name, options) for name in named if name in names}
+    strikes = {name: fault_operations_of(name, options) for name in named if name in names}
     pace = INTERVALS_S if scenario.nemesis else _UNNAMED_S
     packages = at_services(random_packages(names, options, pace), run, options)
-    if "scope" in options and scenario.kind == EVERYDAY:
+    if "scope" in options and scenario.kind == PLANNED_FAULTS:
         packages = [msgspec.structs.replace(packages[0], generator=_episodes_of_entries(run))]
     package = with_ending(packages, ending, first=strikes)
     if "scope" in options:
@@ -103,7 +108,7 @@ def system_faults(run: ResolvedRun, *ending: Nemesis) -> SystemFaults:
 
 def _episodes_of_entries(run: ResolvedRun) -> Generatorish:
     rate_hz, drawn = run.scenario.rate, run.scenario.drawn
-    return everyday_episodes(
+    return planned_episodes(
         planned_entries(run), rate_hz, is_repeat=drawn.is_repeat, tried=drawn.messages_tried
     )
 
@@ -111,7 +116,7 @@ def _episodes_of_entries(run: ResolvedRun) -> Generatorish:
 def _closing(run: ResolvedRun, scope: Scope) -> Generatorish:
     """Return the episodes that end a run."""
     upgrade = [episode for episode in [closing_upgrade(scope)] if episode]
-    if run.scenario.kind == EVERYDAY:  # the other services have entries for their crashes
+    if run.scenario.kind == PLANNED_FAULTS:  # the other services have entries for their crashes
         return [*upgrade, last_episode(scope)]
     crashes: Generatorish = last_episodes(run.system, scope)
     closing = [before_closing(scope, all_lead=run.scenario.drawn.all_lead), *upgrade, crashes]
@@ -132,7 +137,7 @@ def untrusted_nodes(run: ResolvedRun) -> frozenset[str]:
     return frozenset(node for node in run.nodes if service_of(node) in services)
 
 
-def everyday_list(run: ResolvedRun, seen: Seen) -> list[Entry]:
+def everyday_list(run: ResolvedRun, seen: SeenSites) -> list[PlannedFault]:
     """Return the list of faults of a system whose runs have `seen` these places."""
     system = run.system
     own = episode_scope(run)
@@ -141,15 +146,15 @@ def everyday_list(run: ResolvedRun, seen: Seen) -> list[Entry]:
     return list_for(system, scopes, stated.get("settle_s", system.settle_s), seen)
 
 
-def planned_entries(run: ResolvedRun) -> list[Entry]:
+def planned_entries(run: ResolvedRun) -> list[PlannedFault]:
     """Return the entries of a seed. Raises UserMistake for one that it cannot have."""
     entries = []
     for name in run.scenario.drawn.entries:
         target, fault = target_and_fault(name)
-        site = fault_and_place(fault)[1]
+        site = fault_and_site(fault)[1]
         possible = {fault.name: fault for fault in everyday_list(run, {target: {str(site): 1}})}
         # An entry that names only the service stands for each of its roles.
-        in_roles = [entry_name(target_name(target, role), fault, None) for role in ROLES]
+        in_roles = [planned_fault_name(target_name(target, role), fault, None) for role in ROLES]
         names = [known for known in (name, *in_roles) if known in possible]
         if not names:
             check_word(f"drawn.entries in the world {run.scenario.world}:", name, possible)
@@ -208,8 +213,8 @@ def episode_scope(run: ResolvedRun) -> Scope:
     verbs = [verb for name, verb in VERB_OF_NEMESIS.items() if name in allowed]
     verbs += ["stop", "remove"] if "kill" in allowed else []  # these end the node's process
     kind, drawn = type(system), scenario.drawn
-    verbs += ["kill-process", "crash-at-next-message"] if drawn.kind == EVERYDAY else []
-    if drawn.kind == EVERYDAY:
+    verbs += ["kill-process", "crash-at-next-message"] if drawn.kind == PLANNED_FAULTS else []
+    if drawn.kind == PLANNED_FAULTS:
         promised = {"roll-back": system.on_old_disk, "wipe": system.on_wiped_disk}
         verbs += [*(verb for verb in promised if promised[verb]), RESTORE_BACKUP]
     if drawn.kind and "upgrade" in allowed and FIRST_VERSIONS not in scenario.options:

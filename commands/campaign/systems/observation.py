@@ -17,7 +17,7 @@ from reprise.cluster.worlds.network.packet_queue import REPORTED_GAPS
 from reprise.cluster.worlds.system.world import SystemWorld
 from reprise.commands.campaign.systems.compose_notes import RESTART_PORTS, UNCHECKED
 from reprise.commands.campaign.systems.everyday_list import is_of_dependency
-from reprise.harness.checkers.run.cut_off import Wait
+from reprise.harness.checkers.run.cut_off import OpenWait
 from reprise.harness.checkers.run.disk_differences import DISK_DIFFERENCES
 from reprise.harness.checkers.run.late_jobs import CLOSED_PORTS, ENDED_LATE
 from reprise.harness.checkers.run.unused_disks import (
@@ -26,7 +26,7 @@ from reprise.harness.checkers.run.unused_disks import (
     TRUSTED_FILES,
     WRITES_BESIDE_DISK,
 )
-from reprise.harness.history.journal import Journal
+from reprise.harness.history.journal import HistoryJournal
 from reprise.harness.store import RunFolder
 
 
@@ -35,7 +35,7 @@ class Observed(msgspec.Struct, frozen=True, kw_only=True):
 
     methods: frozenset[str]
     first_start_ns: int = 0
-    journal: Journal
+    journal: HistoryJournal
     trace: list[Event] = []
     state: dict[str, Any] = {}
     draws: dict[str, list[int]] = {}
@@ -49,7 +49,7 @@ class Observed(msgspec.Struct, frozen=True, kw_only=True):
     not_honoured: list[str] = []
     """What its faults could not do on these hosts."""
     is_cut_off: bool = False
-    wait: Wait | None = None
+    wait: OpenWait | None = None
     """If it was cut off: the nodes that the world was waiting for. Otherwise its longest wait."""
     overdue: str = ""
     """If it was cut off: the acknowledged work that was not done."""

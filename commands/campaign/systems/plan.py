@@ -62,7 +62,7 @@ from reprise.harness.scenario import (
     Scenario,
     workloads_in,
 )
-from reprise.nemesis.episodes.life import LIFE
+from reprise.nemesis.episodes.recording_stages import RECORDING_RUN
 from reprise.nemesis.episodes.schedule import EPISODES
 from reprise.nemesis.episodes.steps import EPISODE
 from reprise.nemesis.first_answers import AnswerWatch
@@ -70,12 +70,12 @@ from reprise.nemesis.ready import ReadyNemesis
 from reprise.workloads.antithesis import TEST_COMMANDS
 from reprise.workloads.command_order import listed_load
 from reprise.workloads.exact import EXACT, exact_load
-from reprise.workloads.joint import Part, joined, threads_each
+from reprise.workloads.joint import JointPart, joined, threads_each
 from reprise.workloads.listed_values import check_listed_values
 from reprise.workloads.on_systems import (
     ON_SYSTEMS,
-    Clients,
     OnSystem,
+    RunClients,
     can_run,
     node_checkers,
     on_system,
@@ -223,7 +223,7 @@ def _ready_for_restores(test: Test, system: System) -> Test:
 
 
 def _settings(
-    run: ResolvedRun, load: _Load, clients: Clients, limits: RecoveryLimits
+    run: ResolvedRun, load: _Load, clients: RunClients, limits: RecoveryLimits
 ) -> RunSettings:
     scenario = run.scenario
     has_workers = is_worker(type(run.system))
@@ -287,7 +287,7 @@ def _end_load(
 def _checkers(run: ResolvedRun, load: _Load, limits: RecoveryLimits) -> tuple[Checker, ...]:
     """Return the checkers of `load`, and those that the system and the kind of run add."""
     scenario, system = run.scenario, run.system
-    is_recorded = scenario.kind == LIFE or scenario.drawn.states is not None
+    is_recorded = scenario.kind == RECORDING_RUN or scenario.drawn.states is not None
     return (
         *excusing_exits(with_port_advice(load.workload.checkers, system), system, scenario.nodes),
         *replication_checkers(
@@ -302,9 +302,9 @@ def _checkers(run: ResolvedRun, load: _Load, limits: RecoveryLimits) -> tuple[Ch
 
 def _clients(
     run: ResolvedRun, methods: Collection[str], limits: RecoveryLimits, signals: RunSignals | None
-) -> Clients:
+) -> RunClients:
     settle_ns = round(run.system.settle_s * SECOND_NS)
-    return Clients(
+    return RunClients(
         methods=frozenset(methods),
         threads=run.scenario.concurrency,
         agree_ns=limits.rejoin_ns + settle_ns,
@@ -315,7 +315,7 @@ def _clients(
     )
 
 
-def _pause_ns(load: _Load, clients: Clients) -> int:
+def _pause_ns(load: _Load, clients: RunClients) -> int:
     """Return how long the run waits between the faults and the final operations."""
     # Built-in workloads poll. Nothing tells when the answer of another one has settled.
     return clients.settle_ns if load.promises.keys() - {*JOINABLE, *load.stated} else 0
@@ -338,7 +338,7 @@ def all_methods(workload: str) -> frozenset[str]:
 
 
 def _client_load(
-    run: ResolvedRun, clients: Clients, make_load: Callable[..., _Load], burst: int
+    run: ResolvedRun, clients: RunClients, make_load: Callable[..., _Load], burst: int
 ) -> _Load:
     """Return the load of the clients at the one store of the system, or at each of several."""
     scenario, system = run.scenario, run.system
@@ -351,7 +351,7 @@ def _client_load(
 def _load_of_stores(
     scenario: Scenario,
     system: System,
-    clients: Clients,
+    clients: RunClients,
     make_load: Callable[..., _Load],
     burst: int,
 ) -> _Load:
@@ -402,7 +402,7 @@ def _load_at(
     nodes: Sequence[str],
     names: Sequence[str],
     scenario: Scenario,
-    clients: Clients,
+    clients: RunClients,
     *,
     make_load: Callable[..., _Load],
     burst: int,
@@ -420,7 +420,7 @@ def _load_at(
 
 def _load(
     scenario: Scenario,
-    clients: Clients,
+    clients: RunClients,
     *,
     nodes: Sequence[str],
     run: ResolvedRun,
@@ -484,8 +484,8 @@ def _command_load(
 def _joint_load(
     scenario: Scenario,
     names: Sequence[str],
-    clients: Clients,
-    make_load: Callable[[Scenario, Clients], _Load],
+    clients: RunClients,
+    make_load: Callable[[Scenario, RunClients], _Load],
     *,
     nodes: int,
     burst: int,
@@ -495,7 +495,7 @@ def _joint_load(
     names = sorted(names, key=lambda name: name == "jobs" or name not in JOINABLE)
     period = threads_each(scenario.concurrency, nodes)
     slower = min(len(names), READERS_SLOWER) if scenario.simulated or scenario.drawn.kind else 1
-    parts: list[Part] = []
+    parts: list[JointPart] = []
     drawn: dict[str, Any] = {}
     promises: dict[str, str] = {}
     aside: dict[str, None] = {}
@@ -508,7 +508,7 @@ def _joint_load(
             _require_joinable(name, load, parts)
         stated |= load.stated
         workload = msgspec.structs.replace(load.workload, name=name)
-        parts.append(Part(workload=workload, threads=threads, may_fail=load.may_fail))
+        parts.append(JointPart(workload=workload, threads=threads, may_fail=load.may_fail))
         drawn |= {f"{name}.{key}": value for key, value in load.drawn.items()}
         promises |= load.promises
         aside |= dict.fromkeys(load.aside)
@@ -522,7 +522,7 @@ def _joint_load(
     )
 
 
-def _require_joinable(file: str, load: _Load, others: Collection[Part]) -> None:
+def _require_joinable(file: str, load: _Load, others: Collection[JointPart]) -> None:
     """Raise UserMistake unless the workload in `file` can run beside the `others`."""
     if (own := load.stated.get(file)) is None:
         raise UserMistake(f"{file} cannot be joined with +, because it has no reprise.Promise")

@@ -28,7 +28,7 @@ from reprise.workloads.catalogue import WORKLOADS
 from reprise.workloads.promise.calls import Call
 from reprise.workloads.promise.checker import definition_in
 from reprise.workloads.promise.definition import Definition
-from reprise.workloads.promise.load import Load
+from reprise.workloads.promise.load import PromiseLoad
 from reprise.workloads.promise.parts import Action
 
 _ATTEMPTS: Final = 20
@@ -55,7 +55,7 @@ class PromiseLint:
     def __init__(
         self, definition: Definition, system: System, cutter: ReplyCutter, node: int
     ) -> None:
-        self._load = Load(definition)
+        self._load = PromiseLoad(definition)
         self._system = system
         self._cutter = cutter
         self._node = cutter.nodes[node]

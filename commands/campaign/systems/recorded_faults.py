@@ -15,13 +15,13 @@ import msgspec
 from reprise.cluster.command_name import CALLED
 from reprise.cluster.node_names import OWN, service_of
 from reprise.cluster.trace import Event, RoleChanged
-from reprise.harness.checkers.run.episode_facts import ENTRY
+from reprise.harness.checkers.run.episode_facts import PLANNED_FAULT
 from reprise.harness.checkers.run.recovery import AWAIT_SERVICE
 from reprise.harness.errors import UserMistake
 from reprise.harness.generator import SECOND_NS
 from reprise.harness.history.faults import healing_position, nemesis_invocations
 from reprise.harness.history.operation import NEMESIS, Operation
-from reprise.harness.scenario import NO_NEMESIS, At, FaultEntry, Scenario
+from reprise.harness.scenario import NO_NEMESIS, At, ExactFault, Scenario
 from reprise.nemesis.catalogue import ARGUMENTS, SYSTEM_FAULTS
 
 _ROLES = ("leader", "follower")
@@ -63,7 +63,7 @@ def written_down(
 
 def _fault(
     scenario: Scenario, history: Sequence[Operation], position: int, leaders: Sequence[RoleChanged]
-) -> FaultEntry:
+) -> ExactFault:
     """Return the fault that was invoked at `position`, with the nodes that it hit."""
     invoked = history[position]
     if invoked.f not in SYSTEM_FAULTS:
@@ -86,12 +86,12 @@ def _fault(
     if "steps" in value:  # with the crash points that the episode chose
         value["steps"] = _list(completed, "steps") or value["steps"]
         value.pop("end_ns", None)
-        value.pop(ENTRY, None)
+        value.pop(PLANNED_FAULT, None)
     if "around_leader" in value:
         value["around_leader"] |= _first_led(completed, leaders)
     # The load may have ended while the fault waited for its turn.
     time_s = min(invoked.time_ns / SECOND_NS, scenario.time_limit_s - 0.001)
-    return FaultEntry(f=invoked.f, when=At(time_s=round(time_s, 3)), targets=targets, value=value)
+    return ExactFault(f=invoked.f, when=At(time_s=round(time_s, 3)), targets=targets, value=value)
 
 
 def _first_led(completed: Operation | None, leaders: Sequence[RoleChanged]) -> bool:

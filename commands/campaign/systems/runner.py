@@ -41,7 +41,7 @@ from reprise.commands.campaign.systems.services import naming_the_port
 from reprise.commands.campaign.systems.testbed import SystemTestbed
 from reprise.commands.campaign.systems.versions import first_versions
 from reprise.harness.errors import HarnessError, SystemFailed
-from reprise.harness.history.journal import Journal
+from reprise.harness.history.journal import HistoryJournal
 from reprise.harness.runner.test import Test
 from reprise.harness.scenario import Scenario
 from reprise.harness.store import RunFolder
@@ -112,7 +112,7 @@ def _observe(task: Task) -> Observed:
     if not task.load:
         with world_errors(f"{scenario.system} cannot run here: "):
             world.run(look_at_client())
-        return Observed(methods=frozenset(methods), journal=Journal())
+        return Observed(methods=frozenset(methods), journal=HistoryJournal())
 
     def cut_off(*_: object) -> None:
         with suppress(RuntimeError):  # the run has not begun, or is over

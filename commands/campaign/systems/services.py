@@ -34,7 +34,7 @@ from reprise.harness.checkers.run.stats import Stats
 from reprise.harness.checkers.run.unexpected_exits import UnexpectedExits
 from reprise.harness.checkers.traits import traits_of
 from reprise.harness.errors import UserMistake
-from reprise.harness.scenario import FaultEntry, Scenario
+from reprise.harness.scenario import ExactFault, Scenario
 from reprise.nemesis.catalogue import NEMESES, nemeses_in
 from reprise.nemesis.episodes.program_schedule import last_episode, program_episodes
 from reprise.nemesis.episodes.schedule import EPISODES, Scope
@@ -86,7 +86,7 @@ def check_services(system: System, scenario: Scenario) -> None:
                 )
 
 
-def _aims(fault: FaultEntry) -> Iterator[tuple[str, str, str]]:
+def _aims(fault: ExactFault) -> Iterator[tuple[str, str, str]]:
     """Yield for each target of a fault that was checked what is done, its service and its role."""
     usual = service_of(next(iter(fault.value.get("order", ())), ""))
     aims = [(fault.f, target) for target in fault.targets or [fault.value.get("target", "")]]

@@ -69,11 +69,11 @@ from reprise.commands.campaign.systems.validation import try_system
 from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.evidence import finding
 from reprise.harness.checkers.run.assertions import Assertions
-from reprise.harness.checkers.run.cut_off import Wait
+from reprise.harness.checkers.run.cut_off import OpenWait
 from reprise.harness.checkers.traits import Traits
 from reprise.harness.errors import UserMistake
 from reprise.harness.generator import SECOND_NS
-from reprise.harness.history.journal import Journal
+from reprise.harness.history.journal import HistoryJournal
 from reprise.harness.scenario import Scenario, dump_scenario
 from reprise.harness.store import RunFolder
 from reprise.harness.user_imports import importable_beside
@@ -325,12 +325,12 @@ def _with_opened(used: Used, ending: SimulationEnd, moves: tuple[Move, ...], beg
 
 def _left_by(ending: SimulationEnd, folder: RunFolder | None) -> Observed:
     """Return what is known of a run whose runner has returned nothing: its history so far."""
-    journal, wait = Journal(), None
+    journal, wait = HistoryJournal(), None
     if folder is not None and folder.history.exists():
         journal.operations = folder.read_history().operations
     if ending.spinning is not None:
         node, spun_s = ending.spinning
-        wait = Wait(f"{node} (a thread spins)", round(spun_s * SECOND_NS))
+        wait = OpenWait(f"{node} (a thread spins)", round(spun_s * SECOND_NS))
     return Observed(
         methods=frozenset(),
         journal=journal,

@@ -35,10 +35,10 @@ from reprise.commands.campaign.systems.plan import SystemPlan, all_methods, plan
 from reprise.commands.campaign.systems.resolved_run import ResolvedRun
 from reprise.commands.campaign.systems.services import naming_the_port
 from reprise.harness.checkers.run.availability import CATCH_UP
-from reprise.harness.checkers.run.cut_off import Wait, longest_wait
-from reprise.harness.checkers.run.disk_differences import refusals_in_words
+from reprise.harness.checkers.run.cut_off import OpenWait, longest_wait
+from reprise.harness.checkers.run.disk_differences import describe_refusals
 from reprise.harness.errors import SystemFailed
-from reprise.harness.history.journal import Journal
+from reprise.harness.history.journal import HistoryJournal
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.runner.node_states import note_first_states
 from reprise.harness.runner.test import Test
@@ -72,8 +72,8 @@ class SystemTestbed(Testbed[Result_co]):
         self._methods: frozenset[str] = frozenset()
         self._is_up = False
         self._is_cut_off = False
-        self._usual_waits: list[Wait] = []
-        self._last_wait: Wait | None = None
+        self._usual_waits: list[OpenWait] = []
+        self._last_wait: OpenWait | None = None
         self._files_beside_disks: Mapping[str, FilesBesideDisk] = {}
 
     @abstractmethod
@@ -90,7 +90,7 @@ class SystemTestbed(Testbed[Result_co]):
     @contextmanager
     def open_world(self) -> Iterator[SystemWorld]:
         with self.folder.open_history() as file, _refusals(self.run.scenario.system, self.folder):
-            self.journal = Journal(file, time.monotonic_ns)
+            self.journal = HistoryJournal(file, time.monotonic_ns)
             self.world = self.make_world()
             self.world.startup.untrusted = untrusted_nodes(self.run)
             try:
@@ -151,7 +151,7 @@ class SystemTestbed(Testbed[Result_co]):
     async def stop_nodes(self) -> None:
         world = self.world
         self._last_wait = (
-            _wait_of(world) if self._is_up else Wait("the first start", world.now_ns())
+            _wait_of(world) if self._is_up else OpenWait("the first start", world.now_ns())
         )
         try:
             await world.node_disks.ask_for_differences()
@@ -191,7 +191,7 @@ async def _start(world: SystemWorld) -> None:
         await world.node_disks.ask_for_differences()
         if world.node_disks.differences:
             raise WorldFailed(
-                f"{failure}\n{refusals_in_words(world.node_disks.differences)}"
+                f"{failure}\n{describe_refusals(world.node_disks.differences)}"
             ) from failure
         raise
 
@@ -225,15 +225,15 @@ async def _client_methods(world: SystemWorld) -> frozenset[str]:
     return methods
 
 
-def _without_file(journal: Journal) -> Journal:
-    kept = Journal()
+def _without_file(journal: HistoryJournal) -> HistoryJournal:
+    kept = HistoryJournal()
     kept.operations, kept.notes = journal.operations, journal.notes
     kept.facts, kept.first_error = journal.facts, journal.first_error
     return kept
 
 
 def _end_early_if_it_fails(
-    run: ResolvedRun, plan: SystemPlan, world: SystemWorld, journal: Journal
+    run: ResolvedRun, plan: SystemPlan, world: SystemWorld, journal: HistoryJournal
 ) -> None:
     """Watch a seed of a search, and its replay in simulation. Listed faults are all carried out."""
     scenario = plan.scenario
@@ -255,15 +255,15 @@ async def _watch_the_time(world: SystemWorld) -> None:
     world.end_early(OutOfTime())
 
 
-async def _note_waits(world: SystemWorld, journal: Journal, waits: list[Wait]) -> None:
+async def _note_waits(world: SystemWorld, journal: HistoryJournal, waits: list[OpenWait]) -> None:
     """Measure the usual waits just as that of a run which is cut off."""
     while True:
         await asyncio.sleep(_WAITS_EVERY_S)
         waits += filter(None, [longest_wait(journal.operations, world.now_ns(), _wait_of(world))])
 
 
-def _wait_of(world: SystemWorld) -> Wait | None:
+def _wait_of(world: SystemWorld) -> OpenWait | None:
     if not world.awaited:
         return None
     nodes = ", ".join(f"{node} ({reason})" for node, reason in world.awaited.items())
-    return Wait(nodes, world.now_ns() - world.awaited_since_ns)
+    return OpenWait(nodes, world.now_ns() - world.awaited_since_ns)

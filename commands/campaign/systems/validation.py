@@ -34,7 +34,7 @@ from reprise.harness.runner.test import triggers_of
 from reprise.harness.scenario import Scenario, workloads_in
 from reprise.harness.triggers import chain_of
 from reprise.harness.user_files import missing_file
-from reprise.nemesis.episodes.life import CRASH_OF_ALL, STAGE
+from reprise.nemesis.episodes.recording_stages import CRASH_OF_ALL, STAGE
 from reprise.workloads.antithesis import TEST_COMMANDS
 from reprise.workloads.catalogue import WORKLOADS
 from reprise.workloads.on_systems import ON_SYSTEMS

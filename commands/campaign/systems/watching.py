@@ -34,7 +34,7 @@ from reprise.commands.campaign.systems.resolved_run import ResolvedRun, resolve
 from reprise.commands.campaign.systems.testbed import SystemTestbed
 from reprise.commands.campaign.systems.versions import VERSIONS
 from reprise.harness.errors import HarnessError
-from reprise.harness.scenario import At, Drawn, FaultEntry
+from reprise.harness.scenario import At, Drawn, ExactFault
 from reprise.harness.store import RunFolder
 
 _KILL_AT_S: Final = 0.5
@@ -101,7 +101,7 @@ def _needs_files(run: ResolvedRun) -> bool:
 
 
 def _watch(run: ResolvedRun) -> list[str]:
-    kill = FaultEntry(f="kill", targets=[*run.own_nodes], when=At(time_s=_KILL_AT_S))
+    kill = ExactFault(f="kill", targets=[*run.own_nodes], when=At(time_s=_KILL_AT_S))
     short = replace(run.scenario, nemesis=[], faults=[kill], time_limit_s=_LOAD_S, drawn=Drawn())
     with (
         swept_folder("reprise-watch-", "nodes") as path,

@@ -12,12 +12,12 @@ from reprise.cluster.worlds.system.abilities import abilities
 from reprise.commands.campaign.systems.faults import faults_left_out
 from reprise.commands.campaign.systems.restorable import why_no_restore
 from reprise.harness.checkers.run.assertions import never_met
-from reprise.harness.checkers.run.crash_facts import in_vain, kinds_without_effect, struck_kinds
+from reprise.harness.checkers.run.crash_facts import fired_kinds, in_vain, kinds_without_effect
 from reprise.harness.checkers.run.episode_facts import (
     DOWNGRADED,
-    ENTRIES_MISSED,
     INSTALLED,
     OVERDUE,
+    PLANNED_MISSED,
     RESTORES,
     UPGRADED,
 )
@@ -26,7 +26,7 @@ from reprise.harness.checkers.run.fault_effects import WRITES_TORN
 from reprise.harness.fault_names import (
     listed_faults,
 )
-from reprise.harness.list_entries import TRANSFER
+from reprise.harness.planned_fault_names import TRANSFER
 from reprise.harness.scenario import ALL_NEMESES, SURVIVABLE, Scenario
 from reprise.nemesis.episodes.schedule import EPISODES
 from reprise.workloads.on_systems import ON_SYSTEMS
@@ -107,7 +107,7 @@ def left_out(
     if missed := [what for what, (name, count) in counts.items() if name in drawn and not count]:
         soon.append(_on_the_list(f"no node had {_listed(missed)}: search longer"))
     # A nemesis such as ``timed`` makes the kinds of fault of others.
-    if not_drawn := [name for name in not_drawn if name not in struck_kinds(facts)]:
+    if not_drawn := [name for name in not_drawn if name not in fired_kinds(facts)]:
         stated = "faults in x-reprise at the top" if is_yaml else "the attribute faults"
         where = "--nemesis" if scenario.nemesis else stated
         # Episodes slow a disk down whether or not this nemesis is drawn.
@@ -263,7 +263,7 @@ def _installs(facts: Mapping[str, Any], system: type[System]) -> tuple[str, int,
     message = "no node was seen to install a snapshot"
     if not (system.snapshot_received or "comparisons" in facts):
         never = Never(f"{message}: that needs local_state or snapshot_received")
-    elif any(entry.endswith(TRANSFER) for entry in facts.get(ENTRIES_MISSED, ())):
+    elif any(entry.endswith(TRANSFER) for entry in facts.get(PLANNED_MISSED, ())):
         never = Never(f"{message}{_in_python(system, 'attributes draws, snapshot_received')}")
     else:
         never = _on_the_list(message, "partition", episodes=True)

@@ -28,7 +28,7 @@ from reprise.harness.history.values import frozen
 
 if TYPE_CHECKING:
     from reprise.harness.check.encoding import EncodedCalls
-    from reprise.harness.check.request import Question
+    from reprise.harness.check.request import CheckRequest
     from reprise.harness.history.columns import Columns
 
 
@@ -39,7 +39,7 @@ def _is_guarded(value: Any) -> bool:
 GUARDED = Form("a token and a value", _is_guarded)
 
 
-def _columns_of_owners(request: Question) -> Columns:
+def _columns_of_owners(request: CheckRequest) -> Columns:
     """Return columns in which a process keeps its number after ``info``."""
     columns = request.columns
     return (
@@ -47,7 +47,7 @@ def _columns_of_owners(request: Question) -> Columns:
     )
 
 
-def _with_clients(request: Question, encoded: EncodedCalls) -> EncodedCalls:
+def _with_clients(request: CheckRequest, encoded: EncodedCalls) -> EncodedCalls:
     """Return the calls of a reentrant lock, with the number of holds that an owner may have.
 
     In Jepsen's tests of Hazelcast a client outlives its process, and completions name it as

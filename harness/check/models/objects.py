@@ -13,7 +13,7 @@ from reprise.harness.checkers.objects.monotonic import Monotonic
 from reprise.harness.checkers.objects.unique_ids import UniqueIds
 
 if TYPE_CHECKING:
-    from reprise.harness.check.request import Question
+    from reprise.harness.check.request import CheckRequest
     from reprise.harness.checkers.checker import Verdict
 
 
@@ -45,7 +45,7 @@ _BANK = each_key(
 )
 
 
-def _ask_bank(request: Question) -> Verdict:
+def _ask_bank(request: CheckRequest) -> Verdict:
     verdict = _BANK.ask(request)
     if "total" not in request.settings and "bank_total" in verdict.facts:
         total = "of each key" if request.keyed else f"to {verdict.facts['bank_total']:,}"

@@ -26,7 +26,7 @@ from reprise.harness.history.values import frozen, thawed
 
 if TYPE_CHECKING:
     from reprise.harness.check.encoding import EncodedCalls
-    from reprise.harness.check.request import Question
+    from reprise.harness.check.request import CheckRequest
     from reprise.harness.checkers.linearizable.calls import Column
     from reprise.harness.history.columns import Columns
 
@@ -39,7 +39,7 @@ class Judge(msgspec.Struct, frozen=True):
     """One model.
 
     `convention` names its operations in the ``CONVENTIONS`` of its file, `words` describe a valid
-    history, and `ask` returns the verdict on a `Question`. `transactions`: consistency models can
+    history, and `ask` returns the verdict on a `CheckRequest`. `transactions`: consistency models can
     be named; `settings`: arguments that its checker takes; `initial`: the value before the first
     write can be given; `any_initial`: it can be unknown; `nil`: a read of nil may be left out;
     `sequential`: the name of the sequential semantics of a linearizable model (see
@@ -67,9 +67,9 @@ def linearizable_model(
     any_initial: bool = False,
     nil: bool = False,
     settings: tuple[str, ...] = (),
-    completed: Callable[[Question, EncodedCalls], EncodedCalls] = lambda _, encoded: encoded,
+    completed: Callable[[CheckRequest, EncodedCalls], EncodedCalls] = lambda _, encoded: encoded,
     semantics: Model | None = None,
-    columns: Callable[[Question], Columns] = lambda request: request.columns,
+    columns: Callable[[CheckRequest], Columns] = lambda request: request.columns,
 ) -> Judge:
     """Return a model in which every key is linearizable.
 
@@ -81,9 +81,9 @@ def linearizable_model(
     if semantics is not None:
         SEQUENTIAL[sequential] = semantics
 
-    def ask(request: Question) -> Verdict:
+    def ask(request: CheckRequest) -> Verdict:
         from reprise.harness.check.linearizable import linearizable  # noqa: PLC0415 - other models do not need it
-        from reprise.harness.checkers.linearizable.search import Budget  # noqa: PLC0415 - as above
+        from reprise.harness.checkers.linearizable.search import SearchLimits  # noqa: PLC0415 - as above
 
         refused = request.refused if nil else None  # loads the columns, too
 
@@ -93,7 +93,7 @@ def linearizable_model(
                     columns(request),
                     request.specs,
                     sequential,
-                    Budget(steps_max=max(1, int(request.budget_s * STEPS_PER_S))),
+                    SearchLimits(steps_max=max(1, int(request.budget_s * STEPS_PER_S))),
                     refused=refused,
                     silent=silent,
                     initial=request.initial,
@@ -117,7 +117,7 @@ def linearizable_model(
 def across_keys(convention: str, description: str, make: Callable[..., Checker]) -> Judge:
     """Return a model whose checker, `make(keyed=...)`, looks at all keys together."""
 
-    def ask(request: Question) -> Verdict:
+    def ask(request: CheckRequest) -> Verdict:
         return _check(make(keyed=request.keyed), request.operations, request)
 
     return Judge(convention, description, ask)
@@ -134,11 +134,11 @@ def each_key(
 ) -> Judge:
     """Return a model whose checker, ``make(**settings)``, judges every key alone.
 
-    With `vacuous`, a history in which nothing could go wrong is valid (`Question.idle`). With
+    With `vacuous`, a history in which nothing could go wrong is valid (`CheckRequest.idle`). With
     `any_initial`, the checker takes that argument for an excerpt.
     """
 
-    def ask(request: Question) -> Verdict:
+    def ask(request: CheckRequest) -> Verdict:
         excerpt = {"any_initial": True} if request.initial is ANY_INITIAL else {}
         checker = make(**request.settings, **excerpt)
 
@@ -169,7 +169,7 @@ def each_key(
     )
 
 
-def _check(checker: Checker, history: Sequence[Operation], request: Question) -> Verdict:
+def _check(checker: Checker, history: Sequence[Operation], request: CheckRequest) -> Verdict:
     """Return the verdict on a history. Checkers make no reference cycles to collect."""
     run = Run(
         nodes=(),

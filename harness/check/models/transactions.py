@@ -8,14 +8,14 @@ from reprise.harness.check.models.record import Judge
 from reprise.harness.check.operations import WHOLE, OperationSpec
 
 if TYPE_CHECKING:
-    from reprise.harness.check.request import Question
+    from reprise.harness.check.request import CheckRequest
     from reprise.harness.checkers.checker import Verdict
 
 CONVENTIONS = {"txn": {"txn": OperationSpec(argument=WHOLE, result=WHOLE)}}
 
 
 def _model(kind: str, description: str) -> Judge:
-    def ask(request: Question) -> Verdict:
+    def ask(request: CheckRequest) -> Verdict:
         from reprise.harness.check.isolation import isolation  # noqa: PLC0415 - other models do not need it
 
         return isolation(request, kind)

@@ -13,7 +13,7 @@ from typing import Any
 
 import msgspec
 
-from reprise.harness.history.paired import Paired, failed_words
+from reprise.harness.history.paired import Paired, describe_failure
 from reprise.harness.history.values import frozen
 
 INITIAL, WRITE, THIN_AIR, AMBIGUOUS = -1, -2, -3, -4
@@ -64,7 +64,7 @@ class Accesses(msgspec.Struct, frozen=True, kw_only=True):
         write = self.failed.get((frozen(self.keys[self.key[access]]), frozen(self.values[access])))
         if write is None or write.called > self.operations[access].returned:
             return what
-        return f"{what}: {failed_words(write)}"
+        return f"{what}: {describe_failure(write)}"
 
 
 def accesses_of(operations: Sequence[Paired], *, keyed: bool) -> Accesses:

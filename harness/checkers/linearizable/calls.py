@@ -28,7 +28,7 @@ INFINITY = 1 << 62
 """Return position of an operation that never returned."""
 
 
-class Kind(IntEnum):
+class CallKind(IntEnum):
     """The type of an operation; each model supports some of them."""
 
     READ = 0

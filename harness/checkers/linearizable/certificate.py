@@ -9,11 +9,11 @@ from collections.abc import Callable
 import msgspec
 import numpy as np
 
-from reprise.harness.checkers.linearizable.calls import Calls, Column, Kind, MonitorResult
+from reprise.harness.checkers.linearizable.calls import CallKind, Calls, Column, MonitorResult
 from reprise.harness.checkers.linearizable.counter import judge_counter, order_counter
 from reprise.harness.checkers.linearizable.growing_set import judge_growing_set, order_growing_set
 from reprise.harness.checkers.linearizable.queue import judge_queue, judge_unordered_queue
-from reprise.harness.checkers.linearizable.search import Budget
+from reprise.harness.checkers.linearizable.search import SearchLimits
 from reprise.harness.checkers.linearizable.search_driver import search_each_key
 from reprise.harness.checkers.linearizable.stack import judge_stack
 from reprise.harness.checkers.linearizable.zones import judge_zones, order_by_zones
@@ -47,12 +47,12 @@ def monitor_for(calls: Calls, model: str) -> Monitor | None:
     """Return the monitor for `calls`, if there is one. A key-value store without appends is a set
     of registers.
     """
-    if model == "kv" and np.isin(calls.kind, (Kind.APPEND, Kind.READ_LIST)).any():
+    if model == "kv" and np.isin(calls.kind, (CallKind.APPEND, CallKind.READ_LIST)).any():
         return None
     return MONITORS.get(model)
 
 
-def order_of(calls: Calls, model: str, budget: Budget) -> Column:
+def order_of(calls: Calls, model: str, budget: SearchLimits) -> Column:
     """Return rows in an order that explains every linearizable key that could be settled within
     `budget`.
     """

@@ -15,8 +15,8 @@ import numpy as np
 
 from reprise.harness.checkers.linearizable.calls import INFINITY, Column
 from reprise.harness.checkers.linearizable.compiled import column
-from reprise.harness.checkers.linearizable.encoding import NOTHING, Encoded, Steps, marks
-from reprise.harness.checkers.linearizable.search import Budget
+from reprise.harness.checkers.linearizable.encoding import NOTHING, Encoded, EncodedSteps, marks
+from reprise.harness.checkers.linearizable.search import SearchLimits
 from reprise.harness.checkers.linearizable.search_kernel import (
     FREE,
     GAIN,
@@ -25,9 +25,9 @@ from reprise.harness.checkers.linearizable.search_kernel import (
     OUT_OF_STEPS,
     PREFERENCE,
     TRIED_MOST,
-    Answers,
-    Table,
-    Work,
+    ConfigurationTable,
+    SearchAnswers,
+    SearchWork,
     run,
 )
 from reprise.harness.checkers.linearizable.search_memory import (
@@ -53,7 +53,7 @@ of the history. Each further turn has a limit that is larger by the factor."""
 
 
 class Searched(msgspec.Struct, frozen=True, kw_only=True):
-    """The results as columns, see `Answers`."""
+    """The results as columns, see `SearchAnswers`."""
 
     ended: Column
     steps: Column
@@ -64,7 +64,7 @@ class Searched(msgspec.Struct, frozen=True, kw_only=True):
 
 def search_keys(
     encoded: Encoded,
-    budget: Budget,
+    budget: SearchLimits,
     which: Sequence[int],
     series: int = 0,
     *,
@@ -83,9 +83,9 @@ def search_keys(
         steps = steps._replace(
             mark=marks(count, 2 * series + 1), other_mark=marks(count, 2 * series + 2)
         )
-    native = Steps(*(column(numbers) for numbers in steps))
+    native = EncodedSteps(*(column(numbers) for numbers in steps))
     work = _initial_work(encoded)
-    answers = Answers(
+    answers = SearchAnswers(
         ended=filled_column(keys, OUT_OF_ROOM),
         steps=filled_column(keys, 0),
         length=filled_column(keys, 0),
@@ -115,7 +115,7 @@ def search_keys(
     return Searched(ended=ended, steps=steps_tried, length=length, stuck=stuck, order=order)
 
 
-def _turns(steps: Steps, keys: int, steps_max: int) -> Iterator[tuple[int, int]]:
+def _turns(steps: EncodedSteps, keys: int, steps_max: int) -> Iterator[tuple[int, int]]:
     """Yield (preference, step limit) for each turn until a key would have used `steps_max`."""
     definite = len(steps.called)
     open_average = int((steps.returned - steps.called).sum()) // max(2 * definite, 1)
@@ -133,9 +133,9 @@ def _turns(steps: Steps, keys: int, steps_max: int) -> Iterator[tuple[int, int]]
 
 
 def _search_with_retries(
-    steps: Steps,
-    work: Work,
-    answers: Answers,
+    steps: EncodedSteps,
+    work: SearchWork,
+    answers: SearchAnswers,
     left: Column,
     *,
     sink: int,
@@ -147,7 +147,7 @@ def _search_with_retries(
     """
 
     def search(left: Column, room: int, slots: int) -> Column:
-        table = Table(
+        table = ConfigurationTable(
             filled_column(slots, 0),
             filled_column(slots, 0),
             filled_column(slots, FREE),
@@ -160,7 +160,7 @@ def _search_with_retries(
     search_with_more_memory(left, room_max, search)
 
 
-def _initial_work(encoded: Encoded) -> Work:
+def _initial_work(encoded: Encoded) -> SearchWork:
     """Return the state of a search before its first step."""
     steps, states, count = encoded.steps, encoded.states, len(encoded.rows)
     following, preceding = open_steps(steps.begin)
@@ -176,7 +176,7 @@ def _initial_work(encoded: Encoded) -> Work:
     times = np.bincount(appended[appended >= 0], minlength=len(steps.edge_begin))
     value_of_edge = np.repeat(np.arange(len(steps.edge_begin) - 1), np.diff(steps.edge_begin))
     np.add.at(producers, steps.edge_to[: len(value_of_edge)], times[value_of_edge])
-    return Work(
+    return SearchWork(
         following=following,
         preceding=preceding,
         crash_taken=filled_column(len(steps.crash_need), 0),

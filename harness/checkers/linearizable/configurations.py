@@ -13,7 +13,7 @@ step). For the rules of compiled code see `compiled`.
 from typing import Any, NamedTuple
 
 from reprise.harness.checkers.linearizable.compiled import compiled
-from reprise.harness.checkers.linearizable.encoding import NOTHING, Steps
+from reprise.harness.checkers.linearizable.encoding import NOTHING, EncodedSteps
 
 STATE, LOW, HIGH, WROTE, TRAIL, SCORE, USED = range(7)
 """Columns of a row; the words from `USED` on count crashed steps."""
@@ -283,7 +283,7 @@ def keep_best(rows: Any, count: int, most: int, width: int) -> int:
 
 
 @compiled
-def open_step(steps: Steps, room: SearchMemory, near: OpenSteps, step: int) -> bool:
+def open_step(steps: EncodedSteps, room: SearchMemory, near: OpenSteps, step: int) -> bool:
     """Add a called step to the open ones; return False if no slot is free."""
     now = room.now
     if not now[SLOTS_LEFT]:

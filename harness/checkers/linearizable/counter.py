@@ -18,7 +18,13 @@ import heapq
 import msgspec
 import numpy as np
 
-from reprise.harness.checkers.linearizable.calls import INFINITY, Calls, Column, Kind, MonitorResult
+from reprise.harness.checkers.linearizable.calls import (
+    INFINITY,
+    CallKind,
+    Calls,
+    Column,
+    MonitorResult,
+)
 from reprise.harness.checkers.linearizable.counter_increments import Add, GapFilling, fill_gaps
 from reprise.harness.checkers.linearizable.forced_order import inversions, no_keys
 
@@ -36,7 +42,7 @@ class _KeyResult(msgspec.Struct):
 def judge_counter(calls: Calls) -> MonitorResult:
     """Check every key of a counter to which the monitor applies."""
     applies = ~no_keys(calls.keys)
-    applies[calls.key[(calls.kind == Kind.ADD) & (calls.value < 1)]] = False
+    applies[calls.key[(calls.kind == CallKind.ADD) & (calls.value < 1)]] = False
     valid = applies.copy()
     window: tuple[int, ...] = ()
     for key, rows in _keys(calls):
@@ -69,7 +75,7 @@ def _keys(calls: Calls) -> list[tuple[int, Column]]:
 def _fill(calls: Calls, rows: Column) -> _KeyResult:
     """Assign the increments of one key to the gaps between its reads."""
     definite = calls.returned[rows] < INFINITY
-    reading = calls.kind[rows] == Kind.READ
+    reading = calls.kind[rows] == CallKind.READ
     reads, adds = rows[reading & definite], rows[~reading]
     values, stage = np.unique(calls.value[reads], return_inverse=True)
     if len(values) and values[0] < 0:

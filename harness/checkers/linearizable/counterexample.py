@@ -26,10 +26,17 @@ import msgspec
 import numpy as np
 
 from reprise.harness.checkers.linearizable import vector_segments
-from reprise.harness.checkers.linearizable.calls import ANYONE, INFINITY, NIL, Calls, Column, Kind
+from reprise.harness.checkers.linearizable.calls import (
+    ANYONE,
+    INFINITY,
+    NIL,
+    CallKind,
+    Calls,
+    Column,
+)
 from reprise.harness.checkers.linearizable.paired_values import crashed_removals, staying_insertions
 from reprise.harness.checkers.linearizable.reentrant import REENTRANT, holds_of
-from reprise.harness.checkers.linearizable.search import SEES_ONLY, Budget
+from reprise.harness.checkers.linearizable.search import SEES_ONLY, SearchLimits
 from reprise.harness.checkers.linearizable.search_driver import LISTING, VECTORS, search_each_key
 from reprise.harness.checkers.linearizable.segments import (
     SEGMENTED_MODELS,
@@ -48,15 +55,15 @@ _WORK_MAX = 5_000_000
 """Limit for search steps and rows visited while rows are removed; then the counterexample is
 returned as it is."""
 
-_CUT_BUDGET = Budget(steps_max=500_000, remembered_max=500_000)
-_TEST_BUDGET = Budget(steps_max=50_000, remembered_max=50_000)
+_CUT_BUDGET = SearchLimits(steps_max=500_000, remembered_max=500_000)
+_TEST_BUDGET = SearchLimits(steps_max=50_000, remembered_max=50_000)
 """Budgets of one check: while the end is cut off (few checks), and while rows are removed. A
 check that exceeds its budget counts as linearizable."""
 
-_LONGEST_BUDGET = Budget(steps_max=5_000_000, remembered_max=500_000)
+_LONGEST_BUDGET = SearchLimits(steps_max=5_000_000, remembered_max=500_000)
 """Budget for finding the longest partial order of a whole history."""
 
-_JIT_BUDGET = Budget(steps_max=300_000, sweep_bytes_max=1 << 28)
+_JIT_BUDGET = SearchLimits(steps_max=300_000, sweep_bytes_max=1 << 28)
 """Budget for checking a segment by just-in-time linearization."""
 
 _SEGMENT_FIRST = 2
@@ -83,7 +90,7 @@ def find_counterexample(calls: Calls, model: str) -> CounterexampleRows:
     """
     if model == "kv" and not np.isin(calls.kind, LISTING).any():
         model = "register"
-    without_refusals = np.flatnonzero(calls.kind != Kind.CAS_REFUSED)
+    without_refusals = np.flatnonzero(calls.kind != CallKind.CAS_REFUSED)
     if (
         len(without_refusals) < len(calls)
         and _not_linearizable(calls.select(without_refusals), model, _CUT_BUDGET)[0]
@@ -148,7 +155,7 @@ def _segment_at_dead_end(calls: Calls, model: str, positions: Column) -> Column 
     """
     from reprise.harness.checkers.linearizable.jit_driver import CONVICTING, linearize_just_in_time  # noqa: PLC0415
 
-    budget = Budget()
+    budget = SearchLimits()
     found = linearize_just_in_time(calls, model, budget, CONVICTING, budget.steps_max)
     if found.valid is not False:
         return None
@@ -232,7 +239,7 @@ def _minimised(calls: Calls, closed: Callable[[Column], Column], test: Test) -> 
     return shrink_parts(np.arange(len(calls)), len, leave_out)
 
 
-def _not_linearizable(calls: Calls, model: str, budget: Budget) -> tuple[bool, int]:
+def _not_linearizable(calls: Calls, model: str, budget: SearchLimits) -> tuple[bool, int]:
     """Return whether no key of `calls` has a linearization, as far as `budget` allows, and the
     cost.
     """
@@ -257,8 +264,8 @@ def _with_needed_rows(calls: Calls, model: str, kept: Column) -> Column:
         turn = holds_of(calls).turn
         needed = np.isin(turn, turn[needed]) | (calls.value == ANYONE)
     elif model in ("register", "cas-register"):
-        written = np.where(calls.kind == Kind.CAS, calls.value_to, calls.value)
-        writing, reading = calls.kind != Kind.READ, calls.kind != Kind.WRITE
+        written = np.where(calls.kind == CallKind.CAS, calls.value_to, calls.value)
+        writing, reading = calls.kind != CallKind.READ, calls.kind != CallKind.WRITE
         size = -1
         while size != needed.sum():
             size = needed.sum()

@@ -17,14 +17,14 @@ from typing import Any, NamedTuple
 import msgspec
 import numpy as np
 
-from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Kind
+from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, CallKind, Calls, Column
 from reprise.harness.checkers.linearizable.forced_order import number_values
 
 NOTHING = -1
 """No state needed, no state led to, no value appended."""
 
 
-class Steps(NamedTuple):
+class EncodedSteps(NamedTuple):
     """The columns of the search: one line per key, definite step, crashed class, crashed step, or
     edge, in this order.
     """
@@ -66,7 +66,7 @@ class Encoded(msgspec.Struct, frozen=True, kw_only=True):
     classes.
     """
 
-    steps: Steps
+    steps: EncodedSteps
     rows: Column
     keys: int
     states: int
@@ -120,7 +120,7 @@ def _columns(
     step_class: Column,
     definite_rows: Column,
     crashed_rows: Column,
-) -> Steps:
+) -> EncodedSteps:
     lines = np.arange(calls.keys + 1)
     key, crash_key = calls.key[definite_rows], calls.key[crashed_rows]
     is_first = np.ones(len(crashed_rows), dtype=np.bool_)
@@ -130,7 +130,7 @@ def _columns(
     edges = np.array(sorted(transitions.edges), dtype=np.int64).reshape(-1, 3)
     values = np.arange(int(transitions.append.max(initial=-1)) + 2)
     count = len(definite_rows) + len(crashed_rows)
-    return Steps(
+    return EncodedSteps(
         begin=begin,
         crash_begin=np.searchsorted(crash_key[heads], lines),
         order_begin=begin + np.searchsorted(crash_key, lines),
@@ -166,42 +166,44 @@ def marks(count: int, series: int) -> Column:
 
 def _register(calls: Calls) -> _Transitions:
     kind = calls.kind
-    cas = kind == Kind.CAS
+    cas = kind == CallKind.CAS
     (code, code_to), states = number_values(calls.key, calls.value, calls.value_to)
-    need = np.where(kind == Kind.WRITE, NOTHING, code)
-    lead = np.where(kind == Kind.WRITE, code, np.where(cas & (code != code_to), code_to, NOTHING))
+    need = np.where(kind == CallKind.WRITE, NOTHING, code)
+    lead = np.where(
+        kind == CallKind.WRITE, code, np.where(cas & (code != code_to), code_to, NOTHING)
+    )
     return _Transitions(need, lead, np.full(len(calls), NOTHING), states, [])
 
 
 def _mutex(calls: Calls) -> _Transitions:
     (held,), states = number_values(calls.key, calls.value + 1)
-    acquires = calls.kind == Kind.ACQUIRE
+    acquires = calls.kind == CallKind.ACQUIRE
     need, lead = np.where(acquires, calls.key, held), np.where(acquires, held, calls.key)
     return _Transitions(need, lead, np.full(len(calls), NOTHING), states, [])
 
 
 def _kv(calls: Calls) -> _Transitions:
     kind, definite = calls.kind, calls.returned < INFINITY
-    if not np.isin(kind, (Kind.APPEND, Kind.READ_LIST)).any():
+    if not np.isin(kind, (CallKind.APPEND, CallKind.READ_LIST)).any():
         return _register(calls)
     need, lead, append = (np.full(len(calls), NOTHING) for _ in range(3))
     nodes: dict[tuple[int, int], int] = {}
     keys = calls.keys
     key, value = calls.key.tolist(), calls.value.tolist()
-    reading = (kind == Kind.READ_LIST) | (kind == Kind.READ)
+    reading = (kind == CallKind.READ_LIST) | (kind == CallKind.READ)
     for row in np.flatnonzero(reading & definite).tolist():
         node = key[row]
         items = calls.items_of(row)
-        if kind[row] == Kind.READ and value[row] != NIL:
+        if kind[row] == CallKind.READ and value[row] != NIL:
             items = (value[row],)
         for item in items:
             node = nodes.setdefault((node, item), keys + len(nodes))
         need[row] = node
     sink = keys + len(nodes)
-    for row in np.flatnonzero(kind == Kind.WRITE).tolist():
+    for row in np.flatnonzero(kind == CallKind.WRITE).tolist():
         lead[row] = nodes.get((key[row], value[row]), sink)
     seen_values = sorted({item for _, item in nodes})
-    appends = kind == Kind.APPEND
+    appends = kind == CallKind.APPEND
     seen_later = appends & np.isin(calls.value, np.array(seen_values, dtype=np.int64))
     append[seen_later] = calls.value[seen_later]
     lead[appends & ~seen_later] = sink

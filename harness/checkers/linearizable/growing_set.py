@@ -13,10 +13,10 @@ import numpy as np
 
 from reprise.harness.checkers.linearizable.calls import (
     INFINITY,
+    CallKind,
     Calls,
     Column,
     Flags,
-    Kind,
     MonitorResult,
 )
 from reprise.harness.checkers.linearizable.forced_order import (
@@ -65,7 +65,7 @@ def _stages(calls: Calls) -> _Stages:
     """Assign each row that counts to a stage: 2 s for reads of size rank s, 2 s - 1 for elements
     first read there.
     """
-    adds = calls.kind == Kind.ADD
+    adds = calls.kind == CallKind.ADD
     definite = calls.returned < INFINITY
     reads = np.flatnonzero(~adds & definite)
     sizes = calls.sizes()[reads]

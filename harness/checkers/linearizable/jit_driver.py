@@ -31,17 +31,17 @@ from reprise.harness.checkers.linearizable.configurations import (
     SearchMemory,
     work_done,
 )
-from reprise.harness.checkers.linearizable.encoding import Encoded, Steps, encode
+from reprise.harness.checkers.linearizable.encoding import Encoded, EncodedSteps, encode
 from reprise.harness.checkers.linearizable.jit_search import (
     DEAD_END,
     EXPLAINED,
     STRIDE,
-    Memory,
+    SavedConfigurations,
     run_jit_search,
     write_order,
 )
-from reprise.harness.checkers.linearizable.jit_step import Timeline
-from reprise.harness.checkers.linearizable.search import Budget
+from reprise.harness.checkers.linearizable.jit_step import KeyTimeline
+from reprise.harness.checkers.linearizable.search import SearchLimits
 
 
 class JitSettings(NamedTuple):
@@ -93,7 +93,7 @@ class JitResult(msgspec.Struct, frozen=True, kw_only=True):
 def linearize_just_in_time(
     calls: Calls,
     model: str,
-    budget: Budget,
+    budget: SearchLimits,
     breadths: tuple[JitSettings, ...] = BREADTHS,
     patience: int = 0,
     *,
@@ -123,7 +123,7 @@ def linearize_just_in_time(
 def _linearize(
     calls: Calls,
     model: str,
-    budget: Budget,
+    budget: SearchLimits,
     breadths: tuple[JitSettings, ...],
     patience: int,
     *,
@@ -134,7 +134,7 @@ def _linearize(
     steps = encoded.steps
     if encoded.lists:
         return JitResult(valid="unknown", steps=0, explained=0, order=nothing)
-    native = Steps(*(column(numbers) for numbers in steps))
+    native = EncodedSteps(*(column(numbers) for numbers in steps))
     line = _timeline(encoded)
     near = OpenSteps(*(_zeros(OPEN_MAX + 1) for _ in OpenSteps._fields))
     starts = column(np.arange(encoded.states if any_start else 1))
@@ -176,7 +176,7 @@ def _zeros(count: int) -> Any:
     return column(np.zeros(max(count, 1), dtype=np.int64))
 
 
-def _timeline(encoded: Encoded) -> Timeline:
+def _timeline(encoded: Encoded) -> KeyTimeline:
     """Return the events of the key, and the calls of the steps that lead to each state."""
     steps = encoded.steps
     definite, crashed = np.arange(len(steps.called)), np.arange(len(steps.crash_called))
@@ -187,7 +187,7 @@ def _timeline(encoded: Encoded) -> Timeline:
     kinds = np.argsort(steps.crash_lead, kind="stable")
     leading = np.flatnonzero(lead >= 0)
     leading = leading[np.lexsort((called[leading], lead[leading]))]
-    return Timeline(
+    return KeyTimeline(
         events=column(event[np.argsort(position)]),
         produced_begin=column(np.searchsorted(lead[leading], np.arange(encoded.states + 1))),
         produced=column(called[leading]),
@@ -276,9 +276,9 @@ def _working_memory(encoded: Encoded, most_ever: int, starts: int, *, counts: bo
     return room
 
 
-def _saved_configurations(returns: int, most: int, width: int) -> Memory:
+def _saved_configurations(returns: int, most: int, width: int) -> SavedConfigurations:
     count = returns // STRIDE + 1
-    return Memory(
+    return SavedConfigurations(
         rows=_zeros(count * most * width),
         count=_zeros(count),
         left_out=_zeros(count),

@@ -61,8 +61,8 @@ from reprise.harness.checkers.linearizable.configurations import (
     open_step,
     work_done,
 )
-from reprise.harness.checkers.linearizable.encoding import NOTHING, Steps
-from reprise.harness.checkers.linearizable.jit_step import Timeline, pass_return
+from reprise.harness.checkers.linearizable.encoding import NOTHING, EncodedSteps
+from reprise.harness.checkers.linearizable.jit_step import KeyTimeline, pass_return
 
 EXPLAINED, DEAD_END, NO_OPINION = 1, 0, 2
 """Results for one key: an order was found, there is none, or neither is proven."""
@@ -75,7 +75,7 @@ _REPLAYED_PER_TRY = 8
 """Replayed events that cost as much as one step tried."""
 
 
-class Memory(NamedTuple):
+class SavedConfigurations(NamedTuple):
     """The saved configurations to which a hasty search can go back."""
 
     rows: Any
@@ -87,7 +87,7 @@ class Memory(NamedTuple):
 
 
 @compiled
-def _reset(steps: Steps, line: Timeline, room: SearchMemory) -> None:
+def _reset(steps: EncodedSteps, line: KeyTimeline, room: SearchMemory) -> None:
     """Reset the bookkeeping of events."""
     for slot in range(OPEN_MAX):
         room.slots[slot] = OPEN_MAX - 1 - slot
@@ -99,7 +99,7 @@ def _reset(steps: Steps, line: Timeline, room: SearchMemory) -> None:
 
 
 @compiled
-def _record_call(steps: Steps, room: SearchMemory, near: OpenSteps, event: int) -> bool:
+def _record_call(steps: EncodedSteps, room: SearchMemory, near: OpenSteps, event: int) -> bool:
     """Record the call of an operation; return False if no slot is free."""
     definite = len(steps.called)
     if event < definite:
@@ -110,7 +110,9 @@ def _record_call(steps: Steps, room: SearchMemory, near: OpenSteps, event: int) 
 
 
 @compiled
-def _replay(steps: Steps, line: Timeline, room: SearchMemory, near: OpenSteps, returns: int) -> int:
+def _replay(
+    steps: EncodedSteps, line: KeyTimeline, room: SearchMemory, near: OpenSteps, returns: int
+) -> int:
     """Repeat the bookkeeping up to a number of returns; return the next event."""
     _reset(steps, line, room)
     event = 0
@@ -126,7 +128,11 @@ def _replay(steps: Steps, line: Timeline, room: SearchMemory, near: OpenSteps, r
 
 @compiled
 def _save(
-    room: SearchMemory, memory: Memory, returns: int, configurations: int, left_out: int
+    room: SearchMemory,
+    memory: SavedConfigurations,
+    returns: int,
+    configurations: int,
+    left_out: int,
 ) -> None:
     """Save the configurations, as many as fit."""
     width = room.now[WIDTH]
@@ -141,7 +147,7 @@ def _save(
 
 
 @compiled
-def _restore(room: SearchMemory, memory: Memory, save: int) -> None:
+def _restore(room: SearchMemory, memory: SavedConfigurations, save: int) -> None:
     width = room.now[WIDTH]
     share = len(memory.rows) // len(memory.count)
     for row in range(memory.count[save]):
@@ -189,8 +195,8 @@ def _create_initial(room: SearchMemory, starts: Any) -> None:
 
 @compiled
 def _pass_return(
-    steps: Steps,
-    line: Timeline,
+    steps: EncodedSteps,
+    line: KeyTimeline,
     room: SearchMemory,
     near: OpenSteps,
     configurations: int,
@@ -212,11 +218,11 @@ def _pass_return(
 
 @kernel
 def run_jit_search(
-    steps: Steps,
-    line: Timeline,
+    steps: EncodedSteps,
+    line: KeyTimeline,
     room: SearchMemory,
     near: OpenSteps,
-    memory: Memory,
+    memory: SavedConfigurations,
     starts: Any,
     most: int,
     most_ever: int,
@@ -284,7 +290,7 @@ def run_jit_search(
 
 
 @kernel
-def write_order(steps: Steps, room: SearchMemory, order: Any) -> int:
+def write_order(steps: EncodedSteps, room: SearchMemory, order: Any) -> int:
     """Write the steps of the first configuration to `order` and return their number.
 
     A passed step comes directly before the last write that precedes its return.

@@ -35,13 +35,13 @@ from reprise.harness.checkers.linearizable.configurations import (
     use_crashed_step,
     work_done,
 )
-from reprise.harness.checkers.linearizable.encoding import Steps
+from reprise.harness.checkers.linearizable.encoding import EncodedSteps
 
 _POOL_PER_CONFIGURATION = 32
 """Configurations examined before one return, for each one that may be kept."""
 
 
-class Timeline(NamedTuple):
+class KeyTimeline(NamedTuple):
     """The events of one key in order, and for each state the calls of the steps that lead to it.
     Functions receive it as `line`.
     """
@@ -57,7 +57,7 @@ class Timeline(NamedTuple):
 
 
 @compiled
-def _find_producers(line: Timeline, room: SearchMemory, near: OpenSteps, position: int) -> None:
+def _find_producers(line: KeyTimeline, room: SearchMemory, near: OpenSteps, position: int) -> None:
     """Find for each open step the open ones that lead to what it needs, and whether another one
     will be called in time.
     """
@@ -96,7 +96,7 @@ def _find_producers(line: Timeline, room: SearchMemory, near: OpenSteps, positio
 
 
 @compiled
-def _is_dead(line: Timeline, room: SearchMemory, near: OpenSteps, base: int) -> bool:
+def _is_dead(line: KeyTimeline, room: SearchMemory, near: OpenSteps, base: int) -> bool:
     """Return whether an open step can never have what it needs, in the configuration at `base` of
     the pool.
     """
@@ -186,7 +186,7 @@ def _try_definite(
 
 @compiled
 def _find_crashed_classes(
-    steps: Steps, line: Timeline, room: SearchMemory, near: OpenSteps, base: int
+    steps: EncodedSteps, line: KeyTimeline, room: SearchMemory, near: OpenSteps, base: int
 ) -> int:
     """Mark the states to which available steps lead, and list the crashed classes that lead to a
     needed state.
@@ -230,7 +230,13 @@ def _find_crashed_classes(
 
 @compiled
 def _try_crashed(
-    steps: Steps, room: SearchMemory, width: int, origin: int, kind: int, at: int, position: int
+    steps: EncodedSteps,
+    room: SearchMemory,
+    width: int,
+    origin: int,
+    kind: int,
+    at: int,
+    position: int,
 ) -> bool:
     """Append a crashed step of a class to configuration `origin`, as `_try_definite` does."""
     pool, busy = room.pool, room.now[BUSY]
@@ -255,8 +261,8 @@ def _try_crashed(
 
 @compiled
 def pass_return(
-    steps: Steps,
-    line: Timeline,
+    steps: EncodedSteps,
+    line: KeyTimeline,
     room: SearchMemory,
     near: OpenSteps,
     places: int,

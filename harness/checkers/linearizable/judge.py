@@ -1,4 +1,4 @@
-"""The entry point: takes a history as columns and returns one `Judgement`.
+"""The entry point: takes a history as columns and returns one `LinearizabilityResult`.
 
 Keys go to the monitor of their model where it applies, all others to a search with a budget.
 """
@@ -13,20 +13,20 @@ from reprise.harness.checkers.linearizable.calls import Calls, Column
 from reprise.harness.checkers.linearizable.certificate import monitor_for
 from reprise.harness.checkers.linearizable.counterexample import find_counterexample
 from reprise.harness.checkers.linearizable.reentrant import REENTRANT, Holds, holds_of
-from reprise.harness.checkers.linearizable.search import Budget
+from reprise.harness.checkers.linearizable.search import SearchLimits
 from reprise.harness.checkers.linearizable.search_driver import converted_budget, search_each_key
 from reprise.harness.checkers.linearizable.sequential import MODELS
 from reprise.harness.errors import HarnessError
 
-DEFAULT_BUDGET = Budget()
+DEFAULT_BUDGET = SearchLimits()
 
 _PROVEN_MAX = 16
-_PROOF_BUDGET = Budget(steps_max=10_000, remembered_max=10_000)
+_PROOF_BUDGET = SearchLimits(steps_max=10_000, remembered_max=10_000)
 """Size of the counterexamples of counters that are tested, and the limits of a test. Where
 increments differ, the monitor may leave out a read."""
 
 
-class Judgement(msgspec.Struct, frozen=True, kw_only=True):
+class LinearizabilityResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result for a history.
 
     `each` has the verdict of each key: 1 valid, 0 invalid, -1 unknown; a key without rows is valid.
@@ -49,8 +49,8 @@ class Judgement(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def judge(
-    calls: Calls, model: str, budget: Budget = DEFAULT_BUDGET, *, explain: bool = True
-) -> Judgement:
+    calls: Calls, model: str, budget: SearchLimits = DEFAULT_BUDGET, *, explain: bool = True
+) -> LinearizabilityResult:
     """Check every key of a history against a model of `sequential.MODELS`. Without `explain`, no
     counterexample is searched for.
     """
@@ -91,7 +91,7 @@ def judge(
     names = [monitor.name] if monitor is not None and keys_by_monitor else []
     if by_search > 0:
         names.append("search")
-    return Judgement(
+    return LinearizabilityResult(
         valid=_overall(each),
         by=" and ".join(names),
         keys_by_monitor=keys_by_monitor,
@@ -105,7 +105,9 @@ def judge(
     )
 
 
-def _as_plain_lock(calls: Calls, holds: Holds, budget: Budget, *, explain: bool) -> Judgement:
+def _as_plain_lock(
+    calls: Calls, holds: Holds, budget: SearchLimits, *, explain: bool
+) -> LinearizabilityResult:
     """Judge a reentrant lock by its outer operations. A counterexample gets back the inner ones of
     its turns.
     """

@@ -14,7 +14,14 @@ taken any one value that stayed. `with_crashed_removals` tries one such pairing.
 import msgspec
 import numpy as np
 
-from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Flags, Kind
+from reprise.harness.checkers.linearizable.calls import (
+    INFINITY,
+    NIL,
+    CallKind,
+    Calls,
+    Column,
+    Flags,
+)
 from reprise.harness.checkers.linearizable.forced_order import (
     horizon,
     no_keys,
@@ -57,7 +64,7 @@ class Values(msgspec.Struct, frozen=True, kw_only=True):
 
 def pair_operations(calls: Calls) -> Values:
     """Pair the operations of every key; the earliest crashed removals take the oldest values."""
-    inserting = calls.kind == Kind.INSERT
+    inserting = calls.kind == CallKind.INSERT
     definite = calls.returned < INFINITY
     (code,), codes = number_values(calls.key, calls.value)
     times = np.bincount(code[inserting], minlength=codes)
@@ -106,15 +113,15 @@ def pair_operations(calls: Calls) -> Values:
 
 def crashed_removals(calls: Calls) -> Flags:
     """Return for each row whether it is a removal with an unknown outcome."""
-    crashed: Flags = (calls.kind == Kind.REMOVE) & (calls.returned == INFINITY)
+    crashed: Flags = (calls.kind == CallKind.REMOVE) & (calls.returned == INFINITY)
     return crashed
 
 
 def staying_insertions(calls: Calls) -> Flags:
     """Return for each row of one key whether it certainly inserted a value that none returned."""
     definite = calls.returned < INFINITY
-    removed = calls.value[definite & (calls.kind == Kind.REMOVE)]
-    staying: Flags = definite & (calls.kind == Kind.INSERT) & ~np.isin(calls.value, removed)
+    removed = calls.value[definite & (calls.kind == CallKind.REMOVE)]
+    staying: Flags = definite & (calls.kind == CallKind.INSERT) & ~np.isin(calls.value, removed)
     return staying
 
 

@@ -11,7 +11,14 @@ the lock matter, and these are the history of a plain lock.
 import msgspec
 import numpy as np
 
-from reprise.harness.checkers.linearizable.calls import ANYONE, INFINITY, Calls, Column, Flags, Kind
+from reprise.harness.checkers.linearizable.calls import (
+    ANYONE,
+    INFINITY,
+    CallKind,
+    Calls,
+    Column,
+    Flags,
+)
 
 REENTRANT = "reentrant-mutex"
 
@@ -41,7 +48,7 @@ def holds_of(calls: Calls) -> Holds:
         sure = known < called
         certain &= sure
         turn[row] = began = row if sure and not held else began
-        acquires = kind == Kind.ACQUIRE
+        acquires = kind == CallKind.ACQUIRE
         inner[row] = 0 < held < (limit or INFINITY) if acquires else held > 1
         held = held + 1 if acquires else max(0, held - 1)
         owners[key, owner] = held, began, returned if sure else INFINITY

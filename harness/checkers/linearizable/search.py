@@ -21,20 +21,20 @@ from typing import Literal
 
 import msgspec
 
-from reprise.harness.checkers.linearizable.calls import INFINITY, Calls, Kind
+from reprise.harness.checkers.linearizable.calls import INFINITY, CallKind, Calls
 from reprise.harness.checkers.linearizable.sequential import (
     IMPOSSIBLE,
-    Action,
     Model,
+    ModelAction,
     State,
     actions,
 )
 
-SEES_ONLY = frozenset({Kind.READ, Kind.READ_LIST, Kind.READ_MANY, Kind.CAS_REFUSED})
+SEES_ONLY = frozenset({CallKind.READ, CallKind.READ_LIST, CallKind.READ_MANY, CallKind.CAS_REFUSED})
 """Kinds of operations that change nothing."""
 
 
-class Budget(msgspec.Struct, frozen=True):
+class SearchLimits(msgspec.Struct, frozen=True):
     """Limits of a search, after which it returns ``"unknown"``: steps tried, configurations stored,
     memory for these, and memory for just-in-time linearization.
     """
@@ -105,13 +105,13 @@ class _Search:
         self._definite = len(definite)
         self._step = model.step
         self._initial = model.initial
-        self._actions: list[Action] = [row_actions[row] for row in self._rows]
+        self._actions: list[ModelAction] = [row_actions[row] for row in self._rows]
         self._called: list[int] = [called[row] for row in self._rows]
         self._returned: list[int] = [returned[row] for row in self._rows]
         self._expiries = [expiries[row] for row in self._rows] if expiries else []
         self._path: list[int] = []
 
-    def run(self, budget: Budget, *, by_time: bool = False) -> Found:
+    def run(self, budget: SearchLimits, *, by_time: bool = False) -> Found:
         """Run the search; may be called once."""
         current = _Configuration(self._initial, 0, 0, 0)
         bound, ready = self._take_reads(current)
@@ -222,7 +222,7 @@ class _Search:
             crashed = current.crashed | bit
             yield step, _Configuration(state, current.low, current.window, crashed, current.state)
 
-    def _hides(self, current: _Configuration, action: Action, after: State) -> bool:
+    def _hides(self, current: _Configuration, action: ModelAction, after: State) -> bool:
         """Return whether `action` also leads to `after` without the crashed row before it."""
         if not self._expiries or current.before_crashed is IMPOSSIBLE:
             return False
@@ -232,7 +232,7 @@ class _Search:
 def search(
     calls: Calls,
     model: Model,
-    budget: Budget,
+    budget: SearchLimits,
     expiries: Sequence[int] = (),
     *,
     by_time: bool = False,

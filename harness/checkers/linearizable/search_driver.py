@@ -13,7 +13,7 @@ from typing import Any
 import msgspec
 import numpy as np
 
-from reprise.harness.checkers.linearizable.calls import Calls, Column, Kind
+from reprise.harness.checkers.linearizable.calls import CallKind, Calls, Column
 from reprise.harness.checkers.linearizable.compiled import (
     can_compile,
     compile_now,
@@ -22,14 +22,14 @@ from reprise.harness.checkers.linearizable.compiled import (
     plain_steps_max,
 )
 from reprise.harness.checkers.linearizable.encoding import Encoded, encode
-from reprise.harness.checkers.linearizable.search import Budget, search
+from reprise.harness.checkers.linearizable.search import SearchLimits, search
 from reprise.harness.checkers.linearizable.sequential import MODELS
 
 COMPILED_MODELS = ("register", "cas-register", "kv", "mutex")
 VECTORS = "multi-register"
 """The model with a compiled search of its own."""
 
-LISTING = (Kind.APPEND, Kind.READ_LIST)
+LISTING = (CallKind.APPEND, CallKind.READ_LIST)
 """Kinds of operations without which a key-value store is a set of registers."""
 
 _SHORT_SEARCH_MIN = 3_000
@@ -63,7 +63,7 @@ class KeyResults(msgspec.Struct, frozen=True, kw_only=True):
     """The ordered rows of each valid key; empty for others."""
 
 
-def search_each_key(calls: Calls, model: str, budget: Budget) -> KeyResults:
+def search_each_key(calls: Calls, model: str, budget: SearchLimits) -> KeyResults:
     """Search every key that has rows; each may use the whole budget."""
     keys, dense_key = np.unique(calls.key, return_inverse=True)
     renumbered = msgspec.structs.replace(calls, key=dense_key.astype(np.int64))
@@ -89,7 +89,7 @@ def search_each_key(calls: Calls, model: str, budget: Budget) -> KeyResults:
     return _search_compiled(renumbered, keys, model, budget)
 
 
-def converted_budget(budget: Budget, model: str) -> Budget:
+def converted_budget(budget: SearchLimits, model: str) -> SearchLimits:
     """Return `budget`, which counts steps of compiled searches, converted for searches in plain
     Python.
     """
@@ -100,11 +100,11 @@ def converted_budget(budget: Budget, model: str) -> Budget:
     )
 
 
-def _search_refusing(calls: Calls, keys: Column, budget: Budget) -> KeyResults:
+def _search_refusing(calls: Calls, keys: Column, budget: SearchLimits) -> KeyResults:
     """Search registers with refused compare-and-sets. A key that is invalid without its refusals is
     invalid with them, and the search without them is compiled.
     """
-    without_refusals = np.flatnonzero(calls.kind != Kind.CAS_REFUSED)
+    without_refusals = np.flatnonzero(calls.kind != CallKind.CAS_REFUSED)
     valid = np.full(len(keys), -1, dtype=np.int64)
     steps, explained = np.zeros_like(valid), np.zeros_like(valid)
     if len(without_refusals):
@@ -125,7 +125,7 @@ def _search_refusing(calls: Calls, keys: Column, budget: Budget) -> KeyResults:
     return KeyResults(keys=keys, valid=valid, steps=steps, explained=explained, orders=orders)
 
 
-def _search_plain(calls: Calls, keys: Column, model: str, budget: Budget) -> KeyResults:
+def _search_plain(calls: Calls, keys: Column, model: str, budget: SearchLimits) -> KeyResults:
     by_key = np.argsort(calls.key, kind="stable")
     members = np.split(by_key, np.flatnonzero(np.diff(calls.key[by_key])) + 1)
     found = [search(calls.select(rows), MODELS[model], budget) for rows in members[: len(keys)]]
@@ -144,7 +144,7 @@ def _search_plain(calls: Calls, keys: Column, model: str, budget: Budget) -> Key
     )
 
 
-def _search_compiled(calls: Calls, keys: Column, model: str, budget: Budget) -> KeyResults:
+def _search_compiled(calls: Calls, keys: Column, model: str, budget: SearchLimits) -> KeyResults:
     if model == VECTORS:
         from reprise.harness.checkers.linearizable.vector_search import search_vectors  # noqa: PLC0415
 
@@ -214,7 +214,7 @@ class _Results:
 
 
 def _search_just_in_time(
-    calls: Calls, key: int, model: str, budget: Budget, results: _Results
+    calls: Calls, key: int, model: str, budget: SearchLimits, results: _Results
 ) -> None:
     """Try just-in-time linearization on a key that the short search could not settle."""
     from reprise.harness.checkers.linearizable.jit_driver import (  # noqa: PLC0415

@@ -25,7 +25,7 @@ from typing import Any, NamedTuple
 
 from reprise.harness.checkers.linearizable.calls import INFINITY
 from reprise.harness.checkers.linearizable.compiled import compiled, kernel
-from reprise.harness.checkers.linearizable.encoding import NOTHING, Steps
+from reprise.harness.checkers.linearizable.encoding import NOTHING, EncodedSteps
 
 LEGAL, ILLEGAL, OUT_OF_STEPS, OUT_OF_ROOM = 1, 0, 2, 3
 """Results of the search of one key."""
@@ -36,7 +36,7 @@ FREE = -9
 _HASH, _OTHER_HASH, _LENGTH, _OUTSTANDING, _STAMP, _REMEMBERED, PREFERENCE, GAIN, TRIED_MOST = (
     range(9)
 )
-"""Indexes of `Work.now`: two hashes of the steps taken; their number; definite steps left that
+"""Indexes of `SearchWork.now`: two hashes of the steps taken; their number; definite steps left that
 need a state; serial number of the last scan; configurations stored; preference of this turn;
 additional steps allowed for each step of the longest order; maximum number of steps."""
 
@@ -44,7 +44,7 @@ additional steps allowed for each step of the longest order; maximum number of s
 NOW_PLACES = 9
 
 
-class Work(NamedTuple):
+class SearchWork(NamedTuple):
     """The working memory of a search. Everything is restored when a key is done."""
 
     following: Any
@@ -77,7 +77,7 @@ class Work(NamedTuple):
     now: Any
 
 
-class Table(NamedTuple):
+class ConfigurationTable(NamedTuple):
     """The hash table of stored configurations; `used` lists the slots in use."""
 
     hash: Any
@@ -86,8 +86,8 @@ class Table(NamedTuple):
     used: Any
 
 
-class Answers(NamedTuple):
-    """Key -> result. `order` has the steps of valid keys from `Steps.order_begin` on."""
+class SearchAnswers(NamedTuple):
+    """Key -> result. `order` has the steps of valid keys from `EncodedSteps.order_begin` on."""
 
     ended: Any
     steps: Any
@@ -99,7 +99,7 @@ class Answers(NamedTuple):
 
 
 @compiled
-def _state_after(steps: Steps, state: int, lead: int, append: int, sink: int) -> int:
+def _state_after(steps: EncodedSteps, state: int, lead: int, append: int, sink: int) -> int:
     if append >= 0:
         for edge in range(steps.edge_begin[append], steps.edge_begin[append + 1]):
             if steps.edge_from[edge] == state:
@@ -110,7 +110,13 @@ def _state_after(steps: Steps, state: int, lead: int, append: int, sink: int) ->
 
 @compiled
 def _update_counts(
-    steps: Steps, work: Work, need: int, lead: int, append: int, definite: int, change: int
+    steps: EncodedSteps,
+    work: SearchWork,
+    need: int,
+    lead: int,
+    append: int,
+    definite: int,
+    change: int,
 ) -> None:
     """Update the counts of needed and produced states when a step is taken (-1) or undone (1)."""
     if need >= 0:
@@ -125,7 +131,7 @@ def _update_counts(
 
 
 @compiled
-def _take(steps: Steps, work: Work, step: int) -> None:
+def _take(steps: EncodedSteps, work: SearchWork, step: int) -> None:
     """Take a step; crashed steps are numbered after all definite ones."""
     definite = len(steps.called)
     now = work.now
@@ -153,7 +159,7 @@ def _take(steps: Steps, work: Work, step: int) -> None:
 
 
 @compiled
-def _undo(steps: Steps, work: Work, length: int) -> None:
+def _undo(steps: EncodedSteps, work: SearchWork, length: int) -> None:
     """Undo steps until `length` are left."""
     definite = len(steps.called)
     now = work.now
@@ -183,7 +189,9 @@ def _undo(steps: Steps, work: Work, length: int) -> None:
 
 
 @compiled
-def _take_free_steps(steps: Steps, work: Work, head: int, state: int, sink: int) -> int:
+def _take_free_steps(
+    steps: EncodedSteps, work: SearchWork, head: int, state: int, sink: int
+) -> int:
     """Take every definite step that is free; return the new state. `sink` is `NOTHING` if states
     are no lists.
     """
@@ -211,7 +219,9 @@ def _take_free_steps(steps: Steps, work: Work, head: int, state: int, sink: int)
 
 
 @compiled
-def _next_step(steps: Steps, work: Work, key: int, state: int, last: int, sink: int) -> int:
+def _next_step(
+    steps: EncodedSteps, work: SearchWork, key: int, state: int, last: int, sink: int
+) -> int:
     """Return the next step worth trying, by rank after `last`, or `NOTHING`."""
     head = len(steps.called) + key
     now = work.now
@@ -248,7 +258,7 @@ def _next_step(steps: Steps, work: Work, key: int, state: int, last: int, sink: 
 
 
 @compiled
-def _is_dead(steps: Steps, work: Work, key: int, state: int) -> bool:
+def _is_dead(steps: EncodedSteps, work: SearchWork, key: int, state: int) -> bool:
     """Return whether an available step needs a state to which no step leads that is called before
     its return.
     """
@@ -293,7 +303,7 @@ def _is_dead(steps: Steps, work: Work, key: int, state: int) -> bool:
 
 @compiled
 def _unmark_wanted(
-    steps: Steps, work: Work, lead: int, append: int, called: int, stamp: int
+    steps: EncodedSteps, work: SearchWork, lead: int, append: int, called: int, stamp: int
 ) -> int:
     """Unmark the wanted states to which a step leads in time; return their number."""
     met = 0
@@ -311,7 +321,7 @@ def _unmark_wanted(
 
 @compiled
 def _next_crashed_step(
-    steps: Steps, work: Work, key: int, state: int, last: int, bound: int, sink: int
+    steps: EncodedSteps, work: SearchWork, key: int, state: int, last: int, bound: int, sink: int
 ) -> int:
     """Return the next crashed step worth trying, in order of calls; they come after all definite
     ones.
@@ -336,7 +346,7 @@ def _next_crashed_step(
 
 
 @compiled
-def _store(table: Table, work: Work, state: int) -> bool:
+def _store(table: ConfigurationTable, work: SearchWork, state: int) -> bool:
     """Store the configuration; return whether it is new."""
     now = work.now
     mask = len(table.state) - 1
@@ -359,7 +369,13 @@ def _store(table: Table, work: Work, state: int) -> bool:
 
 @compiled
 def _search(
-    steps: Steps, work: Work, table: Table, answers: Answers, key: int, sink: int, steps_max: int
+    steps: EncodedSteps,
+    work: SearchWork,
+    table: ConfigurationTable,
+    answers: SearchAnswers,
+    key: int,
+    sink: int,
+    steps_max: int,
 ) -> int:
     """Search one key. The trail is left as it is when the search ends."""
     now = work.now
@@ -413,7 +429,7 @@ def _search(
 
 
 @compiled
-def _first_to_return(steps: Steps, work: Work, head: int) -> int:
+def _first_to_return(steps: EncodedSteps, work: SearchWork, head: int) -> int:
     """Return the definite step not taken that returns first."""
     bound, first = INFINITY, NOTHING
     step = work.following[head]
@@ -426,7 +442,13 @@ def _first_to_return(steps: Steps, work: Work, head: int) -> int:
 
 @kernel
 def run(
-    steps: Steps, work: Work, table: Table, answers: Answers, keys: Any, sink: int, steps_max: int
+    steps: EncodedSteps,
+    work: SearchWork,
+    table: ConfigurationTable,
+    answers: SearchAnswers,
+    keys: Any,
+    sink: int,
+    steps_max: int,
 ) -> None:
     """Search `keys` one after another."""
     now = work.now

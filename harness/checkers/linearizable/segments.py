@@ -13,7 +13,14 @@ a linearization of all rows without them is then one of the rest.
 import msgspec
 import numpy as np
 
-from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Flags, Kind
+from reprise.harness.checkers.linearizable.calls import (
+    INFINITY,
+    NIL,
+    CallKind,
+    Calls,
+    Column,
+    Flags,
+)
 
 SEGMENTED_MODELS = ("register", "cas-register", "refusing-register", "mutex")
 """Models in which a single operation can produce any state."""
@@ -36,18 +43,20 @@ class _Transitions(msgspec.Struct):
 def _transitions(calls: Calls, model: str) -> _Transitions:
     kind, none = calls.kind, np.full(len(calls), _NOTHING)
     if model == "mutex":
-        acquires = kind == Kind.ACQUIRE
+        acquires = kind == CallKind.ACQUIRE
         owner = calls.value + 1
         return _Transitions(
             np.where(acquires, _UNLOCKED, owner), none, np.where(acquires, owner, _UNLOCKED)
         )
-    needs = (kind == Kind.READ) | (kind == Kind.CAS)
-    refuses = kind == Kind.CAS_REFUSED
+    needs = (kind == CallKind.READ) | (kind == CallKind.CAS)
+    refuses = kind == CallKind.CAS_REFUSED
     return _Transitions(
         np.where(needs, calls.value, _NOTHING),
         np.where(refuses, calls.value, _NOTHING),
         np.where(
-            kind == Kind.WRITE, calls.value, np.where(kind == Kind.CAS, calls.value_to, _NOTHING)
+            kind == CallKind.WRITE,
+            calls.value,
+            np.where(kind == CallKind.CAS, calls.value_to, _NOTHING),
         ),
     )
 
@@ -129,9 +138,9 @@ def from_every_state(calls: Calls, model: str) -> list[Calls]:
     transitions = _transitions(calls, model)
     known = np.unique(np.concatenate([transitions.need, transitions.refuse, transitions.lead]))
     states = [int(state) for state in known if state >= 0]
-    kind, first_values = Kind.WRITE, [NIL, *states, max(states, default=NIL) + 1]
+    kind, first_values = CallKind.WRITE, [NIL, *states, max(states, default=NIL) + 1]
     if model == "mutex":
-        kind, first_values = Kind.ACQUIRE, [state - 1 for state in states if state != _UNLOCKED]
+        kind, first_values = CallKind.ACQUIRE, [state - 1 for state in states if state != _UNLOCKED]
         first_values.append(max(first_values, default=NIL) + 1)
     found = [_with_first(calls, kind, value) for value in dict.fromkeys(first_values)]
     return [*found, _shifted(calls)] if model == "mutex" else found
@@ -144,7 +153,7 @@ def _shifted(calls: Calls) -> Calls:
     )
 
 
-def _with_first(calls: Calls, kind: Kind, value: int) -> Calls:
+def _with_first(calls: Calls, kind: CallKind, value: int) -> Calls:
     """Return the rows with an additional operation before all of them."""
     later = _shifted(calls)
     fixed = {

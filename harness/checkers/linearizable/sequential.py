@@ -12,7 +12,7 @@ from typing import Any
 
 import msgspec
 
-from reprise.harness.checkers.linearizable.calls import ANYONE, INFINITY, NIL, Calls, Kind
+from reprise.harness.checkers.linearizable.calls import ANYONE, INFINITY, NIL, CallKind, Calls
 
 IMPOSSIBLE = object()
 """The next state of an action whose result does not fit."""
@@ -20,10 +20,10 @@ IMPOSSIBLE = object()
 State = Any
 
 
-class Action(msgspec.Struct, frozen=True):
+class ModelAction(msgspec.Struct, frozen=True):
     """The effect of one operation; `known` is whether it returned, so that its result is known."""
 
-    kind: Kind
+    kind: CallKind
     value: int
     value_to: int
     items: tuple[int, ...]
@@ -34,36 +34,36 @@ class Model(msgspec.Struct, frozen=True):
     """A sequential object: initial state, supported kinds of operations, and step function."""
 
     initial: State
-    kinds: tuple[Kind, ...]
-    step: Callable[[State, Action], State]
+    kinds: tuple[CallKind, ...]
+    step: Callable[[State, ModelAction], State]
 
 
-def _register(state: State, action: Action) -> State:
+def _register(state: State, action: ModelAction) -> State:
     kind = action.kind
-    if kind == Kind.WRITE:
+    if kind == CallKind.WRITE:
         return action.value
-    if kind == Kind.CAS:
+    if kind == CallKind.CAS:
         return action.value_to if state == action.value else IMPOSSIBLE
-    if kind == Kind.CAS_REFUSED:
+    if kind == CallKind.CAS_REFUSED:
         return state if state != action.value else IMPOSSIBLE
     return state if state == action.value or not action.known else IMPOSSIBLE
 
 
-def _kv(state: State, action: Action) -> State:
+def _kv(state: State, action: ModelAction) -> State:
     kind = action.kind
-    if kind == Kind.WRITE:
+    if kind == CallKind.WRITE:
         return (action.value,)
-    if kind == Kind.APPEND:
+    if kind == CallKind.APPEND:
         return (*state, action.value)
     items = action.items
-    if kind == Kind.READ:
+    if kind == CallKind.READ:
         items = () if action.value == NIL else (action.value,)
     return state if state == items or not action.known else IMPOSSIBLE
 
 
-def _registers(state: State, action: Action) -> State:
+def _registers(state: State, action: ModelAction) -> State:
     registers = dict(state)
-    if action.kind == Kind.TXN_MANY:
+    if action.kind == CallKind.TXN_MANY:
         for is_write, register, value in zip(*[iter(action.items)] * 3, strict=True):
             if is_write:
                 registers[register] = value
@@ -71,31 +71,31 @@ def _registers(state: State, action: Action) -> State:
                 return IMPOSSIBLE
         return tuple(sorted(registers.items()))
     pairs = list(zip(action.items[::2], action.items[1::2], strict=True))
-    if action.kind == Kind.WRITE_MANY:
+    if action.kind == CallKind.WRITE_MANY:
         registers.update(pairs)
         return tuple(sorted(registers.items()))
     matches = all(registers.get(register, NIL) == value for register, value in pairs)
     return state if matches or not action.known else IMPOSSIBLE
 
 
-def _set(state: State, action: Action) -> State:
-    if action.kind == Kind.ADD:
+def _set(state: State, action: ModelAction) -> State:
+    if action.kind == CallKind.ADD:
         return state | {action.value}
     matches = sorted(state) == sorted(action.items)
     return state if matches or not action.known else IMPOSSIBLE
 
 
-def _counter(state: State, action: Action) -> State:
-    if action.kind == Kind.ADD:
+def _counter(state: State, action: ModelAction) -> State:
+    if action.kind == CallKind.ADD:
         return state + action.value
     return state if state == action.value or not action.known else IMPOSSIBLE
 
 
-def _removal(position: int) -> Callable[[State, Action], State]:
+def _removal(position: int) -> Callable[[State, ModelAction], State]:
     """Return the step function of a container that removes the element at `place`."""
 
-    def step(state: State, action: Action) -> State:
-        if action.kind == Kind.INSERT:
+    def step(state: State, action: ModelAction) -> State:
+        if action.kind == CallKind.INSERT:
             return (*state, action.value)
         if not action.known:
             return state[1:] if position == 0 else state[:-1]
@@ -108,7 +108,7 @@ def _removal(position: int) -> Callable[[State, Action], State]:
     return step
 
 
-def _unordered_queue(state: State, action: Action) -> State:
+def _unordered_queue(state: State, action: ModelAction) -> State:
     """Apply an action to an unordered queue. The state is (elements, crashed removals that have
     removed nothing yet).
 
@@ -116,7 +116,7 @@ def _unordered_queue(state: State, action: Action) -> State:
     crashed ones must have removed everything that was left.
     """
     elements, deferred = state
-    if action.kind == Kind.INSERT:
+    if action.kind == CallKind.INSERT:
         return tuple(sorted((*elements, action.value))), deferred
     if not action.known:
         return elements, deferred + 1
@@ -132,42 +132,46 @@ _FREE = -1
 """State of a free lock; otherwise the state is its owner."""
 
 
-def _mutex(state: State, action: Action) -> State:
-    if action.kind == Kind.ACQUIRE:
+def _mutex(state: State, action: ModelAction) -> State:
+    if action.kind == CallKind.ACQUIRE:
         return action.value if state == _FREE else IMPOSSIBLE
     return _FREE if state == action.value else IMPOSSIBLE
 
 
-def _reentrant_mutex(state: State, action: Action) -> State:
+def _reentrant_mutex(state: State, action: ModelAction) -> State:
     """Apply an action to a lock whose state is (owner, holds); see `reentrant`."""
     owner, holds = state
     if ANYONE not in (owner, action.value) and owner != action.value:
         return IMPOSSIBLE
     owner = max(owner, action.value)
-    if action.kind == Kind.ACQUIRE:
+    if action.kind == CallKind.ACQUIRE:
         return IMPOSSIBLE if 0 < action.value_to <= holds else (owner, holds + 1)
     return (owner if holds > 1 else ANYONE, holds - 1) if holds else IMPOSSIBLE
 
 
-_CONTAINER = (Kind.INSERT, Kind.REMOVE)
+_CONTAINER = (CallKind.INSERT, CallKind.REMOVE)
 
 MODELS = {
-    "register": Model(NIL, (Kind.READ, Kind.WRITE), _register),
-    "cas-register": Model(NIL, (Kind.READ, Kind.WRITE, Kind.CAS), _register),
-    "refusing-register": Model(NIL, (Kind.READ, Kind.WRITE, Kind.CAS, Kind.CAS_REFUSED), _register),
-    "kv": Model((), (Kind.READ, Kind.READ_LIST, Kind.WRITE, Kind.APPEND), _kv),
-    "multi-register": Model((), (Kind.READ_MANY, Kind.WRITE_MANY, Kind.TXN_MANY), _registers),
-    "set": Model(frozenset(), (Kind.ADD, Kind.READ_LIST), _set),
-    "counter": Model(0, (Kind.ADD, Kind.READ), _counter),
+    "register": Model(NIL, (CallKind.READ, CallKind.WRITE), _register),
+    "cas-register": Model(NIL, (CallKind.READ, CallKind.WRITE, CallKind.CAS), _register),
+    "refusing-register": Model(
+        NIL, (CallKind.READ, CallKind.WRITE, CallKind.CAS, CallKind.CAS_REFUSED), _register
+    ),
+    "kv": Model((), (CallKind.READ, CallKind.READ_LIST, CallKind.WRITE, CallKind.APPEND), _kv),
+    "multi-register": Model(
+        (), (CallKind.READ_MANY, CallKind.WRITE_MANY, CallKind.TXN_MANY), _registers
+    ),
+    "set": Model(frozenset(), (CallKind.ADD, CallKind.READ_LIST), _set),
+    "counter": Model(0, (CallKind.ADD, CallKind.READ), _counter),
     "queue": Model((), _CONTAINER, _removal(0)),
     "stack": Model((), _CONTAINER, _removal(-1)),
     "unordered-queue": Model(((), 0), _CONTAINER, _unordered_queue),
-    "mutex": Model(_FREE, (Kind.ACQUIRE, Kind.RELEASE), _mutex),
-    "reentrant-mutex": Model((ANYONE, 0), (Kind.ACQUIRE, Kind.RELEASE), _reentrant_mutex),
+    "mutex": Model(_FREE, (CallKind.ACQUIRE, CallKind.RELEASE), _mutex),
+    "reentrant-mutex": Model((ANYONE, 0), (CallKind.ACQUIRE, CallKind.RELEASE), _reentrant_mutex),
 }
 
 
-def actions(calls: Calls) -> list[Action]:
+def actions(calls: Calls) -> list[ModelAction]:
     """Return the rows as actions."""
     rows = zip(
         calls.kind.tolist(),
@@ -177,6 +181,6 @@ def actions(calls: Calls) -> list[Action]:
         strict=True,
     )
     return [
-        Action(Kind(kind), value, value_to, calls.items_of(row), returned < INFINITY)
+        ModelAction(CallKind(kind), value, value_to, calls.items_of(row), returned < INFINITY)
         for row, (kind, value, value_to, returned) in enumerate(rows)
     ]

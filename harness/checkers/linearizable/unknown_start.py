@@ -1,7 +1,7 @@
 """Checks an excerpt of a history: the state in which each key began is unknown.
 
 Only the operations that can come first see that state, so few states are worth trying. Each is a
-`Start`: operations before the history that produce it. A key is linearizable if it is so after one
+`InitialState`: operations before the history that produce it. A key is linearizable if it is so after one
 of its starts. All keys try their first start together, then the rest their second, and so on, with
 the monitors and searches that `judge` has for any history.
 """
@@ -16,10 +16,17 @@ import msgspec
 import numpy as np
 from msgspec.structs import replace
 
-from reprise.harness.checkers.linearizable.calls import ANYONE, INFINITY, NIL, Calls, Column, Kind
-from reprise.harness.checkers.linearizable.judge import Judgement, judge
+from reprise.harness.checkers.linearizable.calls import (
+    ANYONE,
+    INFINITY,
+    NIL,
+    CallKind,
+    Calls,
+    Column,
+)
+from reprise.harness.checkers.linearizable.judge import LinearizabilityResult, judge
 from reprise.harness.checkers.linearizable.reentrant import REENTRANT
-from reprise.harness.checkers.linearizable.search import Budget
+from reprise.harness.checkers.linearizable.search import SearchLimits
 from reprise.harness.checkers.linearizable.search_driver import LISTING, VECTORS
 from reprise.harness.checkers.linearizable.vectors import register_accesses
 
@@ -42,7 +49,7 @@ class _Step(msgspec.Struct, frozen=True):
     items: Sequence[int] = ()
 
 
-class Start(msgspec.Struct, frozen=True):
+class InitialState(msgspec.Struct, frozen=True):
     """One initial state of a key. The rows `seen_by` suggest it, `dropped` ones change nothing
     after it, and `amount` is taken off all reads of a counter.
     """
@@ -53,11 +60,11 @@ class Start(msgspec.Struct, frozen=True):
     amount: int = 0
 
 
-_Starts = Iterator[Start | None]
+_Starts = Iterator[InitialState | None]
 """None stands for further starts that were not worked out."""
 
 
-def judge_from_any_start(calls: Calls, model: str, budget: Budget) -> Judgement:
+def judge_from_any_start(calls: Calls, model: str, budget: SearchLimits) -> LinearizabilityResult:
     """Check every key as `judge` does, for a model of `STARTS`; the starts share the budget."""
     if not len(calls):
         return judge(calls, model, budget)
@@ -65,7 +72,7 @@ def judge_from_any_start(calls: Calls, model: str, budget: Budget) -> Judgement:
     parts = np.split(by_key, np.flatnonzero(np.diff(calls.key[by_key])) + 1)
     rows = {int(calls.key[part[0]]): part for part in parts}
     each = np.ones(calls.keys, np.int64)
-    starts: dict[int, list[Start]] = {}
+    starts: dict[int, list[InitialState]] = {}
     for key, part in rows.items():
         found = list(islice(STARTS[model](calls.select(part)), STARTS_MAX + 1))
         starts[key] = [start for start in found[:STARTS_MAX] if start is not None]
@@ -102,7 +109,7 @@ def judge_from_any_start(calls: Calls, model: str, budget: Budget) -> Judgement:
 
 
 def _explained(
-    calls: Calls, rows: Column, start: Start, model: str, budget: Budget
+    calls: Calls, rows: Column, start: InitialState, model: str, budget: SearchLimits
 ) -> tuple[tuple[int, ...], bool, int]:
     """Return a counterexample for one start of a key, whether it holds for all, and its
     last row.
@@ -122,7 +129,7 @@ def _explained(
 
 
 def _begun(
-    calls: Calls, rows: Mapping[int, Column], starts: Mapping[int, Start]
+    calls: Calls, rows: Mapping[int, Column], starts: Mapping[int, InitialState]
 ) -> tuple[Calls, Column]:
     """Return the keys of `starts`, each after its start, and the row of `calls` or -1 for
     each row.
@@ -146,7 +153,7 @@ def _begun(
         kind=joined([step.kind for _, step in steps], later.kind),
         value=joined(
             [step.value for _, step in steps],
-            later.value - np.where(later.kind == Kind.READ, amounts[later.key], 0),
+            later.value - np.where(later.kind == CallKind.READ, amounts[later.key], 0),
         ),
         value_to=joined([step.value_to for _, step in steps], later.value_to),
         begin=np.cumsum(sizes),
@@ -155,7 +162,7 @@ def _begun(
     return begun, joined([-1] * len(steps), origin)
 
 
-def _can_be_first(calls: Calls, *kinds: Kind) -> Column:
+def _can_be_first(calls: Calls, *kinds: CallKind) -> Column:
     """Return the rows of `kinds` that were called before any of them returned."""
     chosen = np.isin(calls.kind, kinds)
     return np.flatnonzero(chosen & (calls.called < calls.returned[chosen].min(initial=INFINITY)))
@@ -164,18 +171,20 @@ def _can_be_first(calls: Calls, *kinds: Kind) -> Column:
 def _register_starts(calls: Calls) -> _Starts:
     """Yield a value that was seen and never written, or else all that can have been seen first."""
     kind, definite = calls.kind, calls.returned < INFINITY
-    sees = (kind == Kind.CAS) | ((kind == Kind.READ) & definite)
-    written = np.concatenate([calls.value[kind == Kind.WRITE], calls.value_to[kind == Kind.CAS]])
+    sees = (kind == CallKind.CAS) | ((kind == CallKind.READ) & definite)
+    written = np.concatenate(
+        [calls.value[kind == CallKind.WRITE], calls.value_to[kind == CallKind.CAS]]
+    )
     rows = np.flatnonzero(sees & definite & ~np.isin(calls.value, written))[:1]
     values: dict[int, list[int]] = {}
     if not len(rows):
-        rows = _can_be_first(calls, Kind.READ, Kind.WRITE, Kind.CAS)
+        rows = _can_be_first(calls, CallKind.READ, CallKind.WRITE, CallKind.CAS)
         values[NIL] = []
-        if (kind == Kind.CAS_REFUSED).any():
+        if (kind == CallKind.CAS_REFUSED).any():
             values[int(max(calls.value.max(), calls.value_to.max())) + 1] = []
     values |= {int(calls.value[row]): [row] for row in rows[sees[rows]].tolist()}
     for value, seen_by in values.items():
-        yield Start([_Step(Kind.WRITE, value)] if value != NIL else [], seen_by)
+        yield InitialState([_Step(CallKind.WRITE, value)] if value != NIL else [], seen_by)
 
 
 def _vector_starts(calls: Calls) -> _Starts:
@@ -201,8 +210,8 @@ def _vector_starts(calls: Calls) -> _Starts:
     for chosen in product(*(values.items() for values in choices.values())):
         pairs = zip(choices, chosen, strict=True)
         items = [number for register, (value, _) in pairs for number in (register, value)]
-        steps = [_Step(Kind.WRITE_MANY, items=items)] if items else []
-        yield Start(steps, [row for _, row in chosen])
+        steps = [_Step(CallKind.WRITE_MANY, items=items)] if items else []
+        yield InitialState(steps, [row for _, row in chosen])
 
 
 def _list_starts(calls: Calls) -> _Starts:
@@ -210,10 +219,10 @@ def _list_starts(calls: Calls) -> _Starts:
     if not np.isin(calls.kind, LISTING).any():
         yield from _register_starts(calls)
         return
-    appends = calls.kind == Kind.APPEND
+    appends = calls.kind == CallKind.APPEND
     lists: dict[tuple[int, ...], list[int]] = {}
-    for row in _can_be_first(calls, Kind.READ, Kind.READ_LIST, Kind.WRITE).tolist():
-        if calls.kind[row] == Kind.WRITE or calls.returned[row] == INFINITY:
+    for row in _can_be_first(calls, CallKind.READ, CallKind.READ_LIST, CallKind.WRITE).tolist():
+        if calls.kind[row] == CallKind.WRITE or calls.returned[row] == INFINITY:
             continue
         items = calls.items_of(row) if calls.value[row] == NIL else (int(calls.value[row]),)
         appended = set(calls.value[appends & (calls.called < calls.returned[row])].tolist())
@@ -223,25 +232,29 @@ def _list_starts(calls: Calls) -> _Starts:
             shortest -= 1
         lists |= {items[:length]: [row] for length in range(shortest, max(shortest, longest) + 1)}
     for items, seen_by in (lists or {(): []}).items():
-        yield Start([_Step(Kind.APPEND, item) for item in items], seen_by)
+        yield InitialState([_Step(CallKind.APPEND, item) for item in items], seen_by)
 
 
 def _set_starts(calls: Calls) -> _Starts:
     """Yield the elements that every read has: with fewer, no more reads are explained."""
-    reads = np.flatnonzero((calls.kind == Kind.READ_LIST) & (calls.returned < INFINITY)).tolist()
+    reads = np.flatnonzero(
+        (calls.kind == CallKind.READ_LIST) & (calls.returned < INFINITY)
+    ).tolist()
     always = set(calls.items_of(reads[0])) if reads else set()
     for row in reads[1:]:
         always.intersection_update(calls.items_of(row))
     elements = sorted(always)
-    again = np.flatnonzero((calls.kind == Kind.ADD) & np.isin(calls.value, elements))
-    yield Start([_Step(Kind.ADD, element) for element in elements], dropped=again.tolist())
+    again = np.flatnonzero((calls.kind == CallKind.ADD) & np.isin(calls.value, elements))
+    yield InitialState(
+        [_Step(CallKind.ADD, element) for element in elements], dropped=again.tolist()
+    )
 
 
 def _counter_starts(calls: Calls) -> _Starts:
     """Yield the amounts that each of the first reads allows: its value, less the adds before it and
     some of those that overlap it.
     """
-    adds = calls.kind == Kind.ADD
+    adds = calls.kind == CallKind.ADD
     reads = np.flatnonzero(~adds & (calls.returned < INFINITY))
     reads = reads[np.argsort(calls.returned[reads])][:_READS_MAX]
     allowed: set[int] = set()
@@ -258,7 +271,7 @@ def _counter_starts(calls: Calls) -> _Starts:
                 allowed = {min(allowed)}  # none fits, and one is enough to show it
                 break
             allowed = allowed & amounts or amounts
-    yield from (Start(seen_by=seen_by, amount=amount) for amount in sorted(allowed) or [0])
+    yield from (InitialState(seen_by=seen_by, amount=amount) for amount in sorted(allowed) or [0])
     if len(reads) and not allowed:
         yield None
 
@@ -267,17 +280,19 @@ def _lock_starts(calls: Calls, *, reentrant: bool = False) -> _Starts:
     """Yield a free lock, and one held by an owner that can release it before anybody
     else succeeds.
     """
-    yield Start()
+    yield InitialState()
     limit = int(calls.value_to.max()) if reentrant else 1
-    definite, releases = calls.returned < INFINITY, calls.kind == Kind.RELEASE
-    for owner in dict.fromkeys(calls.value[_can_be_first(calls, Kind.ACQUIRE, Kind.RELEASE)]):
+    definite, releases = calls.returned < INFINITY, calls.kind == CallKind.RELEASE
+    for owner in dict.fromkeys(
+        calls.value[_can_be_first(calls, CallKind.ACQUIRE, CallKind.RELEASE)]
+    ):
         others = definite & (calls.value != owner)
         own = (calls.value == owner) | (calls.value == ANYONE)
         early = own & (calls.called < calls.returned[others].min(initial=INFINITY))
         released = np.flatnonzero(early & releases).tolist()[: limit or None]
         for holds in range(1, len(released) + 1):
-            acquire = _Step(Kind.ACQUIRE, int(owner), limit if reentrant else NIL)
-            yield Start([acquire] * holds, released[:1])
+            acquire = _Step(CallKind.ACQUIRE, int(owner), limit if reentrant else NIL)
+            yield InitialState([acquire] * holds, released[:1])
 
 
 STARTS: Final[dict[str, Callable[[Calls], _Starts]]] = {

@@ -24,7 +24,7 @@ from typing import Any, NamedTuple
 
 from reprise.harness.checkers.linearizable.calls import INFINITY
 from reprise.harness.checkers.linearizable.compiled import compiled, kernel
-from reprise.harness.checkers.linearizable.vectors import Steps
+from reprise.harness.checkers.linearizable.vectors import VectorSteps
 
 LEGAL, ILLEGAL, OUT_OF_STEPS, OUT_OF_ROOM = 1, 0, 2, 3
 """Results of the search of one key."""
@@ -32,13 +32,13 @@ LEGAL, ILLEGAL, OUT_OF_STEPS, OUT_OF_ROOM = 1, 0, 2, 3
 _NONE = -1
 
 _HASH, _OTHER_HASH, _LENGTH, _OVERWRITTEN, _REMEMBERED, _TRIED = range(6)
-"""Indexes of `Work.now`: two hashes of the taken steps and the state; number of taken steps; of
+"""Indexes of `VectorWork.now`: two hashes of the taken steps and the state; number of taken steps; of
 overwritten pairs; of stored configurations; of steps tried."""
 
 NOW_PLACES = 6
 
 
-class Work(NamedTuple):
+class VectorWork(NamedTuple):
     """The working memory of a search. Everything but the state is restored when a key is done, and
     no two keys share a register.
     """
@@ -65,7 +65,7 @@ class Work(NamedTuple):
     now: Any
 
 
-class Table(NamedTuple):
+class VectorTable(NamedTuple):
     """The hash table of stored configurations: two hashes, and whether the slot is in use; `used`
     lists these slots.
     """
@@ -76,8 +76,8 @@ class Table(NamedTuple):
     used: Any
 
 
-class Answers(NamedTuple):
-    """Key -> result. `order` has the steps of valid keys from `Steps.order_begin` on."""
+class VectorAnswers(NamedTuple):
+    """Key -> result. `order` has the steps of valid keys from `VectorSteps.order_begin` on."""
 
     ended: Any
     steps: Any
@@ -87,7 +87,7 @@ class Answers(NamedTuple):
 
 
 @compiled
-def _fits(steps: Steps, work: Work, step: int) -> bool:
+def _fits(steps: VectorSteps, work: VectorWork, step: int) -> bool:
     """Return whether the state has what a step needs."""
     for at in range(steps.need_begin[step], steps.need_begin[step + 1]):
         pair = steps.need[at]
@@ -97,7 +97,7 @@ def _fits(steps: Steps, work: Work, step: int) -> bool:
 
 
 @compiled
-def _others_need(steps: Steps, work: Work, step: int, pair: int) -> bool:
+def _others_need(steps: VectorSteps, work: VectorWork, step: int, pair: int) -> bool:
     """Return whether another definite step that is not taken needs a pair."""
     count = work.demand[pair]
     for at in range(steps.need_begin[step], steps.need_begin[step + 1]):
@@ -106,7 +106,7 @@ def _others_need(steps: Steps, work: Work, step: int, pair: int) -> bool:
 
 
 @compiled
-def _is_free(steps: Steps, work: Work, step: int) -> bool:
+def _is_free(steps: VectorSteps, work: VectorWork, step: int) -> bool:
     """Return whether no other step needs what a step writes or overwrites."""
     for at in range(steps.put_begin[step], steps.put_begin[step + 1]):
         pair = steps.put[at]
@@ -117,7 +117,7 @@ def _is_free(steps: Steps, work: Work, step: int) -> bool:
 
 
 @compiled
-def _blocks_others(steps: Steps, work: Work, step: int) -> bool:
+def _blocks_others(steps: VectorSteps, work: VectorWork, step: int) -> bool:
     """Return whether a step overwrites a pair that another step needs and no remaining
     step writes.
     """
@@ -134,7 +134,7 @@ def _blocks_others(steps: Steps, work: Work, step: int) -> bool:
 
 
 @compiled
-def _is_needed(steps: Steps, work: Work, step: int) -> bool:
+def _is_needed(steps: VectorSteps, work: VectorWork, step: int) -> bool:
     """Return whether a definite step that is not taken needs what a crashed step writes."""
     for at in range(steps.put_begin[step], steps.put_begin[step + 1]):
         if work.demand[steps.put[at]] > 0:
@@ -143,14 +143,14 @@ def _is_needed(steps: Steps, work: Work, step: int) -> bool:
 
 
 @compiled
-def _toggle_mark(steps: Steps, work: Work, step: int) -> None:
+def _toggle_mark(steps: VectorSteps, work: VectorWork, step: int) -> None:
     """Add a step to the hash of taken steps, or remove it."""
     work.now[_HASH] ^= steps.mark[step]
     work.now[_OTHER_HASH] ^= steps.other_mark[step]
 
 
 @compiled
-def _set_pair(steps: Steps, work: Work, pair: int) -> int:
+def _set_pair(steps: VectorSteps, work: VectorWork, pair: int) -> int:
     """Set the register of a pair to that pair; return its previous one."""
     register = steps.register[pair]
     before = work.state[register]
@@ -161,7 +161,7 @@ def _set_pair(steps: Steps, work: Work, pair: int) -> int:
 
 
 @compiled
-def _take(steps: Steps, work: Work, step: int, definite: int) -> None:
+def _take(steps: VectorSteps, work: VectorWork, step: int, definite: int) -> None:
     now = work.now
     if step < definite:
         before, after = work.preceding[step], work.following[step]
@@ -181,7 +181,7 @@ def _take(steps: Steps, work: Work, step: int, definite: int) -> None:
 
 
 @compiled
-def _undo(steps: Steps, work: Work, length: int, definite: int) -> None:
+def _undo(steps: VectorSteps, work: VectorWork, length: int, definite: int) -> None:
     """Undo all steps after the first `length`."""
     now = work.now
     while now[_LENGTH] > length:
@@ -203,7 +203,7 @@ def _undo(steps: Steps, work: Work, length: int, definite: int) -> None:
 
 
 @compiled
-def _take_free_steps(steps: Steps, work: Work, head: int, definite: int) -> None:
+def _take_free_steps(steps: VectorSteps, work: VectorWork, head: int, definite: int) -> None:
     """Take every free step, until none is left."""
     progress = True
     while progress:
@@ -221,7 +221,9 @@ def _take_free_steps(steps: Steps, work: Work, head: int, definite: int) -> None
 
 
 @compiled
-def _next_step(steps: Steps, work: Work, key: int, head: int, definite: int, last: int) -> int:
+def _next_step(
+    steps: VectorSteps, work: VectorWork, key: int, head: int, definite: int, last: int
+) -> int:
     """Return the next step worth trying after rank `last`, or `_NONE`: definite steps by their
     returns, then crashed ones.
     """
@@ -254,7 +256,7 @@ def _next_step(steps: Steps, work: Work, key: int, head: int, definite: int, las
 
 
 @compiled
-def _store(work: Work, table: Table) -> bool:
+def _store(work: VectorWork, table: VectorTable) -> bool:
     """Store the configuration; return whether it is new."""
     last = len(table.hash) - 1
     first_hash, second_hash = work.now[_HASH], work.now[_OTHER_HASH]
@@ -272,7 +274,7 @@ def _store(work: Work, table: Table) -> bool:
 
 
 @compiled
-def _reads_unwritten(steps: Steps, work: Work, key: int) -> bool:
+def _reads_unwritten(steps: VectorSteps, work: VectorWork, key: int) -> bool:
     """Return whether a definite step needs a pair that its register never has."""
     for step in range(steps.begin[key], steps.begin[key + 1]):
         for at in range(steps.need_begin[step], steps.need_begin[step + 1]):
@@ -284,10 +286,10 @@ def _reads_unwritten(steps: Steps, work: Work, key: int) -> bool:
 
 @compiled
 def _search(
-    steps: Steps,
-    work: Work,
-    table: Table,
-    answers: Answers,
+    steps: VectorSteps,
+    work: VectorWork,
+    table: VectorTable,
+    answers: VectorAnswers,
     key: int,
     definite: int,
     steps_max: int,
@@ -327,7 +329,13 @@ def _search(
 
 @kernel
 def run(
-    steps: Steps, work: Work, table: Table, answers: Answers, keys: Any, definite: int, most: int
+    steps: VectorSteps,
+    work: VectorWork,
+    table: VectorTable,
+    answers: VectorAnswers,
+    keys: Any,
+    definite: int,
+    most: int,
 ) -> None:
     """Search `keys` one after another, each with at most `most` steps tried."""
     now = work.now

@@ -15,7 +15,7 @@ import numpy as np
 from reprise.harness.checkers.linearizable.calls import Calls, Column
 from reprise.harness.checkers.linearizable.compiled import column
 from reprise.harness.checkers.linearizable.encoding import marks
-from reprise.harness.checkers.linearizable.search import Budget
+from reprise.harness.checkers.linearizable.search import SearchLimits
 from reprise.harness.checkers.linearizable.search_memory import (
     filled_column,
     open_steps,
@@ -26,12 +26,12 @@ from reprise.harness.checkers.linearizable.vector_kernel import (
     LEGAL,
     NOW_PLACES,
     OUT_OF_ROOM,
-    Answers,
-    Table,
-    Work,
+    VectorAnswers,
+    VectorTable,
+    VectorWork,
     run,
 )
-from reprise.harness.checkers.linearizable.vectors import Encoded, Steps, encode
+from reprise.harness.checkers.linearizable.vectors import EncodedVectors, VectorSteps, encode
 
 
 class VectorsFound(NamedTuple):
@@ -45,7 +45,7 @@ class VectorsFound(NamedTuple):
     orders: list[Column]
 
 
-def search_vectors(calls: Calls, budget: Budget, *, confirmed: bool = True) -> VectorsFound:
+def search_vectors(calls: Calls, budget: SearchLimits, *, confirmed: bool = True) -> VectorsFound:
     """Search every key of `calls`, which must be numbered densely; each may use the whole budget.
 
     Without `confirmed`, an illegal verdict may be due to a hash collision. This is enough for
@@ -77,7 +77,7 @@ def search_vectors(calls: Calls, budget: Budget, *, confirmed: bool = True) -> V
     )
 
 
-def _orders(encoded: Encoded, found: Answers) -> dict[int, Column]:
+def _orders(encoded: EncodedVectors, found: VectorAnswers) -> dict[int, Column]:
     """Return the ordered rows of each valid key."""
     begin = encoded.steps.order_begin
     return {
@@ -86,11 +86,13 @@ def _orders(encoded: Encoded, found: Answers) -> dict[int, Column]:
     }
 
 
-def _search(encoded: Encoded, steps: Steps, which: Column, budget: Budget) -> Answers:
+def _search(
+    encoded: EncodedVectors, steps: VectorSteps, which: Column, budget: SearchLimits
+) -> VectorAnswers:
     """Search the keys `which`, and retry those that run out of memory with more."""
-    native = Steps(*(column(numbers) for numbers in steps))
+    native = VectorSteps(*(column(numbers) for numbers in steps))
     work = _initial_work(encoded)
-    answers = Answers(
+    answers = VectorAnswers(
         ended=filled_column(encoded.keys, OUT_OF_ROOM),
         steps=filled_column(encoded.keys, 0),
         length=filled_column(encoded.keys, 0),
@@ -99,7 +101,7 @@ def _search(encoded: Encoded, steps: Steps, which: Column, budget: Budget) -> An
     definite = int(encoded.steps.begin[-1])
 
     def search(left: Column, room: int, slots: int) -> Column:
-        table = Table(
+        table = VectorTable(
             filled_column(slots, 0),
             filled_column(slots, 0),
             filled_column(slots, 0),
@@ -110,14 +112,14 @@ def _search(encoded: Encoded, steps: Steps, which: Column, budget: Budget) -> An
         return out_of_room
 
     search_with_more_memory(which, budget.remembered_max, search)
-    return Answers(*(np.asarray(numbers, np.int64) for numbers in answers))
+    return VectorAnswers(*(np.asarray(numbers, np.int64) for numbers in answers))
 
 
-def _initial_work(encoded: Encoded) -> Work:
+def _initial_work(encoded: EncodedVectors) -> VectorWork:
     """Return the state of a search before its first step."""
     steps, count = encoded.steps, len(encoded.rows)
     following, preceding = open_steps(steps.begin)
-    return Work(
+    return VectorWork(
         following=following,
         preceding=preceding,
         crash_taken=filled_column(count, 0),

@@ -12,7 +12,7 @@ whole history has none.
 import msgspec
 import numpy as np
 
-from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Kind
+from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, CallKind, Calls, Column
 from reprise.harness.checkers.linearizable.vectors import register_accesses
 
 _FRONT = 2
@@ -39,7 +39,7 @@ def segment(calls: Calls, cut: int) -> tuple[Column, Calls]:
     return rows, msgspec.structs.replace(
         kept,
         returned=np.where(uncertain[rows], INFINITY, kept.returned),
-        kind=np.full(len(rows), Kind.TXN_MANY, dtype=np.int64),
+        kind=np.full(len(rows), CallKind.TXN_MANY, dtype=np.int64),
         begin=np.concatenate([[0], np.cumsum(sizes)]),
         items=np.stack([is_write, register, value], axis=1)[counts].reshape(-1),
     )
@@ -51,7 +51,14 @@ def with_initial_writes(calls: Calls) -> Calls:
     pair = _pairs(register, value)
     before = (is_write == 0) & ~np.isin(pair, pair[is_write == 1])
     initial_writes = np.unique(np.stack([np.ones_like(row), register, value])[:, before], axis=1)
-    fixed = {"called": 0, "returned": 1, "key": 0, "kind": Kind.TXN_MANY, "value": 0, "value_to": 0}
+    fixed = {
+        "called": 0,
+        "returned": 1,
+        "key": 0,
+        "kind": CallKind.TXN_MANY,
+        "value": 0,
+        "value_to": 0,
+    }
     later = msgspec.structs.replace(
         calls,
         called=calls.called + _FRONT,

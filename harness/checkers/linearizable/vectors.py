@@ -18,11 +18,18 @@ from typing import Any, NamedTuple
 import msgspec
 import numpy as np
 
-from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Column, Flags, Kind
+from reprise.harness.checkers.linearizable.calls import (
+    INFINITY,
+    NIL,
+    CallKind,
+    Calls,
+    Column,
+    Flags,
+)
 from reprise.harness.checkers.linearizable.encoding import marks
 
 
-class Steps(NamedTuple):
+class VectorSteps(NamedTuple):
     """The columns of the search: one line per key, definite step, step, need, write, or pair."""
 
     begin: Any
@@ -50,10 +57,10 @@ class Steps(NamedTuple):
     other_pair_mark: Any
 
 
-class Encoded(msgspec.Struct, frozen=True, kw_only=True):
+class EncodedVectors(msgspec.Struct, frozen=True, kw_only=True):
     """Steps, the row of each, and the number of keys, registers and pairs."""
 
-    steps: Steps
+    steps: VectorSteps
     rows: Column
     keys: int
     registers: int
@@ -65,7 +72,7 @@ def register_accesses(calls: Calls) -> tuple[Column, Column, Column, Column]:
     read and write, in order.
     """
     sizes = calls.sizes()
-    threes = calls.kind == Kind.TXN_MANY
+    threes = calls.kind == CallKind.TXN_MANY
     width = np.where(threes, 3, 2)
     row = np.repeat(np.arange(len(calls)), sizes // width)
     if not len(row):
@@ -74,7 +81,7 @@ def register_accesses(calls: Calls) -> tuple[Column, Column, Column, Column]:
     first = np.concatenate([[0], np.cumsum(sizes // width)])[:-1][row]
     place = begin + (np.arange(len(row)) - first) * width[row]
     three = threes[row]
-    puts = np.where(three, calls.items[place], calls.kind[row] == Kind.WRITE_MANY)
+    puts = np.where(three, calls.items[place], calls.kind[row] == CallKind.WRITE_MANY)
     return row, calls.items[place + three], calls.items[place + three + 1], puts.astype(np.int64)
 
 
@@ -113,7 +120,7 @@ def independent_keys(calls: Calls) -> Column:
     return dense.astype(np.int64)
 
 
-def encode(calls: Calls) -> Encoded:
+def encode(calls: Calls) -> EncodedVectors:
     """Encode all keys of `calls`, which must be numbered densely."""
     row, register, value, puts = register_accesses(calls)
     keys = calls.keys
@@ -139,8 +146,8 @@ def encode(calls: Calls) -> Encoded:
     need_begin, need = _by_step(step, needs, len(rows))
     put_begin, put = _by_step(step, writes, len(rows))
     count = registers + 1 + values
-    return Encoded(
-        steps=Steps(
+    return EncodedVectors(
+        steps=VectorSteps(
             begin=begin,
             crash_begin=len(definite) + crash_begin,
             order_begin=begin + crash_begin,

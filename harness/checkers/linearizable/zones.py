@@ -24,10 +24,10 @@ import numpy as np
 
 from reprise.harness.checkers.linearizable.calls import (
     INFINITY,
+    CallKind,
     Calls,
     Column,
     Flags,
-    Kind,
     MonitorResult,
 )
 from reprise.harness.checkers.linearizable.forced_order import (
@@ -118,16 +118,16 @@ def order_by_zones(calls: Calls) -> Column:
 def _values(calls: Calls) -> tuple[_Values, Flags]:
     """Return what rows find and write, and the keys whose written values are unique."""
     kind, key = calls.kind, calls.key
-    cas = kind == Kind.CAS
+    cas = kind == CallKind.CAS
     same = cas & (calls.value == calls.value_to)
     changes = cas & ~same
     if changes.any():
         (code, code_to), codes = number_values(key, calls.value, calls.value_to)
-        written = np.where(kind == Kind.WRITE, code, np.where(changes, code_to, _NO_ROW))
+        written = np.where(kind == CallKind.WRITE, code, np.where(changes, code_to, _NO_ROW))
     else:
         (code,), codes = number_values(key, calls.value)
-        written = np.where(kind == Kind.WRITE, code, _NO_ROW)
-    seen = np.where(kind == Kind.WRITE, _NO_ROW, code)
+        written = np.where(kind == CallKind.WRITE, code, _NO_ROW)
+    seen = np.where(kind == CallKind.WRITE, _NO_ROW, code)
     writers = np.bincount(written + 1, minlength=codes + 1)[1:]
     keys = calls.keys
     writers[:keys] = np.where(writers[:keys] > 0, 2, 0)

@@ -20,7 +20,7 @@ from reprise.harness.history.paired import NEVER, Paired, paired, shown
 _CHANGES = ("write", "delete", SPARE_WRITE, SPARE_DELETE)
 
 
-class Change(NamedTuple):
+class WriteOrDelete(NamedTuple):
     """A write, or with the value None a delete. One of unknown outcome has `NEVER` returned."""
 
     value: Any
@@ -28,7 +28,7 @@ class Change(NamedTuple):
     returned: int
 
 
-def possible_values(changes: Sequence[Change]) -> list[Any]:
+def possible_values(changes: Sequence[WriteOrDelete]) -> list[Any]:
     """Return what a key can hold after `changes`: no acknowledged one began after such a value."""
     newest = max((change.called for change in changes if change.returned != NEVER), default=-1)
     values = [change.value for change in changes if change.returned > newest]
@@ -83,5 +83,5 @@ class LastValues:
         return finding(self.name, "acknowledged-survives", what, **fields)
 
 
-def _change(operation: Paired) -> Change:
-    return Change([*operation.argument, None][1], operation.called, operation.returned)
+def _change(operation: Paired) -> WriteOrDelete:
+    return WriteOrDelete([*operation.argument, None][1], operation.called, operation.returned)

@@ -25,7 +25,7 @@ from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.evidence import concluded, finding
 from reprise.harness.checkers.run.stats import quantiles
 from reprise.harness.checkers.traits import Tick, Traits
-from reprise.harness.history.paired import NEVER, Paired, failed_words, paired, shown
+from reprise.harness.history.paired import NEVER, Paired, describe_failure, paired, shown
 from reprise.harness.history.values import frozen, frozen_all, thawed
 
 _NEVER_ACKNOWLEDGED = "read and then lost, never acknowledged"
@@ -231,7 +231,9 @@ class SetFull:
         failed = element.failed if element else None
         if failed is None or failed.called > read.returned:
             return self._finding("unexpected", what, value, read)
-        return self._finding("unexpected", f"{what}: {failed_words(failed)}", value, failed, read)
+        return self._finding(
+            "unexpected", f"{what}: {describe_failure(failed)}", value, failed, read
+        )
 
     def _stale(self, element: _Element) -> dict[str, Any]:
         value = element.add.argument

@@ -21,7 +21,7 @@ from typing import Any
 from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.evidence import capped, finding, untested
 from reprise.harness.checkers.traits import Tick, Traits
-from reprise.harness.history.paired import Paired, failed_words, paired, shown
+from reprise.harness.history.paired import Paired, describe_failure, paired, shown
 from reprise.harness.history.values import frozen, frozen_all, thawed
 
 
@@ -149,6 +149,6 @@ class TotalQueue:
         what = f"{thawed(key)!r} was delivered {when}"
         named, failed = [counts.deliveries[key]], counts.failed.get(key)
         if failed is not None and failed.called < named[0].returned:
-            what = f"{thawed(key)!r} was delivered, but {failed_words(failed)}"
+            what = f"{thawed(key)!r} was delivered, but {describe_failure(failed)}"
             named.append(failed)
         return finding(self.name, "unexpected", what, element=thawed(key), **shown(*named))

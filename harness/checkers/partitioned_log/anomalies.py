@@ -24,8 +24,8 @@ from typing import Any, Final
 import msgspec
 
 from reprise.harness.checkers.objects.acyclic import topological_order
-from reprise.harness.checkers.partitioned_log.messages import LogOperation, Message
-from reprise.harness.checkers.partitioned_log.orders import Log
+from reprise.harness.checkers.partitioned_log.messages import LogMessage, LogOperation
+from reprise.harness.checkers.partitioned_log.orders import ReconstructedLog
 from reprise.harness.history.paired import Paired
 from reprise.harness.history.values import thawed
 
@@ -40,7 +40,7 @@ class LogAnomaly(msgspec.Struct, frozen=True):
     operations: list[Paired]
 
 
-def _inconsistent_offsets(log: Log) -> Iterator[LogAnomaly]:
+def _inconsistent_offsets(log: ReconstructedLog) -> Iterator[LogAnomaly]:
     for key, order in log.orders.items():
         for place, seen in order.contested.items():
             values = [thawed(value) for value in seen]
@@ -50,7 +50,7 @@ def _inconsistent_offsets(log: Log) -> Iterator[LogAnomaly]:
             yield LogAnomaly("inconsistent-offsets", what, key, values, writers)
 
 
-def _duplicate(log: Log) -> Iterator[LogAnomaly]:
+def _duplicate(log: ReconstructedLog) -> Iterator[LogAnomaly]:
     for key, order in log.orders.items():
         for value, last in order.last.items():
             first = order.first[value]
@@ -62,7 +62,7 @@ def _duplicate(log: Log) -> Iterator[LogAnomaly]:
                 yield LogAnomaly("duplicate", what, key, [thawed(value)], evidence)
 
 
-def _lost_write(log: Log) -> Iterator[LogAnomaly]:
+def _lost_write(log: ReconstructedLog) -> Iterator[LogAnomaly]:
     for key, shown in log.shown.items():
         order = log.orders.get(key)
         reached = [(order.first[v], v) for v in shown if v in order.first] if order else []
@@ -81,7 +81,7 @@ def _lost_write(log: Log) -> Iterator[LogAnomaly]:
             yield LogAnomaly("lost-write", what, key, [thawed(value)], evidence)
 
 
-def _unseen(log: Log) -> Iterator[LogAnomaly]:
+def _unseen(log: ReconstructedLog) -> Iterator[LogAnomaly]:
     for key, writers in log.writers.items():
         order, shown = log.orders.get(key), log.shown.get(key, {})
         first = order.first if order else {}
@@ -93,7 +93,7 @@ def _unseen(log: Log) -> Iterator[LogAnomaly]:
                 yield LogAnomaly("unseen", what, key, [thawed(value)], [writer.operation])
 
 
-def _wrongly_shown(log: Log) -> Iterator[LogAnomaly]:
+def _wrongly_shown(log: ReconstructedLog) -> Iterator[LogAnomaly]:
     """Find *G1a* and *unexpected*."""
     for key, shown in log.shown.items():
         for value, reader in shown.items():
@@ -107,7 +107,7 @@ def _wrongly_shown(log: Log) -> Iterator[LogAnomaly]:
                 yield LogAnomaly("G1a", what, key, [thawed(value)], evidence)
 
 
-def _precommitted_read(log: Log) -> Iterator[LogAnomaly]:
+def _precommitted_read(log: ReconstructedLog) -> Iterator[LogAnomaly]:
     for operation in log.operations:
         for key, sent in operation.sent.items() if operation.polled else ():
             polled = {message.value for message in operation.polled.get(key, ())}
@@ -118,7 +118,7 @@ def _precommitted_read(log: Log) -> Iterator[LogAnomaly]:
                     yield LogAnomaly("precommitted-read", what, key, [value], [operation.operation])
 
 
-def _cyclic(log: Log) -> Iterator[LogAnomaly]:
+def _cyclic(log: ReconstructedLog) -> Iterator[LogAnomaly]:
     """Find *G1c* and *G1c-realtime*.
 
     Only operations that both sent and polled can be inside a chain of dependencies.
@@ -156,7 +156,7 @@ def _cyclic(log: Log) -> Iterator[LogAnomaly]:
     yield from _too_early(log, latest)
 
 
-def _too_early(log: Log, latest: dict[int, LogOperation]) -> Iterator[LogAnomaly]:
+def _too_early(log: ReconstructedLog, latest: dict[int, LogOperation]) -> Iterator[LogAnomaly]:
     """Find *G1c-realtime*.
 
     `latest` maps an operation that sent and polled to the last one invoked among those that its
@@ -186,7 +186,7 @@ def _too_early(log: Log, latest: dict[int, LogOperation]) -> Iterator[LogAnomaly
             )
 
 
-def _within(log: Log, verb: str) -> Iterator[LogAnomaly]:
+def _within(log: ReconstructedLog, verb: str) -> Iterator[LogAnomaly]:
     """Find skips and steps backwards inside one operation."""
     for operation in log.operations:
         for key, messages in (operation.polled if verb == "poll" else operation.sent).items():
@@ -199,10 +199,10 @@ def _within(log: Log, verb: str) -> Iterator[LogAnomaly]:
 
 
 def _step(
-    log: Log,
+    log: ReconstructedLog,
     name: str,
     key: str,
-    messages: tuple[Message, Message],
+    messages: tuple[LogMessage, LogMessage],
     by: tuple[LogOperation, LogOperation],
 ) -> Iterator[LogAnomaly]:
     """Yield the finding for two messages out of sequence; `name` has a gap
@@ -224,7 +224,7 @@ def _step(
         yield LogAnomaly(name.format("") + "-skip", what, key, values + skipped, operations)
 
 
-def _across_polls(log: Log) -> Iterator[LogAnomaly]:
+def _across_polls(log: ReconstructedLog) -> Iterator[LogAnomaly]:
     """Find skips and steps backwards between successive operations of a process that polled
     a key.
     """
@@ -246,7 +246,7 @@ def _across_polls(log: Log) -> Iterator[LogAnomaly]:
                 known[key] = operation
 
 
-def _across_sends(log: Log) -> Iterator[LogAnomaly]:
+def _across_sends(log: ReconstructedLog) -> Iterator[LogAnomaly]:
     """Find steps backwards between successive operations of a process that sent to a key."""
     last: dict[tuple[int, str], LogOperation] = {}
     for operation in log.operations:
@@ -259,7 +259,7 @@ def _across_sends(log: Log) -> Iterator[LogAnomaly]:
             last[operation.operation.process, key] = operation
 
 
-ANOMALIES: Final[tuple[Callable[[Log], Iterator[LogAnomaly]], ...]] = (
+ANOMALIES: Final[tuple[Callable[[ReconstructedLog], Iterator[LogAnomaly]], ...]] = (
     _lost_write,
     _inconsistent_offsets,
     _duplicate,

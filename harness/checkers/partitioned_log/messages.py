@@ -25,7 +25,7 @@ CHOOSING: Final = ("assign", "subscribe")
 """Operations that choose the keys to poll."""
 
 
-class Message(msgspec.Struct, frozen=True, gc=False):
+class LogMessage(msgspec.Struct, frozen=True, gc=False):
     """A message and its offset, -1 if unknown; `value` is hashable."""
 
     offset: int
@@ -39,8 +39,8 @@ class LogOperation(msgspec.Struct, frozen=True):
     """
 
     operation: Paired
-    sent: dict[str, list[Message]]
-    polled: dict[str, list[Message]]
+    sent: dict[str, list[LogMessage]]
+    polled: dict[str, list[LogMessage]]
     chosen: frozenset[str] | None = None
 
     @property
@@ -62,8 +62,8 @@ def log_operations(operations: Sequence[Paired]) -> list[LogOperation]:
 
 
 def _with_messages(operation: Paired, micro_operations: Sequence[Any]) -> LogOperation:
-    sent: dict[str, list[Message]] = {}
-    polled: dict[str, list[Message]] = {}
+    sent: dict[str, list[LogMessage]] = {}
+    polled: dict[str, list[LogMessage]] = {}
     for micro in micro_operations:
         if micro[0] == "send":
             sent.setdefault(str(micro[1]), []).append(_message(micro[2]))
@@ -73,8 +73,8 @@ def _with_messages(operation: Paired, micro_operations: Sequence[Any]) -> LogOpe
     return LogOperation(operation, sent, polled)
 
 
-def _message(item: Any) -> Message:
+def _message(item: Any) -> LogMessage:
     offset, value = item if isinstance(item, list) else (None, item)
     if type(value) not in ATOMS:
         value = frozen(value)
-    return Message(-1 if offset is None else offset, value)
+    return LogMessage(-1 if offset is None else offset, value)

@@ -14,10 +14,10 @@ from typing import Any
 
 import msgspec
 
-from reprise.harness.checkers.partitioned_log.messages import LogOperation, Message
+from reprise.harness.checkers.partitioned_log.messages import LogMessage, LogOperation
 
 
-class Order(msgspec.Struct, frozen=True):
+class OffsetOrder(msgspec.Struct, frozen=True):
     """The order of one key: the offset of each place, and the first message `seen` there.
 
     `first` and `last` map each message to its first and last place. `contested` maps places with
@@ -36,7 +36,7 @@ class Order(msgspec.Struct, frozen=True):
         return None if first is None or second is None else second - first
 
 
-class Log(msgspec.Struct, frozen=True):
+class ReconstructedLog(msgspec.Struct, frozen=True):
     """The whole history of a log. Maps are by key, then by message.
 
     `writers` has the operation that sent a message, whatever its outcome, `shown` the first
@@ -44,16 +44,16 @@ class Log(msgspec.Struct, frozen=True):
     """
 
     operations: list[LogOperation]
-    orders: dict[str, Order]
+    orders: dict[str, OffsetOrder]
     writers: dict[str, dict[Any, LogOperation]]
     shown: dict[str, dict[Any, LogOperation]]
 
-    def follow(self, key: str, before: Message, after: Message) -> bool:
+    def follow(self, key: str, before: LogMessage, after: LogMessage) -> bool:
         """Whether `after` directly follows `before` in a key, or the place of either is unknown."""
         order = self.orders.get(key)
         return order is None or order.between(before.value, after.value) in (None, 1)
 
-    def backwards(self, key: str, before: Message, after: Message) -> bool:
+    def backwards(self, key: str, before: LogMessage, after: LogMessage) -> bool:
         """Whether `after` is known to have the same place as `before` or an earlier one."""
         order = self.orders.get(key)
         places = order.between(before.value, after.value) if order else None
@@ -64,7 +64,7 @@ class Log(msgspec.Struct, frozen=True):
         return _effective(operation, self.shown)
 
 
-def reconstruct_log(operations: Sequence[LogOperation]) -> Log:
+def reconstruct_log(operations: Sequence[LogOperation]) -> ReconstructedLog:
     """Return the log that the operations show."""
     writers: dict[str, dict[Any, LogOperation]] = {}
     shown: dict[str, dict[Any, LogOperation]] = {}
@@ -86,7 +86,7 @@ def reconstruct_log(operations: Sequence[LogOperation]) -> Log:
             for key, messages in operation.sent.items():
                 _observe(observations, key, messages)
     orders = {key: _order(observed) for key, observed in observations.items()}
-    return Log(list(operations), orders, writers, shown)
+    return ReconstructedLog(list(operations), orders, writers, shown)
 
 
 def _effective(operation: LogOperation, shown: dict[str, dict[Any, LogOperation]]) -> bool:
@@ -107,7 +107,7 @@ class _Observed(msgspec.Struct):
     contested: dict[int, dict[Any, None]] = {}
 
 
-def _observe(seen: dict[str, _Observed], key: str, messages: Sequence[Message]) -> None:
+def _observe(seen: dict[str, _Observed], key: str, messages: Sequence[LogMessage]) -> None:
     """Record messages at their offsets."""
     of_key = seen.get(key)
     if of_key is None:
@@ -122,14 +122,14 @@ def _observe(seen: dict[str, _Observed], key: str, messages: Sequence[Message]) 
             of_key.contested.setdefault(offset, {known: None})[value] = None
 
 
-def _order(seen: _Observed) -> Order:
+def _order(seen: _Observed) -> OffsetOrder:
     """Return the order of one key."""
     offsets = sorted(seen.first)
     values = [seen.first[offset] for offset in offsets]
     if not seen.contested:
         places = range(len(values))
         first = dict(zip(reversed(values), reversed(places), strict=True))
-        return Order(offsets, values, {}, first, dict(zip(values, places, strict=True)))
+        return OffsetOrder(offsets, values, {}, first, dict(zip(values, places, strict=True)))
     contested: dict[int, list[Any]] = {}
     first, last = {}, {}
     for place, offset in enumerate(offsets):
@@ -139,4 +139,4 @@ def _order(seen: _Observed) -> Order:
         for value in held:
             first.setdefault(value, place)
             last[value] = place
-    return Order(offsets, values, contested, first, last)
+    return OffsetOrder(offsets, values, contested, first, last)

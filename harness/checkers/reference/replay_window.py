@@ -13,7 +13,7 @@ from typing import Any, Final
 
 from reprise.cluster.trace import Applied, Event, Fault, HitPoint, Stopped
 from reprise.harness.checkers.checker import Run, Verdict
-from reprise.harness.checkers.run.struck_faults import CRASHES
+from reprise.harness.checkers.run.fired_faults import CRASHES
 from reprise.harness.checkers.traits import Tick, Traits
 
 KILLS_IN_WINDOW: Final = "kills_before_snapshot"

@@ -70,7 +70,7 @@ class Assertions:
         for violation in unexcused:
             first.setdefault((violation.node, violation.message, violation.rule), violation)
         evidence = [
-            _finding(violation.message or violation.place, words(violation), violation)
+            _finding(violation.message or violation.place, violation_message(violation), violation)
             for violation in first.values()
         ]
         for found in evidence:
@@ -88,7 +88,9 @@ class Assertions:
             **{name: count for name, count in counts.items() if count},
         }
         if unreadable and not evidence:
-            evidence = [_finding("stimulus", unread_words(report), report) for report in unreadable]
+            evidence = [
+                _finding("stimulus", unread_message(report), report) for report in unreadable
+            ]
             return Verdict(valid="unknown", facts=facts, evidence=evidence[:EVIDENCE_MAX])
         return concluded(self.name, facts, evidence, idle="")
 
@@ -113,7 +115,7 @@ def _is_excused(event: Asserted, trace: Sequence[Event]) -> bool:
     return event.node in broken_at(before)
 
 
-def words(event: Asserted) -> str:
+def violation_message(event: Asserted) -> str:
     """Return an assertion with its outcome, line and details."""
     outcome = event.outcome
     if outcome != "declared" and event.rule in ("reachable", "unreachable"):
@@ -123,7 +125,7 @@ def words(event: Asserted) -> str:
     return text + (f", with {event.details}" if event.details else "")
 
 
-def unread_words(event: AssertionsUnread) -> str:
+def unread_message(event: AssertionsUnread) -> str:
     """Say which lines could not be read."""
     more = f" (and {event.count - 1:,} more)" if event.count > 1 else ""
     if event.torn:

@@ -20,7 +20,7 @@ from reprise.cluster.trace import Event, Fault, Repaired, Stopped, WorkLost, Zer
 from reprise.harness.checkers.checker import Checker, Run, Verdict
 from reprise.harness.checkers.disk_faults import is_disk_fault, is_file_damage
 from reprise.harness.checkers.finding import Finding
-from reprise.harness.checkers.run.struck_faults import failed_stops
+from reprise.harness.checkers.run.fired_faults import failed_stops
 from reprise.harness.checkers.traits import traits_of
 from reprise.harness.history.operation import Operation
 from reprise.harness.history.paired import NEVER, Paired, paired

@@ -32,16 +32,16 @@ from reprise.harness.checkers.run.fault_effects import (
     effects_of,
     without_effect,
 )
-from reprise.harness.checkers.run.paired_faults import is_fault
-from reprise.harness.checkers.run.struck_faults import (
+from reprise.harness.checkers.run.fired_faults import (
     AT_POINT_ONLY,
     AT_POINTS,
     CRASHES,
+    FIRED,
     MEMBERSHIP_CHANGE,
-    STRUCK,
-    struck_counts,
-    struck_faults,
+    fired_counts,
+    fired_faults,
 )
+from reprise.harness.checkers.run.paired_faults import is_fault
 from reprise.harness.checkers.trace_views import rare_events
 from reprise.harness.checkers.traits import Traits
 
@@ -59,7 +59,7 @@ KINDS_OF_FAULT = {
     "disk": ("disk-eio", "disk-full", "disk-short", "disk-small"),
     "damage": ("disk-flip",),
 }
-"""Nemesis -> the names of its kind of fault in the record of `struck_faults`."""
+"""Nemesis -> the names of its kind of fault in the record of `fired_faults`."""
 _IN_VAIN = {
     "partition": "no partition had an effect: none separated nodes that talk to each other",
     "disk": "no call got an error of its disk: nothing was written or synced while it failed",
@@ -68,16 +68,16 @@ _IN_VAIN = {
 }
 
 
-def struck_kinds(facts: Mapping[str, Any]) -> set[str]:
+def fired_kinds(facts: Mapping[str, Any]) -> set[str]:
     """Return the nemeses whose kind of fault a run or a search with these `facts` has had,
     whichever nemesis made it.
     """
-    counts = struck_counts(facts)
+    counts = fired_counts(facts)
     seen = {name for name, own in KINDS_OF_FAULT.items() if any(map(counts.get, own))}
     return seen | {name for name, count in facts.get("named_faults", {}).items() if count}
 
 
-def has_struck_alike(facts: Mapping[str, Any], failed: Mapping[str, Any]) -> bool:
+def has_fired_alike(facts: Mapping[str, Any], failed: Mapping[str, Any]) -> bool:
     """Return whether a run with these `facts` had the exact faults of the run that has `failed`.
 
     A run also passes if the program never reaches an armed crash point, for example because a file
@@ -87,17 +87,17 @@ def has_struck_alike(facts: Mapping[str, Any], failed: Mapping[str, Any]) -> boo
     def crash_points(of: Mapping[str, Any]) -> int:
         return int(of.get("disk_crashes", 0) + sum(of.get("crash_points_hit", {}).values()))
 
-    kinds = struck_kinds(facts)
+    kinds = fired_kinds(facts)
     if failed.get("counts_idle_faults"):
         # Its counts include the correction of a clock, and disks that failed no call.
         kinds |= {"clock", *kinds_without_effect(facts)}
-    has_all_kinds = kinds >= struck_kinds(failed)
+    has_all_kinds = kinds >= fired_kinds(failed)
     return has_all_kinds and crash_points(facts) >= crash_points(failed)
 
 
 def kinds_without_effect(facts: Mapping[str, Any]) -> list[str]:
     """Return the nemeses whose kind of fault was made, but never with an effect."""
-    idle, faults = facts.get(WITHOUT_EFFECT, {}), struck_counts(facts)
+    idle, faults = facts.get(WITHOUT_EFFECT, {}), fired_counts(facts)
     return [
         name
         for name, own in KINDS_OF_FAULT.items()
@@ -168,7 +168,7 @@ def _of_faults(run: Run, undone: Counter[str]) -> dict[str, Any]:
 
     The table ``faults`` has the `Fault` events among them, and the actions that have `undone` some.
     """
-    record = struck_faults(run)
+    record = fired_faults(run)
     fired = Counter(fault.fault for fault in record)
     of_other_events = {*CRASHES, *AT_POINT_ONLY.values(), MEMBERSHIP_CHANGE}
     of_world = {name: count for name, count in fired.items() if name not in of_other_events}
@@ -179,7 +179,7 @@ def _of_faults(run: Run, undone: Counter[str]) -> dict[str, Any]:
         "membership_changes": fired[MEMBERSHIP_CHANGE],
         "links_cut": sum(len(fault.target.split()) for fault in record if fault.fault == "cut"),
         "faults": dict(sorted((of_world | undone).items())),
-        STRUCK: dict(sorted(fired.items())),
+        FIRED: dict(sorted(fired.items())),
     }
     optional = {
         AT_POINTS: dict(at_points),

@@ -39,14 +39,16 @@ AWAITED: Final = {
 """The operations that do nothing but wait, with what they wait for."""
 
 
-class Wait(NamedTuple):
+class OpenWait(NamedTuple):
     """What a run waits for while no fault is in force, and for how long it has done so."""
 
     what: str
     duration_ns: int
 
 
-def longest_wait(history: Sequence[Operation], now_ns: int, known: Wait | None) -> Wait | None:
+def longest_wait(
+    history: Sequence[Operation], now_ns: int, known: OpenWait | None
+) -> OpenWait | None:
     """Return the longest wait that goes on at `now_ns`. The world has `known` about one, and says
     better than the history which node that is.
     """
@@ -67,13 +69,13 @@ def pending_operations(history: Sequence[Operation]) -> list[Operation]:
     return [*pending.values()]
 
 
-def _waiting_operations(history: Sequence[Operation], now_ns: int) -> Iterator[Wait]:
+def _waiting_operations(history: Sequence[Operation], now_ns: int) -> Iterator[OpenWait]:
     for operation in pending_operations(history):
         if operation.f in AWAITED:
-            yield Wait(AWAITED[operation.f], now_ns - operation.time_ns)
+            yield OpenWait(AWAITED[operation.f], now_ns - operation.time_ns)
 
 
-def _failing_last_reads(history: Sequence[Operation], now_ns: int) -> Iterator[Wait]:
+def _failing_last_reads(history: Sequence[Operation], now_ns: int) -> Iterator[OpenWait]:
     """Yield a wait for each client that, after the last fault, still tries in vain what once
     succeeded at its node.
     """
@@ -99,7 +101,7 @@ def _failing_last_reads(history: Sequence[Operation], now_ns: int) -> Iterator[W
     for process, failure in failed.items():
         goes_on = newest[process].type == "invoke" or now_ns - failure.time_ns < _SECOND_NS
         if goes_on and (failure.node, failure.f) in served:
-            yield Wait(
+            yield OpenWait(
                 f"{failure.f} to succeed at {failure.node} ({failure.error})",
                 now_ns - since_ns[process],
             )
@@ -111,7 +113,7 @@ class Unfinished:
     name = BUDGET
     traits = Traits(promise="none", explains_unknown=True)
 
-    def __init__(self, message: str, wait: Wait | None = None, overdue: str = "") -> None:
+    def __init__(self, message: str, wait: OpenWait | None = None, overdue: str = "") -> None:
         self._message, self._wait, self._overdue = message, wait, overdue
 
     def check(self, run: Run) -> Verdict:

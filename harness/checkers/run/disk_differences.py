@@ -22,7 +22,7 @@ def differences_in(final_state: Mapping[str, Any]) -> dict[str, Sequence[str]]:
     }
 
 
-def refusals_in_words(differences: Mapping[str, Sequence[str]]) -> str:
+def describe_refusals(differences: Mapping[str, Sequence[str]]) -> str:
     """Return a sentence that names the nodes and the calls."""
     calls = ", ".join(dict.fromkeys(call for calls in differences.values() for call in calls))
     return f"unlike ext4, the disk of {', '.join(differences)} did not carry out {calls}"
@@ -33,6 +33,6 @@ def doubted(name: str, verdict: Verdict, differences: Mapping[str, Sequence[str]
     if verdict.valid is not False or not differences:
         return verdict
     failure = verdict.evidence[0]["what"] if verdict.evidence else "the check has failed"
-    what = f"{refusals_in_words(differences)}, and this may follow from that: {failure}"
+    what = f"{describe_refusals(differences)}, and this may follow from that: {failure}"
     found = Finding(checker=name, what=what, blocks_pass=True)
     return Verdict(valid="unknown", facts=verdict.facts, evidence=[found])

@@ -10,12 +10,12 @@ from collections.abc import Sequence
 from reprise.cluster.crash_points import point_phrase
 from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.evidence import finding
+from reprise.harness.checkers.run.fired_faults import fired_faults
 from reprise.harness.checkers.run.missed_faults import begun_faults, why_missed
-from reprise.harness.checkers.run.struck_faults import struck_faults
 from reprise.harness.checkers.traits import Traits
 from reprise.harness.fault_names import fault_name, shown_word
 from reprise.harness.history.operation import Operation
-from reprise.harness.scenario import THERE, After, At, FaultEntry, InOrder
+from reprise.harness.scenario import THERE, After, At, ExactFault, InOrder
 from reprise.harness.triggers import Trigger, conditions_of
 
 
@@ -27,13 +27,13 @@ class ExactFaults:
     name = "exact-faults"
     traits = Traits(promise="none")
 
-    def __init__(self, faults: Sequence[FaultEntry], *, must_strike: bool = False) -> None:
+    def __init__(self, faults: Sequence[ExactFault], *, must_strike: bool = False) -> None:
         self._faults = faults
         self._must_strike = must_strike
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; the fact ``exact_faults`` counts the faults that were invoked."""
-        left = begun_faults(run.history, struck_faults(run) if self._must_strike else ())
+        left = begun_faults(run.history, fired_faults(run) if self._must_strike else ())
         invoked = 0
         reasons = []
         for number, fault in enumerate(self._faults):
@@ -52,7 +52,7 @@ class ExactFaults:
         )
 
 
-def _is_invocation_of(fault: FaultEntry, invocation: Operation) -> bool:
+def _is_invocation_of(fault: ExactFault, invocation: Operation) -> bool:
     """Return whether an invocation belongs to `fault`; the node that ``there`` stands for is only
     known during the run.
     """
@@ -70,7 +70,7 @@ def _is_invocation_of(fault: FaultEntry, invocation: Operation) -> bool:
     )
 
 
-def _fault_text(fault: FaultEntry) -> str:
+def _fault_text(fault: ExactFault) -> str:
     """Return a fault as its user wrote it: ``'kill' of n1``."""
     text = repr(fault_name(fault.f)) + (f" of {', '.join(fault.targets)}" if fault.targets else "")
     if point := fault.value.get("point"):
@@ -78,7 +78,7 @@ def _fault_text(fault: FaultEntry) -> str:
     return text
 
 
-def _missing_fault_text(fault: FaultEntry) -> str:
+def _missing_fault_text(fault: ExactFault) -> str:
     when = fault.when
     if isinstance(when, At):
         awaited = f"{when.time_s:g} s"

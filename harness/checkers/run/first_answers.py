@@ -11,11 +11,11 @@ from typing import Final
 
 from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.evidence import obstructed, untested
-from reprise.harness.checkers.run.kinds import is_answer
+from reprise.harness.checkers.run.operation_kinds import is_answer
 from reprise.harness.checkers.run.recovery import AWAIT_SERVICE, TIMEOUT
 from reprise.harness.checkers.traits import Traits
 from reprise.harness.history.operation import Operation
-from reprise.harness.history.promised import is_call
+from reprise.harness.history.promise_calls import is_call
 
 UNANSWERED: Final = "unanswered"
 """The field of ``await-service`` that lists the operations without an answer."""

@@ -28,7 +28,7 @@ _LASTING_MARKS: Final = ("damage", "kill-process")
 _AILING_DISKS: Final = ("disk-slow", "disk-eio", "disk-full", "disk-small")
 
 
-class Span(NamedTuple):
+class MajoritySpan(NamedTuple):
     """An unbroken time in which `nodes` are the healthy majority.
 
     It `follows_restart` if the start of a node has made it one, while all others are down. The
@@ -42,9 +42,9 @@ class Span(NamedTuple):
     ailing: tuple[str, ...] = ()
 
 
-def majority_spans(events: Iterable[Event], members: Collection[str]) -> Iterator[Span]:
+def majority_spans(events: Iterable[Event], members: Collection[str]) -> Iterator[MajoritySpan]:
     """Yield the spans of a trace, in order."""
-    faults, span = _InForce(), Span((), 0)
+    faults, span = _InForce(), MajoritySpan((), 0)
     for event in events:
         faults.see(event)
         ailing = faults.ailing()
@@ -55,7 +55,9 @@ def majority_spans(events: Iterable[Event], members: Collection[str]) -> Iterato
                 yield span._replace(end_ns=event.at_ns)
             is_needed = isinstance(event, Started) and not is_majority(nodes[1:], members)
             is_alone = {*members} - {*nodes} == faults.down
-            span = Span(nodes, event.at_ns, follows_restart=is_needed and is_alone, ailing=ailing)
+            span = MajoritySpan(
+                nodes, event.at_ns, follows_restart=is_needed and is_alone, ailing=ailing
+            )
     if span.nodes:
         yield span
 

@@ -15,7 +15,7 @@ from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.evidence import capped, finding
 from reprise.harness.checkers.exits import ExitSigner, excused_exits, message_of
 from reprise.harness.checkers.run.rejoin import broken_at
-from reprise.harness.checkers.signature import error_and_place, signed_fields
+from reprise.harness.checkers.signature import error_and_location, signed_fields
 from reprise.harness.checkers.traits import Traits
 from reprise.harness.log_gist import gist
 
@@ -53,7 +53,7 @@ class LoggedErrors:
         dying: dict[_Process, _Fields] = {}
         previous: dict[_Process, _Fields] = {}
         for event, own in _completed(lines, endings):
-            process, text = (event.node, event.incarnation), logged_words(event)
+            process, text = (event.node, event.incarnation), logged_message(event)
             earlier = previous.get(process)
             follows = earlier and follows_from(own["message"], earlier["message"])
             signed = previous[process] = earlier if earlier and follows else own
@@ -69,7 +69,7 @@ class LoggedErrors:
             yield finding(self.name, "no-unexpected-failure", what, event, **signed, **whole)
 
 
-def logged_words(event: Logged) -> str:
+def logged_message(event: Logged) -> str:
     """Return the gist of a line. The event has only a part of a long one, beside its `error`."""
     is_whole_line = event.line.removeprefix("...") in event.error
     return gist(event.error if is_whole_line else event.line)
@@ -100,7 +100,10 @@ def _completed(
 
 def _tells_of(line: _Fields, fatal: _Fields, ending: Stopped, nodes: Collection[str]) -> bool:
     """A logger and the runtime often both print an error, with more or fewer words around it."""
-    (error, location), (fatal_error, fatal_location) = error_and_place(line), error_and_place(fatal)
+    (error, location), (fatal_error, fatal_location) = (
+        error_and_location(line),
+        error_and_location(fatal),
+    )
     is_alike = location == fatal_location and (error in fatal_error or fatal_error in error)
     if location and not (is_alike if fatal_location else is_error(ending.message)):
         return False

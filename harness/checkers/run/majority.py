@@ -11,7 +11,7 @@ from typing import Any, Final, NamedTuple
 
 from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.evidence import concluded, finding, obstructed
-from reprise.harness.checkers.run.healthy_majority import Span, majority_spans
+from reprise.harness.checkers.run.healthy_majority import MajoritySpan, majority_spans
 from reprise.harness.checkers.trace_views import rare_events
 from reprise.harness.checkers.traits import Tick, Traits
 from reprise.harness.history.operation import Operation
@@ -51,7 +51,7 @@ class _Outage(NamedTuple):
     majority has failed one. It `has_ended` if a write succeeded before the faults changed.
     """
 
-    span: Span
+    span: MajoritySpan
     begin_ns: int
     duration_ns: int
     error: str
@@ -119,7 +119,9 @@ class MajorityServes:
         may_yet_end = run.is_cut_off and outage.span.end_ns == inf
         return self._is_stated or not (outage.has_ended or may_yet_end)
 
-    def _outages(self, span: Span, writes: Sequence[tuple[int, Operation]]) -> Iterator[_Outage]:
+    def _outages(
+        self, span: MajoritySpan, writes: Sequence[tuple[int, Operation]]
+    ) -> Iterator[_Outage]:
         failed: list[Operation] = []
         served_ns = max((write.time_ns for _, write in writes if write.type == "ok"), default=-1)
         for invoked_ns, write in writes:
@@ -133,7 +135,7 @@ class MajorityServes:
         yield from self._if_long(span, failed, has_ended=False)
 
     def _if_long(
-        self, span: Span, failed: Sequence[Operation], *, has_ended: bool
+        self, span: MajoritySpan, failed: Sequence[Operation], *, has_ended: bool
     ) -> Iterator[_Outage]:
         """Each node must have been asked, since followers may refuse clients."""
         last_ns = {write.node: write.time_ns for write in failed}
@@ -153,7 +155,7 @@ class MajorityServes:
         )
 
 
-def _events_in(span: Span, history: Sequence[Operation]) -> Sequence[Operation]:
+def _events_in(span: MajoritySpan, history: Sequence[Operation]) -> Sequence[Operation]:
     first, end = (
         bisect_left(history, time_ns, key=attrgetter("time_ns"))
         for time_ns in (span.begin_ns, span.end_ns)
@@ -170,7 +172,7 @@ def _may_be_write(event: Operation) -> bool:
 
 
 def _writes_in(
-    span: Span, history: Sequence[Operation], is_write: Callable[[Operation], bool]
+    span: MajoritySpan, history: Sequence[Operation], is_write: Callable[[Operation], bool]
 ) -> Iterator[tuple[int, Operation]]:
     """Yield when each write of a span began, and its completion at a node of the majority. A
     success counts at an ailing node too: that may still lead, while followers refuse clients.

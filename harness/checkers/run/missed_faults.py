@@ -16,8 +16,8 @@ from typing import Any, Final, NamedTuple
 
 from reprise.cluster.trace import Started
 from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.run.fired_faults import CRASHES, MEMBERSHIP_CHANGE, FiredFault
 from reprise.harness.checkers.run.healthy_majority import undisturbed
-from reprise.harness.checkers.run.struck_faults import CRASHES, MEMBERSHIP_CHANGE, StruckFault
 from reprise.harness.checkers.trace_views import rare_events
 from reprise.harness.fault_names import shown_step
 from reprise.harness.history.operation import NEMESIS, Operation
@@ -82,20 +82,20 @@ record alone would not tell such a crash from another one of the same episode.
 """
 
 
-class Begun(NamedTuple):
+class BegunFault(NamedTuple):
     """An operation of the nemesis, and the faults that fired before the next one began."""
 
     invocation: Operation
     completion: Operation | None
-    fired: list[StruckFault]
+    fired: list[FiredFault]
 
 
-def begun_faults(history: Sequence[Operation], record: Sequence[StruckFault]) -> list[Begun]:
+def begun_faults(history: Sequence[Operation], record: Sequence[FiredFault]) -> list[BegunFault]:
     """Return the operations of the nemesis. Each fault of `record` belongs to at most one."""
     # The nemesis does one thing at a time, so every second operation is a completion.
     operations = [operation for operation in history if operation.process == NEMESIS]
     completions = [*operations[1::2], None]
-    begun = [Begun(*pair, []) for pair in zip(operations[::2], completions, strict=False)]
+    begun = [BegunFault(*pair, []) for pair in zip(operations[::2], completions, strict=False)]
     for fault in record:
         so_far = [each for each in begun if each.invocation.time_ns <= fault.at_ns]
         earlier = [each for each in so_far if each.invocation.time_ns < fault.at_ns]
@@ -110,7 +110,7 @@ def begun_faults(history: Sequence[Operation], record: Sequence[StruckFault]) ->
     return begun
 
 
-def _may_have_made(begun: Begun, fault: StruckFault) -> bool:
+def _may_have_made(begun: BegunFault, fault: FiredFault) -> bool:
     f, value = begun.invocation.f, _outcome(begun)
     is_over = begun.completion is not None and begun.completion.time_ns < fault.at_ns
     if fault.point and is_over and f != "arm":  # the others disarm before they end
@@ -124,7 +124,7 @@ def _may_have_made(begun: Begun, fault: StruckFault) -> bool:
     return is_aimed_at and fault.fault in _OF_OPERATIONS.get(f, ())
 
 
-def _has(begun: Begun, fault: StruckFault) -> bool:
+def _has(begun: BegunFault, fault: FiredFault) -> bool:
     """Return whether an operation has already been given such a fault."""
     is_of_links = ">" in fault.target
     return any(
@@ -133,12 +133,12 @@ def _has(begun: Begun, fault: StruckFault) -> bool:
     )
 
 
-def _outcome(begun: Begun) -> Mapping[str, Any]:
+def _outcome(begun: BegunFault) -> Mapping[str, Any]:
     value = (begun.completion or begun.invocation).value
     return value if isinstance(value, dict) else {}
 
 
-def why_missed(begun: Begun, run: Run) -> str:
+def why_missed(begun: BegunFault, run: Run) -> str:
     """Return why a fault did not fire, and what to do; ``""`` if it did, or is no fault."""
     f, value = begun.invocation.f, _outcome(begun)
     if failed := value.get(FAILED_STEPS):
@@ -158,7 +158,7 @@ def why_missed(begun: Begun, run: Run) -> str:
     return ""
 
 
-def _is_explained(begun: Begun, run: Run) -> bool:
+def _is_explained(begun: BegunFault, run: Run) -> bool:
     """Return whether faults explain the failure of an operation at all of its nodes."""
     assert begun.completion is not None
     earlier = run.history[: begun.invocation.index]
@@ -175,7 +175,7 @@ def _is_explained(begun: Begun, run: Run) -> bool:
     )
 
 
-def _missed_step(begun: Begun) -> str:
+def _missed_step(begun: BegunFault) -> str:
     """Return the first step of an episode that was to make a fault and did not, or ``""``."""
     kinds = {fault.fault for fault in begun.fired}
     crashes_left = dict(_outcome(begun).get("counts", {}))
@@ -190,7 +190,7 @@ def _missed_step(begun: Begun) -> str:
     return ""
 
 
-def has_each_step_struck(done: Mapping[str, Any], fired: Sequence[StruckFault]) -> bool:
+def has_each_step_fired(done: Mapping[str, Any], fired: Sequence[FiredFault]) -> bool:
     """Return whether each crash, removal, wipe and slow disk among the steps of an episode has a
     fault of its own among those that have `fired`, in the order of the steps.
     """

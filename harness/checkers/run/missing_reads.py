@@ -11,10 +11,10 @@ from typing import Any, Final
 
 from reprise.cluster.requests import MISSING
 from reprise.harness.checkers.checker import Run
-from reprise.harness.checkers.run.kinds import Kind
+from reprise.harness.checkers.run.operation_kinds import OperationKind
 from reprise.harness.checkers.run.rejoin import broken_at
 from reprise.harness.history.paired import Paired, paired
-from reprise.harness.history.promised import ARGS, RESULT, call_words, is_call
+from reprise.harness.history.promise_calls import ARGS, RESULT, describe_call, is_call
 from reprise.harness.history.values import frozen
 
 _ALL_DATA: Final = object()
@@ -25,7 +25,7 @@ _ADVICE: Final = (
 )
 
 
-def missing_for_a_while(kinds: Sequence[Kind], run: Run) -> str:
+def missing_for_a_while(kinds: Sequence[OperationKind], run: Run) -> str:
     """Return a message about the first such read, or ``""``."""
     history = run.history
     if not any(operation.error and operation.error_code == MISSING for operation in history):
@@ -59,7 +59,9 @@ def missing_for_a_while(kinds: Sequence[Kind], run: Run) -> str:
         )
         if was_there and not broken_at(run.trace, refusal.returned_ns):
             call = (
-                call_words(refusal.f, refusal.argument) if is_call(refusal.argument) else refusal.f
+                describe_call(refusal.f, refusal.argument)
+                if is_call(refusal.argument)
+                else refusal.f
             )
             error = history[refusal.returned].error
             return (
@@ -70,7 +72,7 @@ def missing_for_a_while(kinds: Sequence[Kind], run: Run) -> str:
 
 
 def _was_there(
-    kind: Kind, refused: Paired, writes: Sequence[Paired], answers: Sequence[Paired]
+    kind: OperationKind, refused: Paired, writes: Sequence[Paired], answers: Sequence[Paired]
 ) -> bool:
     """Return whether the `writes` and `answers` of a subject show that it should have been read."""
     found = next((answer for answer in answers if answer.called > refused.returned), None)
@@ -90,7 +92,7 @@ def _is_transaction(operation: Paired) -> bool:
     return operation.f == "txn" and not is_call(operation.argument)
 
 
-def _only_reads(kind: Kind, operation: Paired) -> bool:
+def _only_reads(kind: OperationKind, operation: Paired) -> bool:
     return not _written(operation) if _is_transaction(operation) else kind.reads
 
 

@@ -16,7 +16,7 @@ from reprise.harness.checkers.run.rejoin import broken_at
 from reprise.harness.checkers.traits import Tick, Traits
 from reprise.harness.history.joint import plain_name, workload_of
 from reprise.harness.history.operation import READ_BACK, Operation
-from reprise.harness.history.promised import call_words, is_call, is_read
+from reprise.harness.history.promise_calls import describe_call, is_call, is_read
 from reprise.harness.history.shown import brief
 
 _READS: Final = ("read", "txn", "watch", "dequeue", READ_BACK)
@@ -183,5 +183,5 @@ def all_can_serve(run: Run) -> bool:
 
 def _text(read: Operation) -> str:
     if is_call(read.value):
-        return call_words(read.f, read.value)
+        return describe_call(read.f, read.value)
     return read.f if read.value is None else f"{read.f} {brief(read.value)}"

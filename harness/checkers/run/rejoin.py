@@ -16,7 +16,7 @@ from reprise.harness.checkers.disk_faults import DISK_HEALED, is_disk_fault, is_
 from reprise.harness.checkers.evidence import capped, finding
 from reprise.harness.checkers.exits import ExitSigner, exit_that_keeps_down
 from reprise.harness.checkers.run.availability import CATCH_UP
-from reprise.harness.checkers.signature import error_and_place
+from reprise.harness.checkers.signature import error_and_location
 from reprise.harness.checkers.traits import Traits
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.log_gist import gist
@@ -127,7 +127,7 @@ class Rejoin:
                 if not (repair and ending) or repair.error or node in broken_at(run.trace):
                     continue
                 before, now = signer.fields(exits[node, repair.incarnation]), signer.fields(ending)
-                is_same = error_and_place(before) == error_and_place(now)
+                is_same = error_and_location(before) == error_and_location(now)
                 if is_same and ending.incarnation > repair.incarnation:
                     what = f"the repair did not help, and {node} stays down: {gist(ending.message)}"
                     yield finding(self.name, REPAIR_CURES, what, ending, stays_down=True, **now)

@@ -12,7 +12,7 @@ from reprise.cluster.old_disks import OLD_DISK, WIPED_DISK
 from reprise.cluster.trace import Event, Fault, Repaired, Restored, Stopped
 from reprise.harness.checkers.checker import Run
 from reprise.harness.checkers.disk_faults import is_disk_fault
-from reprise.harness.checkers.run.struck_faults import CRASHES
+from reprise.harness.checkers.run.fired_faults import CRASHES
 from reprise.harness.checkers.trace_views import rare_events
 
 _STOPS: Final = {

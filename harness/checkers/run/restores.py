@@ -14,12 +14,12 @@ from msgspec.structs import replace
 from reprise.cluster.trace import Event, Restored, Stopped
 from reprise.harness.checkers.checker import Checker, Run, Verdict, check_safely
 from reprise.harness.checkers.finding import STIMULUS, Finding
-from reprise.harness.checkers.run.synced_writes import Loss, read_back
+from reprise.harness.checkers.run.synced_writes import MemoryLoss, read_back
 from reprise.harness.checkers.trace_views import rare_events
 from reprise.harness.checkers.traits import Tick, Traits, traits_of
 from reprise.harness.history.joint import plain_name, workload_of
 from reprise.harness.history.operation import NEMESIS
-from reprise.harness.history.restored import Window, taken_back
+from reprise.harness.history.restored import RestoreWindow, taken_back
 from reprise.harness.history.writes import is_acknowledged_write
 
 RESTORED: Final = "backups restored"
@@ -68,7 +68,9 @@ class _AcrossRestores:
         if not restores:
             return check_safely(self._checker, run)
         keeps = self.traits.after_restore == "keeps the backup"
-        windows = [Window(event.applied_ns if keeps else -1, event.at_ns) for event in restores]
+        windows = [
+            RestoreWindow(event.applied_ns if keeps else -1, event.at_ns) for event in restores
+        ]
         kept = self.traits.kept_by_restore
         history = taken_back(run.history, windows, kept, asks_later_reads=keeps)
         verdict = check_safely(self._checker, replace(run, history=history))
@@ -145,12 +147,12 @@ class Restores:
 
     def _read_back(self, restore: Restored, run: Run) -> int:
         by_workload = defaultdict(list)
-        window = Window(restore.applied_ns, restore.at_ns)
+        window = RestoreWindow(restore.applied_ns, restore.at_ns)
         for operation in taken_back(run.history, [window], asks_later_reads=False):
             counts = self._counts_transfers or plain_name(operation.f) != "transfer"
             if counts and operation.process != NEMESIS and operation.type in ("invoke", "ok"):
                 by_workload[workload_of(operation.f)].append(operation)
-        loss = Loss(restore.at_ns, {*self._nodes})
+        loss = MemoryLoss(restore.at_ns, {*self._nodes})
         return sum(read_back(events, [loss]) for events in by_workload.values())
 
 

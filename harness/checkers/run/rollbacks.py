@@ -21,7 +21,7 @@ from reprise.harness.history.writes import may_have_written
 from reprise.harness.log_gist import gist
 
 
-class Disk(NamedTuple):
+class WrongDiskKind(NamedTuple):
     """A disk that a node should not have: how it is called, how it comes about, the `action` in the
     trace, and the names of the `rule` and of the attribute with the `message` of a refusal.
     """
@@ -39,7 +39,7 @@ class Disk(NamedTuple):
         return f"{what}_on_{self.adjective}_disks"
 
 
-OLD: Final = Disk(
+OLD: Final = WrongDiskKind(
     adjective="old",
     fault="rollback",
     action=OLD_DISK,
@@ -48,7 +48,7 @@ OLD: Final = Disk(
     message="old_disk_message",
     in_full="an older copy of its disk",
 )
-WIPED: Final = Disk(
+WIPED: Final = WrongDiskKind(
     adjective="wiped",
     fault="wipe",
     action=WIPED_DISK,
@@ -87,7 +87,7 @@ class _Start(NamedTuple):
     ending: Stopped | None
 
 
-def _ticks(disk: Disk, demand: str) -> tuple[Tick, ...]:
+def _ticks(disk: WrongDiskKind, demand: str) -> tuple[Tick, ...]:
     starts, endings = disk.fact("starts"), disk.fact("endings")
     if demand == MUST_CATCH_UP:
         article = "an" if disk is OLD else "a"
@@ -107,7 +107,7 @@ class Rollbacks:
     for another `disk`.
     """
 
-    def __init__(self, demand: str, message: str, limit_ns: int, disk: Disk = OLD) -> None:
+    def __init__(self, demand: str, message: str, limit_ns: int, disk: WrongDiskKind = OLD) -> None:
         self._demand, self._message, self._limit_ns, self._disk = demand, message, limit_ns, disk
         self.name = f"{disk.fault}s"
         self.traits = Traits(

@@ -14,12 +14,12 @@ from reprise.harness.checkers.trace_views import rare_events
 from reprise.harness.checkers.traits import Tick, Traits
 from reprise.harness.history.joint import plain_name, workload_of
 from reprise.harness.history.operation import NEMESIS, READ_BACK, Operation
-from reprise.harness.history.promised import is_call
+from reprise.harness.history.promise_calls import is_call
 
 SURVIVED: Final = "synced writes survived"
 
 
-class Loss(NamedTuple):
+class MemoryLoss(NamedTuple):
     """A time at which these nodes have lost all that they had in memory."""
 
     at_ns: int
@@ -59,7 +59,7 @@ class SyncedWrites:
     def check(self, run: Run) -> Verdict:
         """See `Checker`; the facts of its tick."""
         off: set[str] = set()
-        losses: list[Loss] = []
+        losses: list[MemoryLoss] = []
         for event in rare_events(run.trace):
             if isinstance(event, Started):
                 off.discard(event.node)
@@ -67,7 +67,7 @@ class SyncedWrites:
                 was_majority = is_majority(off, self._nodes)
                 off |= {event.node} & {*self._nodes}
                 if is_majority(off, self._nodes) and not was_majority:
-                    losses.append(Loss(event.at_ns, set()))
+                    losses.append(MemoryLoss(event.at_ns, set()))
                 if is_majority(off, self._nodes):
                     losses[-1].nodes.update(off)
         writes = 0
@@ -87,7 +87,7 @@ class SyncedWrites:
         return is_here and (self._counts_transfers or plain_name(event.f) != "transfer")
 
 
-def read_back(events: Sequence[Operation], losses: Sequence[Loss]) -> int:
+def read_back(events: Sequence[Operation], losses: Sequence[MemoryLoss]) -> int:
     """Count the writes that were acknowledged before a loss, and shown by a read begun after it.
 
     Only a node that has lost its power can show that: another may answer from its memory.

@@ -40,7 +40,7 @@ NAMED_MAX = 10
 _STATUS_WORDS = ("ok", "info", "fail")
 
 
-class Step(msgspec.Struct, frozen=True):
+class CycleEdge(msgspec.Struct, frozen=True):
     """One edge of a cycle; positions are micro-operations, or `NO_MICRO_OPERATION` for process
     order and real time.
 
@@ -65,7 +65,7 @@ class Anomaly(msgspec.Struct, frozen=True, kw_only=True):
     name: str
     transactions: tuple[int, ...]
     also: tuple[str, ...] = ()
-    steps: tuple[Step, ...] = ()
+    steps: tuple[CycleEdge, ...] = ()
     what: str = ""
     cycles: tuple[Anomaly, ...] = ()
 
@@ -143,7 +143,7 @@ def explain(anomaly: Anomaly, transactions: Transactions) -> str:
     return "\n".join(lines)
 
 
-def _why(step: Step, transactions: Transactions) -> str:
+def _why(step: CycleEdge, transactions: Transactions) -> str:
     """Return the micro-operations or the order that an edge follows from."""
     if step.kind == PROCESS:
         process = int(transactions.process[step.source])
@@ -214,7 +214,7 @@ def _operations(rows: Iterable[int], transactions: Transactions) -> list[dict[st
     ]
 
 
-def _step_as_data(step: Step, transactions: Transactions) -> dict[str, Any]:
+def _step_as_data(step: CycleEdge, transactions: Transactions) -> dict[str, Any]:
     data: dict[str, Any] = {
         "type": KIND_NAMES[step.kind],
         "from": label(step.source),

@@ -27,7 +27,7 @@ excluded model is missed.
 import msgspec
 import numpy as np
 
-from reprise.harness.checkers.transactions.anomalies import NAMED_MAX, Anomaly, Step
+from reprise.harness.checkers.transactions.anomalies import NAMED_MAX, Anomaly, CycleEdge
 from reprise.harness.checkers.transactions.cycle_candidates import CycleCandidates, components
 from reprise.harness.checkers.transactions.cycle_existence import find_any_cycle
 from reprise.harness.checkers.transactions.graph import (
@@ -85,7 +85,7 @@ class _Cycle(msgspec.Struct, frozen=True):
     name: str
     severity: int
     order: int
-    steps: tuple[Step, ...]
+    steps: tuple[CycleEdge, ...]
 
 
 class _Search:
@@ -169,7 +169,7 @@ class _Search:
         name, ending = self._names[state]
         return _Cycle(name, _SEVERITY[name], ENDINGS.index(ending), self.steps(walk))
 
-    def steps(self, cycle: list[int]) -> tuple[Step, ...]:
+    def steps(self, cycle: list[int]) -> tuple[CycleEdge, ...]:
         """Return the cycle without hubs, from its first transaction on; empty if it visits one
         twice.
         """
@@ -182,7 +182,7 @@ class _Search:
                 first = edge
             if self._is_transaction[self._target[edge]]:
                 steps.append(
-                    Step(
+                    CycleEdge(
                         self._kind[first],
                         self._rows[self._source[first]],
                         self._rows[self._target[edge]],
@@ -302,7 +302,7 @@ def _search_level(
     of_edge = np.where(member[edges.source] == member[edges.target], member[edges.source], -1)
     order = np.argsort(of_edge, kind="stable")
     bounds = np.searchsorted(of_edge[order], np.arange(len(parts) + 1))
-    by_name: dict[str, list[tuple[Step, ...]]] = {}
+    by_name: dict[str, list[tuple[CycleEdge, ...]]] = {}
     for number in sorted(range(len(parts)), key=lambda number: len(parts[number])):
         part = parts[number]
         if all(len(by_name.get(name, ())) >= NAMED_MAX for name in classes):
@@ -334,10 +334,10 @@ def _search_level(
 
 def _in_component(
     search: _Search, inside: list[int], anchors: Integers, wanted: dict[str, str], *, may_stop: bool
-) -> dict[str, tuple[Step, ...]]:
+) -> dict[str, tuple[CycleEdge, ...]]:
     """Return class -> the shortest cycle of that class in one component."""
     leaving = search.leaving(inside)
-    best: dict[str, tuple[Step, ...]] = {}
+    best: dict[str, tuple[CycleEdge, ...]] = {}
     for anchor in anchors.tolist():
         may_stop = may_stop or bool(best)
         if may_stop and search.visits > _VISITS_MAX:

@@ -58,7 +58,7 @@ from reprise.harness.checkers.transactions.version_choices import Choices, of_li
 from reprise.harness.checkers.transactions.version_search import (
     EDGES_MAX,
     WRITERS_MAX,
-    Searched,
+    OrderSearchResult,
     search,
 )
 from reprise.harness.checkers.transactions.version_witness import witness
@@ -95,7 +95,7 @@ _UNDECIDED = {
 }
 
 
-class Outcome(msgspec.Struct, frozen=True):
+class FoundAnomalies(msgspec.Struct, frozen=True):
     """The anomalies of a history, facts about the search, and the version orders that are left
     open.
     """
@@ -107,7 +107,7 @@ class Outcome(msgspec.Struct, frozen=True):
 
 def find_anomalies(
     transactions: Transactions, writes: Writes, endings: tuple[str, ...], key_order: KeyOrder
-) -> Outcome:
+) -> FoundAnomalies:
     """Return all anomalies; `endings` are the orders that count besides data dependencies."""
     lists = transactions.kind == "list-append"
     analysis = (_of_lists if lists else _of_registers)(transactions, writes, endings, key_order)
@@ -127,7 +127,7 @@ def find_anomalies(
         "orders_tried": 0,
         **({"explained_by_an_order": True} if analysis.explained else {}),
     }
-    return Outcome([*anomalies, *special.cycles], facts, analysis.choices)
+    return FoundAnomalies([*anomalies, *special.cycles], facts, analysis.choices)
 
 
 class _Analysis(msgspec.Struct, frozen=True):
@@ -263,7 +263,7 @@ def _is_open(
 
 
 def _search_orders(
-    transactions: Transactions, outcome: Outcome, models: Sequence[str], edges_max: int
+    transactions: Transactions, outcome: FoundAnomalies, models: Sequence[str], edges_max: int
 ) -> tuple[list[Anomaly], list[tuple[str, str]]]:
     """Search a version order for each model that needs one; return anomalies and doubts."""
     anomalies: list[Anomaly] = []
@@ -283,7 +283,7 @@ def _search_orders(
     return anomalies, doubts
 
 
-def _undecided_message(found: Searched, model: str, transactions: Transactions) -> str:
+def _undecided_message(found: OrderSearchResult, model: str, transactions: Transactions) -> str:
     """Return why the search for a version order ended without a result."""
     tried = f"Tried {found.rounds:,} version {'order' if found.rounds == 1 else 'orders'}"
     count = len(transactions.process)

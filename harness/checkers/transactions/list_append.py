@@ -39,8 +39,8 @@ from reprise.harness.checkers.transactions.history import (
     Transactions,
 )
 from reprise.harness.checkers.transactions.list_versions import (
-    Order,
-    Reads,
+    ListReads,
+    VersionOrder,
     last_foreign_writers,
     last_writers,
 )
@@ -53,7 +53,9 @@ from reprise.harness.checkers.transactions.versions import (
 )
 
 
-def infer(transactions: Transactions, writes: Writes, order: Order, reads: Reads) -> Inferred:
+def infer(
+    transactions: Transactions, writes: Writes, order: VersionOrder, reads: ListReads
+) -> Inferred:
     """Return the dependencies, and the anomalies that need no cycle."""
     groups, final = group(transactions)
     anomalies = [
@@ -67,7 +69,7 @@ def infer(transactions: Transactions, writes: Writes, order: Order, reads: Reads
     return Inferred(dependencies(transactions, order, reads), anomalies)
 
 
-def dependencies(transactions: Transactions, order: Order, reads: Reads) -> Graph:
+def dependencies(transactions: Transactions, order: VersionOrder, reads: ListReads) -> Graph:
     """Return the dependencies that follow from the versions in `order` and from all
     other appends.
     """
@@ -85,7 +87,7 @@ def _status(transactions: Transactions, position: Integers) -> Bytes:
     return np.where(position >= 0, status, np.int8(FAIL))
 
 
-def _in_versions(transactions: Transactions, order: Order) -> Iterator[Anomaly]:
+def _in_versions(transactions: Transactions, order: VersionOrder) -> Iterator[Anomaly]:
     """Find faulty elements of the longest reads."""
     writer = order.writer
     status = _status(transactions, writer)
@@ -135,7 +137,7 @@ def _aborted(transactions: Transactions, read: int, write: int) -> Anomaly:
 
 
 def _incompatible(
-    transactions: Transactions, order: Order, reads: Reads, writes: Writes
+    transactions: Transactions, order: VersionOrder, reads: ListReads, writes: Writes
 ) -> Iterator[Anomaly]:
     """Find reads that are not a prefix of the longest read, and their faulty elements."""
     for at in first_indices(~reads.fits):
@@ -163,7 +165,7 @@ def _incompatible(
 
 
 def _intermediate(
-    transactions: Transactions, order: Order, reads: Reads, final: Flags
+    transactions: Transactions, order: VersionOrder, reads: ListReads, final: Flags
 ) -> Iterator[Anomaly]:
     """Find reads that end between two appends of another transaction."""
     writer = last_writers(order, reads)
@@ -178,7 +180,7 @@ def _intermediate(
 
 
 def _internal(
-    transactions: Transactions, order: Order, reads: Reads, groups: Groups
+    transactions: Transactions, order: VersionOrder, reads: ListReads, groups: Groups
 ) -> Iterator[Anomaly]:
     """Find reads that contradict earlier operations of their transaction, or show its later
     appends.
@@ -237,7 +239,7 @@ def _contradiction(transactions: Transactions, members: list[int]) -> int:
 
 
 def _against_own_order(
-    transactions: Transactions, order: Order, groups: Groups
+    transactions: Transactions, order: VersionOrder, groups: Groups
 ) -> Iterator[Anomaly]:
     """Find transactions whose appends to a key were read in another order, or only in part."""
     position = groups.position
@@ -259,7 +261,9 @@ def _against_own_order(
         yield Anomaly(name="cyclic-versions", transactions=rows, what=what)
 
 
-def _lost_updates(transactions: Transactions, reads: Reads, groups: Groups) -> Iterator[Anomaly]:
+def _lost_updates(
+    transactions: Transactions, reads: ListReads, groups: Groups
+) -> Iterator[Anomaly]:
     """Find versions that several transactions read and then appended to."""
     fits = np.zeros(len(transactions.f), np.bool_)
     fits[reads.position[reads.fits]] = True
@@ -284,7 +288,7 @@ def _lost_updates(transactions: Transactions, reads: Reads, groups: Groups) -> I
 
 
 def _seen_dependencies(
-    builder: EdgeBuilder, transactions: Transactions, order: Order, reads: Reads
+    builder: EdgeBuilder, transactions: Transactions, order: VersionOrder, reads: ListReads
 ) -> None:
     """Add the dependencies that follow from versions that were read."""
     row = transactions.transaction
@@ -311,7 +315,7 @@ def _seen_dependencies(
 
 
 def _unseen_dependencies(
-    builder: EdgeBuilder, transactions: Transactions, order: Order, reads: Reads
+    builder: EdgeBuilder, transactions: Transactions, order: VersionOrder, reads: ListReads
 ) -> None:
     """Add the dependencies of unread appends: they follow the last version of their key."""
     row = transactions.transaction

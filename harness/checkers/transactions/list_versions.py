@@ -14,7 +14,7 @@ _ELEMENTS_AT_ONCE = 1 << 22
 """Elements compared in one step, which limits the size of temporary columns."""
 
 
-class Order(msgspec.Struct, frozen=True, kw_only=True):
+class VersionOrder(msgspec.Struct, frozen=True, kw_only=True):
     """The versions of all keys, key by key; version v of key k has index `start[k] + v`.
 
     `longest` is the longest read of each key, `writer` the append of each element. `place` is for
@@ -31,7 +31,7 @@ class Order(msgspec.Struct, frozen=True, kw_only=True):
     place: Integers
 
 
-class Reads(msgspec.Struct, frozen=True, kw_only=True):
+class ListReads(msgspec.Struct, frozen=True, kw_only=True):
     """Reads with a known result; `fits` says whether one is a prefix of the longest read of its
     key.
     """
@@ -42,7 +42,7 @@ class Reads(msgspec.Struct, frozen=True, kw_only=True):
     fits: Flags
 
 
-def order_of(transactions: Transactions, writes: Writes) -> Order:
+def order_of(transactions: Transactions, writes: Writes) -> VersionOrder:
     """Return the versions that the longest reads show."""
     keys = len(transactions.keys)
     position = np.flatnonzero(transactions.f == READ)
@@ -61,7 +61,7 @@ def order_of(transactions: Transactions, writes: Writes) -> Order:
     place = np.full(len(transactions.f), NO_MICRO_OPERATION, np.int64)
     known = writer >= 0
     place[writer[known]] = index[known]
-    return Order(
+    return VersionOrder(
         start=start,
         length=length,
         longest=longest,
@@ -72,7 +72,7 @@ def order_of(transactions: Transactions, writes: Writes) -> Order:
     )
 
 
-def reads_of(transactions: Transactions, order: Order) -> Reads:
+def reads_of(transactions: Transactions, order: VersionOrder) -> ListReads:
     """Return all reads with a known result, compared with the longest read of their key."""
     known = transactions.status[transactions.transaction] == OK
     position = np.flatnonzero((transactions.f == READ) & known)
@@ -92,10 +92,10 @@ def reads_of(transactions: Transactions, order: Order) -> Reads:
         wrong = np.flatnonzero(order.value[at] != elements) + offset[low]
         fits[np.searchsorted(end, wrong, side="right")] = False
         low = high
-    return Reads(position=position, key=key, length=length, fits=fits)
+    return ListReads(position=position, key=key, length=length, fits=fits)
 
 
-def last_writers(order: Order, reads: Reads) -> Integers:
+def last_writers(order: VersionOrder, reads: ListReads) -> Integers:
     """Return the append of each read's last element; `NO_MICRO_OPERATION` for empty and
     incompatible reads.
     """
@@ -107,7 +107,9 @@ def last_writers(order: Order, reads: Reads) -> Integers:
     return writer
 
 
-def last_foreign_writers(transactions: Transactions, order: Order, reads: Reads) -> Integers:
+def last_foreign_writers(
+    transactions: Transactions, order: VersionOrder, reads: ListReads
+) -> Integers:
     """Return the append of the last element of each read that another transaction appended;
     `NO_MICRO_OPERATION` if there is none.
 

@@ -23,7 +23,7 @@ Sources, by the short names used in the rows:
 import msgspec
 
 
-class Model(msgspec.Struct, frozen=True):
+class ConsistencyModel(msgspec.Struct, frozen=True):
     """A consistency model, the next weaker models, what it forbids beyond them, and the source of
     both.
     """
@@ -35,46 +35,48 @@ class Model(msgspec.Struct, frozen=True):
 
 
 MODELS = (
-    Model(
+    ConsistencyModel(
         "read-uncommitted",
         (),
         ("G0", "duplicate-elements", "cyclic-versions", "phantom"),
         "Adya; Elle",
     ),
-    Model("read-committed", ("read-uncommitted",), ("G1a", "G1b", "G1c"), "Adya"),
-    Model("monotonic-view", ("read-committed",), ("G-monotonic",), "Adya"),
-    Model("monotonic-snapshot-read", ("read-committed",), (), "Adya"),
-    Model(
+    ConsistencyModel("read-committed", ("read-uncommitted",), ("G1a", "G1b", "G1c"), "Adya"),
+    ConsistencyModel("monotonic-view", ("read-committed",), ("G-monotonic",), "Adya"),
+    ConsistencyModel("monotonic-snapshot-read", ("read-committed",), (), "Adya"),
+    ConsistencyModel(
         "monotonic-atomic-view",
         ("read-committed",),
         ("monotonic-atomic-view-cycle",),
         "Bailis; Biswas",
     ),
-    Model("cursor-stability", ("read-committed",), ("G-cursor",), "Adya"),
-    Model("consistent-view", ("cursor-stability", "monotonic-view"), ("G-single",), "Adya"),
-    Model("forward-consistent-view", ("consistent-view",), ("GSIb",), "Adya"),
-    Model(
+    ConsistencyModel("cursor-stability", ("read-committed",), ("G-cursor",), "Adya"),
+    ConsistencyModel(
+        "consistent-view", ("cursor-stability", "monotonic-view"), ("G-single",), "Adya"
+    ),
+    ConsistencyModel("forward-consistent-view", ("consistent-view",), ("GSIb",), "Adya"),
+    ConsistencyModel(
         "read-atomic",
         ("monotonic-atomic-view",),
         ("internal", "future-read", "read-atomic-cycle"),
         "Cerone",
     ),
-    Model("update-atomic", ("read-atomic",), ("lost-update",), "ROLA"),
-    Model("causal-cerone", ("read-atomic",), ("causal-cycle",), "Cerone; Biswas"),
-    Model("prefix", ("causal-cerone",), ("prefix-cycle",), "Cerone; Cerone-laws"),
-    Model(
+    ConsistencyModel("update-atomic", ("read-atomic",), ("lost-update",), "ROLA"),
+    ConsistencyModel("causal-cerone", ("read-atomic",), ("causal-cycle",), "Cerone; Biswas"),
+    ConsistencyModel("prefix", ("causal-cerone",), ("prefix-cycle",), "Cerone; Cerone-laws"),
+    ConsistencyModel(
         "parallel-snapshot-isolation",
         ("causal-cerone", "update-atomic"),
         ("G-single",),
         "Cerone; Cerone-SI",
     ),
-    Model(
+    ConsistencyModel(
         "repeatable-read",
         ("cursor-stability", "monotonic-atomic-view"),
         ("G2-item", "internal"),
         "Adya; Bailis",
     ),
-    Model(
+    ConsistencyModel(
         "snapshot-isolation",
         (
             "forward-consistent-view",
@@ -85,45 +87,47 @@ MODELS = (
         ("GSIa", "GSIb", "G-nonadjacent"),
         "Adya; Bailis; Cerone-SI",
     ),
-    Model("update-serializable", ("forward-consistent-view",), ("G-update",), "Adya"),
-    Model(
+    ConsistencyModel("update-serializable", ("forward-consistent-view",), ("G-update",), "Adya"),
+    ConsistencyModel(
         "serializable",
         ("repeatable-read", "snapshot-isolation", "update-serializable"),
         ("G2",),
         "Adya; Bailis; Cerone",
     ),
-    Model("strong-session-read-uncommitted", ("read-uncommitted",), ("G0-process",), "Elle"),
-    Model(
+    ConsistencyModel(
+        "strong-session-read-uncommitted", ("read-uncommitted",), ("G0-process",), "Elle"
+    ),
+    ConsistencyModel(
         "strong-session-read-committed",
         ("read-committed", "strong-session-read-uncommitted"),
         ("G1c-process",),
         "Elle",
     ),
-    Model(
+    ConsistencyModel(
         "strong-session-read-atomic",
         ("read-atomic", "strong-session-read-committed"),
         ("read-atomic-cycle-process",),
         "Biswas",
     ),
-    Model(
+    ConsistencyModel(
         "strong-session-causal-cerone",
         ("causal-cerone", "strong-session-read-atomic"),
         ("causal-cycle-process",),
         "Biswas",
     ),
-    Model(
+    ConsistencyModel(
         "strong-session-prefix",
         ("prefix", "strong-session-causal-cerone"),
         ("prefix-cycle-process",),
         "Biswas; Cerone-laws",
     ),
-    Model(
+    ConsistencyModel(
         "strong-session-parallel-snapshot-isolation",
         ("parallel-snapshot-isolation", "strong-session-causal-cerone"),
         ("G-single-process",),
         "Cerone-SI",
     ),
-    Model(
+    ConsistencyModel(
         "strong-session-snapshot-isolation",
         (
             "snapshot-isolation",
@@ -133,28 +137,28 @@ MODELS = (
         ("GSIa-process", "GSIb-process", "G-nonadjacent-process"),
         "Daudjee; Cerone-SI",
     ),
-    Model(
+    ConsistencyModel(
         "strong-session-serializable",
         ("serializable", "strong-session-snapshot-isolation"),
         ("G2-process",),
         "Daudjee",
     ),
-    Model(
+    ConsistencyModel(
         "strong-read-uncommitted", ("strong-session-read-uncommitted",), ("G0-realtime",), "Elle"
     ),
-    Model(
+    ConsistencyModel(
         "strong-read-committed",
         ("strong-session-read-committed", "strong-read-uncommitted"),
         ("G1c-realtime",),
         "Elle",
     ),
-    Model(
+    ConsistencyModel(
         "strong-snapshot-isolation",
         ("strong-session-snapshot-isolation", "strong-read-committed"),
         ("GSIa-realtime", "GSIb-realtime", "G-nonadjacent-realtime"),
         "Daudjee; Elle",
     ),
-    Model(
+    ConsistencyModel(
         "strict-serializable",
         ("strong-session-serializable", "strong-snapshot-isolation"),
         ("G2-realtime",),

@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterable
 import msgspec
 import numpy as np
 
-from reprise.harness.checkers.transactions.anomalies import Anomaly, Step
+from reprise.harness.checkers.transactions.anomalies import Anomaly, CycleEdge
 from reprise.harness.checkers.transactions.cycle_candidates import CycleCandidates
 from reprise.harness.checkers.transactions.cycles import FoundCycles, find_cycles
 from reprise.harness.checkers.transactions.graph import FAN, RW, WR, WW
@@ -78,25 +78,25 @@ def _path(cycle: Anomaly) -> tuple[tuple[int, int, int], ...]:
     return (*edges[lowest:], *edges[:lowest])
 
 
-def _keys(steps: Iterable[Step], transactions: Transactions) -> list[int]:
+def _keys(steps: Iterable[CycleEdge], transactions: Transactions) -> list[int]:
     """Return the key of each edge."""
     return [int(transactions.key[step.source_position]) for step in steps]
 
 
-def _is_write_skew(steps: tuple[Step, ...], transactions: Transactions) -> bool:
+def _is_write_skew(steps: tuple[CycleEdge, ...], transactions: Transactions) -> bool:
     """Whether two transactions each missed a write of the other, of different keys."""
     skewed = len(steps) == 2 and all(step.kind == RW for step in steps)
     return skewed and len(set(_keys(steps, transactions))) == 2
 
 
-def _is_cursor(steps: tuple[Step, ...], transactions: Transactions) -> bool:
+def _is_cursor(steps: tuple[CycleEdge, ...], transactions: Transactions) -> bool:
     """Whether the cycle has one rw edge, only ww edges otherwise, and a single key."""
     kinds = sorted(step.kind for step in steps)
     one_rw = kinds == [*[WW] * (len(steps) - 1), RW]
     return one_rw and len(set(_keys(steps, transactions))) == 1
 
 
-def _is_monotonic(steps: tuple[Step, ...], _: Transactions) -> bool:
+def _is_monotonic(steps: tuple[CycleEdge, ...], _: Transactions) -> bool:
     """Whether the only transaction that missed a write had seen what depends on it in an earlier
     read.
     """
@@ -106,7 +106,7 @@ def _is_monotonic(steps: tuple[Step, ...], _: Transactions) -> bool:
     return len(rw_edges) == 1 and before.kind == WR and read_before
 
 
-_CONDITIONS: dict[str, Callable[[tuple[Step, ...], Transactions], bool]] = {
+_CONDITIONS: dict[str, Callable[[tuple[CycleEdge, ...], Transactions], bool]] = {
     "write-skew": _is_write_skew,
     "G-cursor": _is_cursor,
     "G-monotonic": _is_monotonic,

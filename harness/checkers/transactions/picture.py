@@ -8,7 +8,7 @@ is not needed to distinguish them.
 import math
 from html import escape
 
-from reprise.harness.checkers.transactions.anomalies import Anomaly, Step, label
+from reprise.harness.checkers.transactions.anomalies import Anomaly, CycleEdge, label
 from reprise.harness.checkers.transactions.graph import KIND_NAMES
 from reprise.harness.checkers.transactions.history import Transactions
 
@@ -88,7 +88,7 @@ def render_svg(anomaly: Anomaly, transactions: Transactions) -> str:
     return "".join([*parts, "</svg>"])
 
 
-def _arrow(step: Step, centres: dict[int, tuple[float, float]]) -> str:
+def _arrow(step: CycleEdge, centres: dict[int, tuple[float, float]]) -> str:
     """Return an arrow between two boxes, curved so that arrows in both directions do
     not overlap.
     """

@@ -65,7 +65,7 @@ time: linearizable.
 """
 
 
-class Versions(msgspec.Struct, frozen=True, kw_only=True):
+class RegisterVersions(msgspec.Struct, frozen=True, kw_only=True):
     """The version that each micro-operation read or wrote, `NO_MICRO_OPERATION` if unknown.
 
     The initial version of key k is k; the version that micro-operation p wrote is `keys` + p.
@@ -82,7 +82,7 @@ class Versions(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def infer(
-    transactions: Transactions, versions: Versions, key_order: KeyOrder
+    transactions: Transactions, versions: RegisterVersions, key_order: KeyOrder
 ) -> tuple[Inferred, tuple[Integers, Integers]]:
     """Return dependencies and direct anomalies, and the pairs of versions (earlier, later) used."""
     groups, final = group(transactions)
@@ -99,7 +99,7 @@ def infer(
     return Inferred(dependencies(transactions, versions, pairs), anomalies), pairs
 
 
-def versions_of(transactions: Transactions, writes: Writes) -> Versions:
+def versions_of(transactions: Transactions, writes: Writes) -> RegisterVersions:
     """Return the version that each micro-operation read or wrote."""
     keys = len(transactions.keys)
     known = transactions.status[transactions.transaction] == OK
@@ -112,10 +112,12 @@ def versions_of(transactions: Transactions, writes: Writes) -> Versions:
     version[read] = np.where(
         value == NIL, key, np.where(found >= 0, keys + found, NO_MICRO_OPERATION)
     )
-    return Versions(keys=keys, version=version)
+    return RegisterVersions(keys=keys, version=version)
 
 
-def _direct(transactions: Transactions, versions: Versions, final: Flags) -> Iterator[Anomaly]:
+def _direct(
+    transactions: Transactions, versions: RegisterVersions, final: Flags
+) -> Iterator[Anomaly]:
     """Find reads of values that no transaction wrote, that failed, or that were overwritten at
     once.
     """
@@ -145,7 +147,9 @@ def _direct(transactions: Transactions, versions: Versions, final: Flags) -> Ite
         yield direct_anomaly("G1b", what, transactions, read, write)
 
 
-def _internal(transactions: Transactions, versions: Versions, groups: Groups) -> Iterator[Anomaly]:
+def _internal(
+    transactions: Transactions, versions: RegisterVersions, groups: Groups
+) -> Iterator[Anomaly]:
     """Find reads that contradict an earlier operation of their transaction, or show its later
     write.
     """
@@ -170,7 +174,7 @@ def _internal(transactions: Transactions, versions: Versions, groups: Groups) ->
 
 
 def _dirty_updates(
-    transactions: Transactions, versions: Versions, groups: Groups
+    transactions: Transactions, versions: RegisterVersions, groups: Groups
 ) -> Iterator[Anomaly]:
     """Find committed transactions that overwrote a value which they had read of a failed one."""
     position = groups.position
@@ -191,7 +195,7 @@ def _dirty_updates(
 
 
 def _lost_updates(
-    transactions: Transactions, versions: Versions, groups: Groups
+    transactions: Transactions, versions: RegisterVersions, groups: Groups
 ) -> Iterator[Anomaly]:
     """Find versions that several transactions read and then overwrote."""
     start = np.unique(groups.first)
@@ -212,7 +216,7 @@ def _lost_updates(
 
 
 def _version_order(
-    transactions: Transactions, versions: Versions, groups: Groups, key_order: KeyOrder
+    transactions: Transactions, versions: RegisterVersions, groups: Groups, key_order: KeyOrder
 ) -> tuple[Integers, Integers]:
     """Return pairs of versions (earlier, later) without duplicates."""
     pairs = [
@@ -240,7 +244,7 @@ def _version_order(
 
 
 def _inside_transactions(
-    transactions: Transactions, versions: Versions, groups: Groups
+    transactions: Transactions, versions: RegisterVersions, groups: Groups
 ) -> tuple[Integers, Integers]:
     """Order each write of a transaction after its previous operation on the key."""
     position = groups.position
@@ -250,7 +254,9 @@ def _inside_transactions(
     return versions.version[position[at - 1]], versions.version[position[at]]
 
 
-def _as_reported(transactions: Transactions, versions: Versions) -> tuple[Integers, Integers]:
+def _as_reported(
+    transactions: Transactions, versions: RegisterVersions
+) -> tuple[Integers, Integers]:
     """Order versions by their reported numbers."""
     status = transactions.status[transactions.transaction]
     at = np.flatnonzero((transactions.version != NO_VERSION) & (status == OK))
@@ -261,7 +267,7 @@ def _as_reported(transactions: Transactions, versions: Versions) -> tuple[Intege
     return versions.version[at[:-1][rising]], versions.version[at[1:][rising]]
 
 
-def _accesses(transactions: Transactions, versions: Versions) -> tuple[Integers, Integers]:
+def _accesses(transactions: Transactions, versions: RegisterVersions) -> tuple[Integers, Integers]:
     """Return the first and the last micro-operation of each committed transaction on each key."""
     pair = transactions.transaction * max(versions.keys, 1) + transactions.key
     status = transactions.status[transactions.transaction]
@@ -272,7 +278,7 @@ def _accesses(transactions: Transactions, versions: Versions) -> tuple[Integers,
 
 
 def _by_process(
-    transactions: Transactions, versions: Versions, first: Integers, last: Integers
+    transactions: Transactions, versions: RegisterVersions, first: Integers, last: Integers
 ) -> tuple[Integers, Integers]:
     """Order the operations of each process on a key."""
     row = transactions.transaction[first]
@@ -283,7 +289,7 @@ def _by_process(
 
 
 def _by_real_time(
-    transactions: Transactions, versions: Versions, first: Integers, last: Integers
+    transactions: Transactions, versions: RegisterVersions, first: Integers, last: Integers
 ) -> tuple[Integers, Integers]:
     """Order the operations on a key by real time, each after its direct predecessors.
 
@@ -311,7 +317,7 @@ def _by_real_time(
 
 
 def _without_cycles(
-    transactions: Transactions, versions: Versions, earlier: Integers, later: Integers
+    transactions: Transactions, versions: RegisterVersions, earlier: Integers, later: Integers
 ) -> tuple[Integers, Integers, list[Anomaly]]:
     """Remove the keys whose version order is cyclic; return the remaining pairs and
     the anomalies.
@@ -347,7 +353,7 @@ def _without_cycles(
 
 
 def dependencies(
-    transactions: Transactions, versions: Versions, pairs: tuple[Integers, Integers]
+    transactions: Transactions, versions: RegisterVersions, pairs: tuple[Integers, Integers]
 ) -> Graph:
     """Return the dependencies that follow from pairs of versions (earlier, later) and from the
     reads.

@@ -29,8 +29,12 @@ from reprise.harness.checkers.transactions.history import (
     Integers,
     Transactions,
 )
-from reprise.harness.checkers.transactions.list_versions import Order, Reads, last_writers
-from reprise.harness.checkers.transactions.rw_register import Versions
+from reprise.harness.checkers.transactions.list_versions import (
+    ListReads,
+    VersionOrder,
+    last_writers,
+)
+from reprise.harness.checkers.transactions.rw_register import RegisterVersions
 from reprise.harness.checkers.transactions.version_guess import guess
 from reprise.harness.checkers.transactions.versions import NO_MICRO_OPERATION, spans
 
@@ -123,7 +127,7 @@ class _RegisterChoices:
     def __init__(
         self,
         transactions: Transactions,
-        versions: Versions,
+        versions: RegisterVersions,
         pairs: tuple[Integers, Integers],
         graph: Graph,
         place: Integers | None,
@@ -185,7 +189,7 @@ class _RegisterChoices:
 class _ListChoices:
     """The open version orders of lists."""
 
-    def __init__(self, transactions: Transactions, order: Order, reads: Reads) -> None:
+    def __init__(self, transactions: Transactions, order: VersionOrder, reads: ListReads) -> None:
         row = transactions.transaction
         self._transactions, self._order, self._reads = transactions, order, reads
         exists = transactions.status == OK
@@ -244,7 +248,7 @@ class _ListChoices:
         return NO_MICRO_OPERATION if writer < 0 else int(self._transactions.transaction[writer])
 
 
-def _extended(order: Order, transactions: Transactions, appends: Integers) -> Order:
+def _extended(order: VersionOrder, transactions: Transactions, appends: Integers) -> VersionOrder:
     """Return the order with `appends` added after the elements that were read."""
     keys = np.concatenate((order.key, transactions.key[appends]))
     writer = np.concatenate((order.writer, appends))
@@ -269,7 +273,7 @@ def _extended(order: Order, transactions: Transactions, appends: Integers) -> Or
 
 def of_registers(
     transactions: Transactions,
-    versions: Versions,
+    versions: RegisterVersions,
     pairs: tuple[Integers, Integers],
     graph: Graph,
     place: Integers | None = None,
@@ -283,6 +287,6 @@ def of_registers(
     return _RegisterChoices(transactions, versions, pairs, graph, place)
 
 
-def of_lists(transactions: Transactions, order: Order, reads: Reads) -> Choices:
+def of_lists(transactions: Transactions, order: VersionOrder, reads: ListReads) -> Choices:
     """Return the open version orders of lists: those of appends that no read contains."""
     return _ListChoices(transactions, order, reads)

@@ -24,7 +24,7 @@ import numpy as np
 from reprise.harness.checkers.transactions.cycle_candidates import possible_positions
 from reprise.harness.checkers.transactions.graph import Graph
 from reprise.harness.checkers.transactions.history import Flags, Integers, Transactions
-from reprise.harness.checkers.transactions.rw_register import Versions, dependencies
+from reprise.harness.checkers.transactions.rw_register import RegisterVersions, dependencies
 from reprise.harness.checkers.transactions.versions import NO_MICRO_OPERATION, spans
 
 _ROUNDS = 16
@@ -56,7 +56,11 @@ class _Accesses(msgspec.Struct, frozen=True):
 
 
 def guess(
-    transactions: Transactions, versions: Versions, pairs: Pairs, graph: Graph, writes: Integers
+    transactions: Transactions,
+    versions: RegisterVersions,
+    pairs: Pairs,
+    graph: Graph,
+    writes: Integers,
 ) -> Integers:
     """Return a position for each transaction; the guess is the order of versions by their writers.
 

@@ -43,7 +43,7 @@ Literals = tuple[tuple[int, int, int], ...]
 """(key, a, b): the version of transaction a precedes that of b."""
 
 
-class Searched(msgspec.Struct, frozen=True):
+class OrderSearchResult(msgspec.Struct, frozen=True):
     """The result of a search: ``found`` an order, ``none`` exists (`cycles` is the contradiction),
     or why it is undecided.
 
@@ -63,7 +63,7 @@ def search(
     forbidden: frozenset[str],
     endings: tuple[str, ...],
     edges_max: int = EDGES_MAX,
-) -> Searched:
+) -> OrderSearchResult:
     """Search for a version order without a cycle that has a `forbidden` name."""
     chosen: dict[int, list[int]] = {key: list(order) for key, order in choices.first.items()}
     solver: _Solver | None = None
@@ -77,20 +77,20 @@ def search(
         doubtful = min(doubtful, int((suspected.nodes < graph.transactions).sum()))
         cycles = _forbidden_cycles(suspected, transactions, endings, forbidden)
         if not cycles:
-            return Searched("found", rounds, doubtful)
+            return OrderSearchResult("found", rounds, doubtful)
         if edges > edges_max:
-            return Searched("out of budget", rounds, doubtful)
+            return OrderSearchResult("out of budget", rounds, doubtful)
         solver = solver or _solver(choices)
         if solver is None:
-            return Searched("no solver", rounds, doubtful)
+            return OrderSearchResult("no solver", rounds, doubtful)
         for cycle in cycles:
             literals = _literals(cycle, transactions, choices)
             if any(len(chosen[key]) > WRITERS_MAX for key, _, _ in literals):
-                return Searched("too many writers", rounds, doubtful)
+                return OrderSearchResult("too many writers", rounds, doubtful)
             solver.learn(literals, cycle)
         changed = solver.next_orders()
         if changed is None:
-            return Searched("none", rounds, doubtful, solver.contradiction())
+            return OrderSearchResult("none", rounds, doubtful, solver.contradiction())
         chosen |= changed
 
 

@@ -15,8 +15,8 @@ import msgspec
 import numpy as np
 
 from reprise.harness.checkers.linearizable import calls as linearizable
-from reprise.harness.checkers.linearizable.calls import Calls, Kind
-from reprise.harness.checkers.linearizable.search import Budget
+from reprise.harness.checkers.linearizable.calls import CallKind, Calls
+from reprise.harness.checkers.linearizable.search import SearchLimits
 from reprise.harness.checkers.linearizable.vectors import independent_keys
 from reprise.harness.checkers.transactions.history import (
     FAIL,
@@ -26,7 +26,7 @@ from reprise.harness.checkers.transactions.history import (
     Integers,
     Transactions,
 )
-from reprise.harness.checkers.transactions.rw_register import Versions
+from reprise.harness.checkers.transactions.rw_register import RegisterVersions
 from reprise.harness.checkers.transactions.versions import NO_MICRO_OPERATION
 
 _STEPS_EACH = 10
@@ -38,7 +38,7 @@ _STEPS_MIN = 1_000
 _REMEMBERED_MAX = 1 << 18
 
 
-def witness(transactions: Transactions, versions: Versions) -> Integers | None:
+def witness(transactions: Transactions, versions: RegisterVersions) -> Integers | None:
     """Return a position for each transaction in a serial order, or None if none was found.
 
     Positions are comparable among transactions that share registers. Those outside the order
@@ -56,7 +56,7 @@ def witness(transactions: Transactions, versions: Versions) -> Integers | None:
         return None
     rows, calls = _as_calls(transactions, versions)
     steps_max = _STEPS_MIN + _STEPS_EACH * int(np.bincount(calls.key).max(initial=0))
-    budget = Budget(steps_max=steps_max, remembered_max=_REMEMBERED_MAX)
+    budget = SearchLimits(steps_max=steps_max, remembered_max=_REMEMBERED_MAX)
     found = search_vectors(calls, budget, confirmed=False)
     if not bool((found.valid == 1).all()):
         return None
@@ -75,7 +75,7 @@ def _continues_after_info(transactions: Transactions) -> bool:
     return bool(((process[1:] == process[:-1]) & (status[:-1] == INFO)).any())
 
 
-def _as_calls(transactions: Transactions, versions: Versions) -> tuple[Integers, Calls]:
+def _as_calls(transactions: Transactions, versions: RegisterVersions) -> tuple[Integers, Calls]:
     """Return the rows of transactions that did not fail, and these as calls without
     unknown reads.
     """
@@ -93,7 +93,7 @@ def _as_calls(transactions: Transactions, versions: Versions) -> tuple[Integers,
         called=transactions.called[rows],
         returned=np.where(crashed, linearizable.INFINITY, transactions.returned[rows]),
         key=unused,
-        kind=np.full(len(rows), Kind.TXN_MANY),
+        kind=np.full(len(rows), CallKind.TXN_MANY),
         value=unused,
         value_to=unused,
         begin=np.concatenate(([0], np.cumsum(sizes))),
@@ -103,7 +103,7 @@ def _as_calls(transactions: Transactions, versions: Versions) -> tuple[Integers,
 
 
 def _is_valid_order(
-    transactions: Transactions, versions: Versions, places: Integers, objects: Integers
+    transactions: Transactions, versions: RegisterVersions, places: Integers, objects: Integers
 ) -> bool:
     """Whether executing transactions by `places` explains all reads and respects real time per
     object.

@@ -22,10 +22,10 @@ from graphlib import CycleError, TopologicalSorter
 import msgspec
 import numpy as np
 
-from reprise.harness.checkers.transactions.anomalies import NAMED_MAX, Anomaly, Step
+from reprise.harness.checkers.transactions.anomalies import NAMED_MAX, Anomaly, CycleEdge
 from reprise.harness.checkers.transactions.graph import PROCESS, RW, WR
 from reprise.harness.checkers.transactions.history import INFO, OK, WRITE, Integers, Transactions
-from reprise.harness.checkers.transactions.list_versions import Order, Reads
+from reprise.harness.checkers.transactions.list_versions import ListReads, VersionOrder
 from reprise.harness.checkers.transactions.versions import NO_MICRO_OPERATION
 
 _ROWS_MAX = 20_000
@@ -62,7 +62,12 @@ class _Candidates(msgspec.Struct, frozen=True):
 
 
 def find_weak(
-    transactions: Transactions, order: Order, reads: Reads, suspected: Integers, *, sessions: bool
+    transactions: Transactions,
+    order: VersionOrder,
+    reads: ListReads,
+    suspected: Integers,
+    *,
+    sessions: bool,
 ) -> tuple[list[Anomaly], bool]:
     """Return the cycles, and whether all `suspected` transactions were checked.
 
@@ -84,7 +89,7 @@ def find_weak(
         name, read, missed, append = violation
         if len(found[name]) < NAMED_MAX:
             steps = _shortest_path(candidates, missed, number, name)
-            last = Step(RW, candidates.rows[number], candidates.rows[missed], read, append)
+            last = CycleEdge(RW, candidates.rows[number], candidates.rows[missed], read, append)
             members = tuple(step.source for step in (*steps, last))
             found[name].append(Anomaly(name=name, transactions=members, steps=(*steps, last)))
     anomalies = [anomaly for name in _NAMES for anomaly in found[name]]
@@ -92,7 +97,7 @@ def find_weak(
 
 
 def _candidates(
-    transactions: Transactions, order: Order, reads: Reads, rows: Integers
+    transactions: Transactions, order: VersionOrder, reads: ListReads, rows: Integers
 ) -> _Candidates:
     number_of = np.full(len(transactions.process), NO_MICRO_OPERATION, np.int64)
     number_of[rows] = np.arange(len(rows))
@@ -123,7 +128,7 @@ def _candidates(
 class _LaterAppends:
     """The appends to each key, to find those that a read missed."""
 
-    def __init__(self, transactions: Transactions, order: Order, rows: list[int]) -> None:
+    def __init__(self, transactions: Transactions, order: VersionOrder, rows: list[int]) -> None:
         numbers = {row: number for number, row in enumerate(rows)}
         self._appends: dict[int, list[tuple[int, int, int]]] = {}
         exists = transactions.status == OK
@@ -206,16 +211,16 @@ def _run_before(candidates: _Candidates, number: int) -> frozenset[int]:
 
 def _shortest_path(
     candidates: _Candidates, source: int, target: int, name: str
-) -> tuple[Step, ...]:
+) -> tuple[CycleEdge, ...]:
     """Return the shortest path from `source` to `target` by reads, for ``-process`` also by
     process.
     """
-    next_step: dict[int, tuple[int, Step]] = {}
+    next_step: dict[int, tuple[int, CycleEdge]] = {}
     waiting = deque([target])
     while source not in next_step:
         number = waiting.popleft()
         steps = {
-            earlier: Step(
+            earlier: CycleEdge(
                 WR, candidates.rows[earlier], candidates.rows[number], shown.append, shown.read
             )
             for earlier, shown in candidates.shown[number].items()
@@ -224,7 +229,7 @@ def _shortest_path(
             for earlier in _run_before(candidates, number):
                 steps.setdefault(
                     earlier,
-                    Step(
+                    CycleEdge(
                         PROCESS,
                         candidates.rows[earlier],
                         candidates.rows[number],

@@ -43,7 +43,7 @@ from reprise.harness.checkers.transactions.cycle_candidates import (
 from reprise.harness.checkers.transactions.cycles import find_cycles
 from reprise.harness.checkers.transactions.graph import VISIBLE, WR, EdgeBuilder
 from reprise.harness.checkers.transactions.history import FAIL, OK, READ, WRITE, Transactions
-from reprise.harness.checkers.transactions.rw_register import Versions
+from reprise.harness.checkers.transactions.rw_register import RegisterVersions
 from reprise.harness.checkers.transactions.versions import NO_MICRO_OPERATION
 
 _CLOCK_CELLS_MAX = 1 << 27
@@ -87,7 +87,7 @@ Visible = tuple[int, _Read]
 
 
 def find_weak(
-    transactions: Transactions, versions: Versions, *, sessions: bool
+    transactions: Transactions, versions: RegisterVersions, *, sessions: bool
 ) -> tuple[list[Anomaly], bool]:
     """Return the cycles for the weakest violated models, and whether causality was checked.
 
@@ -119,7 +119,7 @@ def find_weak(
     return weaker or found, causality
 
 
-def _accesses(transactions: Transactions, versions: Versions) -> _Accesses:
+def _accesses(transactions: Transactions, versions: RegisterVersions) -> _Accesses:
     row = transactions.transaction
     status = transactions.status[row]
     pair = row * max(versions.keys, 1) + transactions.key

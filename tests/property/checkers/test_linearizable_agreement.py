@@ -11,7 +11,7 @@ import pytest
 from call_histories import brute_force, drawn, history, joined, window_from_any_state
 
 from reprise.harness.checkers.linearizable import counter_increments
-from reprise.harness.checkers.linearizable.calls import Kind
+from reprise.harness.checkers.linearizable.calls import CallKind
 from reprise.harness.checkers.linearizable.certificate import MONITORS, order_of
 from reprise.harness.checkers.linearizable.counter import judge_counter
 from reprise.harness.checkers.linearizable.counterexample import find_counterexample
@@ -21,14 +21,14 @@ from reprise.harness.checkers.linearizable.jit_driver import (
     linearize_just_in_time,
 )
 from reprise.harness.checkers.linearizable.judge import judge
-from reprise.harness.checkers.linearizable.search import Budget, search
+from reprise.harness.checkers.linearizable.search import SearchLimits, search
 from reprise.harness.checkers.linearizable.search_driver import search_each_key
 from reprise.harness.checkers.linearizable.sequential import MODELS
 from reprise.harness.checkers.linearizable.verify import problem_with
 
 HISTORIES = 120
 OPERATIONS_MAX = 7
-BUDGET = Budget()
+BUDGET = SearchLimits()
 
 
 def some(model, *, unique, seed=0, count=HISTORIES):
@@ -76,7 +76,7 @@ def test_counters_of_several_amounts_are_judged_or_left(places, monkeypatch):
     histories = [
         rows
         for rows in some("counter", unique=False, count=400)
-        if all(row[2] != Kind.ADD or row[3] > 0 for row in rows)
+        if all(row[2] != CallKind.ADD or row[3] > 0 for row in rows)
     ]
     truth = np.array([brute_force(rows, "counter") for rows in histories])
 

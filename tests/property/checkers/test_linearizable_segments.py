@@ -9,9 +9,9 @@ import pytest
 from call_histories import history, joined
 
 from reprise.harness.checkers.linearizable import vector_segments
-from reprise.harness.checkers.linearizable.calls import INFINITY, Calls, Kind
+from reprise.harness.checkers.linearizable.calls import INFINITY, CallKind, Calls
 from reprise.harness.checkers.linearizable.counterexample import find_counterexample
-from reprise.harness.checkers.linearizable.search import Budget, search
+from reprise.harness.checkers.linearizable.search import SearchLimits, search
 from reprise.harness.checkers.linearizable.search_driver import VECTORS, search_each_key
 from reprise.harness.checkers.linearizable.segments import (
     SEGMENTED_MODELS,
@@ -22,7 +22,7 @@ from reprise.harness.checkers.linearizable.segments import (
 )
 from reprise.harness.checkers.linearizable.sequential import MODELS
 
-BUDGET = Budget()
+BUDGET = SearchLimits()
 OPERATIONS = 14
 WINDOW_MAX = 10
 
@@ -93,7 +93,7 @@ def test_a_stale_read_among_few_values_has_a_small_window():
     it, whatever came before.
     """
     rng = np.random.default_rng(3)
-    kinds = np.where(np.arange(400) % 2 == 0, int(Kind.WRITE), int(Kind.READ))
+    kinds = np.where(np.arange(400) % 2 == 0, int(CallKind.WRITE), int(CallKind.READ))
     values = np.repeat(rng.integers(1, 4, 200), 2)
     values[301] = 1 + values[300] % 3
     values[[298, 299]] = values[300]

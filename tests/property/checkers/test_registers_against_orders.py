@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from reprise.harness.check.encoding import calls_of
 from reprise.harness.check.linearizable import linearizable
 from reprise.harness.check.models import CONVENTIONS
-from reprise.harness.checkers.linearizable.search import Budget
+from reprise.harness.checkers.linearizable.search import SearchLimits
 from reprise.harness.history.columns import NEVER, columns_of
 from reprise.harness.history.operation import Operation
 
@@ -165,7 +165,7 @@ def test_refused_compare_and_sets_saw_something_else(history: list[Operation]) -
     refused = np.flatnonzero(np.isin(columns.returned, failed))
 
     verdict = linearizable(
-        columns, CONVENTIONS["register"], "cas-register", Budget(), refused=refused
+        columns, CONVENTIONS["register"], "cas-register", SearchLimits(), refused=refused
     )
 
     assert verdict.valid in (has_order(history, register_fits), "unknown")
@@ -181,7 +181,7 @@ def test_accesses_of_several_registers_happen_at_once(history: list[Operation]) 
     assert len(calls_of(columns, CONVENTIONS["multi-register"]).rows) == len(columns)
 
     verdict = linearizable(
-        columns, CONVENTIONS["multi-register"], "multi-register", Budget(), initial=0
+        columns, CONVENTIONS["multi-register"], "multi-register", SearchLimits(), initial=0
     )
 
     assert verdict.valid in (has_order(history, many_fits), "unknown")

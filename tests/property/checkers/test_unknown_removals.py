@@ -6,7 +6,7 @@ import numpy as np
 import pytest
 from call_histories import brute_force, joined
 
-from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Kind
+from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, CallKind
 from reprise.harness.checkers.linearizable.certificate import MONITORS
 from reprise.harness.checkers.linearizable.counterexample import find_counterexample
 
@@ -22,15 +22,15 @@ def careless(rng, model, overlap):
     for number in range(rng.randint(4, 11)):
         called = (overlap + number - rng.randint(0, overlap)) * 100 + number
         returned = (overlap + number + rng.randint(0, overlap)) * 100 + 50 + number
-        kind, value = Kind.REMOVE, NIL
+        kind, value = CallKind.REMOVE, NIL
         if rng.random() < 0.5:
-            kind, value = Kind.INSERT, number + 1
+            kind, value = CallKind.INSERT, number + 1
             if rng.random() < 0.6:
                 inside.append(value)
         elif inside and rng.random() < 0.9:
             value = inside.pop(top if rng.random() < 0.8 else rng.randrange(len(inside)))
-        if rng.random() < (0.1 if kind == Kind.INSERT else 0.35):
-            returned, value = INFINITY, value if kind == Kind.INSERT else NIL
+        if rng.random() < (0.1 if kind == CallKind.INSERT else 0.35):
+            returned, value = INFINITY, value if kind == CallKind.INSERT else NIL
         rows.append([called, returned, kind, value, NIL, ()])
     return sorted(rows)
 
@@ -41,7 +41,7 @@ def some(model, count, overlaps=(0, 1, 2, 3)):
 
 
 def is_unknown_removal(row):
-    return row[1:3] == [INFINITY, Kind.REMOVE]
+    return row[1:3] == [INFINITY, CallKind.REMOVE]
 
 
 def with_unknown_removals(rows, window):
@@ -81,10 +81,10 @@ def test_no_unknown_removal_explains_a_monitors_counterexample(model):
 def test_the_counterexample_of_a_search_keeps_the_unknown_pop():
     """Two lost elements and one unknown pop are not shrunk to one element, which it explains."""
     rows = [
-        [0, 1, Kind.INSERT, 1, NIL, ()],
-        [2, 3, Kind.INSERT, 2, NIL, ()],
-        [4, INFINITY, Kind.REMOVE, NIL, NIL, ()],
-        [5, 6, Kind.REMOVE, NIL, NIL, ()],
+        [0, 1, CallKind.INSERT, 1, NIL, ()],
+        [2, 3, CallKind.INSERT, 2, NIL, ()],
+        [4, INFINITY, CallKind.REMOVE, NIL, NIL, ()],
+        [5, 6, CallKind.REMOVE, NIL, NIL, ()],
     ]
 
     assert find_counterexample(joined([rows]), "stack").rows == (0, 1, 2, 3)

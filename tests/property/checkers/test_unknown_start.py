@@ -7,10 +7,10 @@ import pytest
 from call_histories import HOLDS_MAX, brute_force, drawn, joined
 from msgspec.structs import replace
 
-from reprise.harness.checkers.linearizable.calls import ANYONE, INFINITY, Kind
+from reprise.harness.checkers.linearizable.calls import ANYONE, INFINITY, CallKind
 from reprise.harness.checkers.linearizable.judge import judge
 from reprise.harness.checkers.linearizable.reentrant import holds_of
-from reprise.harness.checkers.linearizable.search import Budget
+from reprise.harness.checkers.linearizable.search import SearchLimits
 from reprise.harness.checkers.linearizable.sequential import MODELS
 from reprise.harness.checkers.linearizable.unknown_start import STARTS, judge_from_any_start
 
@@ -19,8 +19,8 @@ VALUES = range(10)
 
 def states(model, rows, unique):
     """Far more initial states than can matter to `rows`."""
-    seen = [row[5] for row in rows if row[2] == Kind.READ_LIST]
-    seen += [(row[3],) for row in rows if row[2] == Kind.READ and row[3]]
+    seen = [row[5] for row in rows if row[2] == CallKind.READ_LIST]
+    seen += [(row[3],) for row in rows if row[2] == CallKind.READ and row[3]]
     elements = sorted({item for items in seen for item in items})
     if model == "kv":
         return {(), *(items[:end] for items in seen for end in range(len(items) + 1))}
@@ -45,7 +45,7 @@ def test_an_excerpt_is_valid_if_some_state_explains_it(model, unique, monkeypatc
     histories = [rows for rows in histories if rows]
     usual = MODELS[model]
 
-    found = judge_from_any_start(joined(histories), model, Budget())
+    found = judge_from_any_start(joined(histories), model, SearchLimits())
 
     def explained(rows, state):
         monkeypatch.setitem(MODELS, "begun", replace(usual, initial=state))
@@ -70,7 +70,7 @@ def test_a_reentrant_lock_is_judged_as_by_brute_force(limit):
         for position in range(rng.randint(2, 14)):
             owner = rng.randint(1, 2)
             if owner not in open_rows:
-                kind = rng.choice([Kind.ACQUIRE, Kind.ACQUIRE, Kind.RELEASE])
+                kind = rng.choice([CallKind.ACQUIRE, CallKind.ACQUIRE, CallKind.RELEASE])
                 open_rows[owner] = [position, INFINITY, kind, owner, limit, ()]
                 rows.append(open_rows[owner])
             elif rng.random() < 0.9:

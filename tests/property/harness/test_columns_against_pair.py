@@ -16,7 +16,7 @@ from reprise.harness.check.models import CONVENTIONS
 from reprise.harness.formats import jepsen_edn, jsonl
 from reprise.harness.formats.edn import EdnDamaged, read_form, write_form
 from reprise.harness.formats.reused_processes import renumber_processes
-from reprise.harness.formats.source import Source
+from reprise.harness.formats.source import HistorySource
 from reprise.harness.history.columns import NEVER, Misfit, columns, events_from
 from reprise.harness.history.journal import HistoryDamaged, HistoryInvalid
 from reprise.harness.history.operation import NEMESIS, Operation
@@ -129,9 +129,9 @@ def test_edn_history_round_trip(history: list[Operation]) -> None:
     file = io.BytesIO()
     jepsen_edn.write(iter(history), file)
     file.seek(0)
-    history = list(renumber_processes(Source(io.BytesIO(), Path("h")), iter(history)))
+    history = list(renumber_processes(HistorySource(io.BytesIO(), Path("h")), iter(history)))
 
-    again = list(jepsen_edn.read(Source(file, Path("h"))))
+    again = list(jepsen_edn.read(HistorySource(file, Path("h"))))
 
     assert [frozen(operation.value) for operation in again] == [
         frozen(operation.value) for operation in history
@@ -153,7 +153,7 @@ def test_our_history_round_trip(history: list[Operation]) -> None:
     jsonl.write(iter(history), file)
     file.seek(0)
 
-    assert list(jsonl.read(Source(file, Path("h")))) == history
+    assert list(jsonl.read(HistorySource(file, Path("h")))) == history
 
 
 @pytest.mark.slow
@@ -164,7 +164,7 @@ def test_events_are_the_same_with_and_without_operations(history: list[Operation
     jsonl.write(iter(history), file)
     file.seek(0)
 
-    straight, through = jsonl.read_events(Source(file, Path("h"))), events_from(history)
+    straight, through = jsonl.read_events(HistorySource(file, Path("h"))), events_from(history)
 
     assert [straight.values[code] for code in straight.value] == [
         through.values[code] for code in through.value
@@ -186,9 +186,9 @@ def test_shapes_cut_as_edn_reads(parts: list[str]) -> None:
         expected = [None, read_form(line)[0]["value"]]
     except EdnDamaged:
         with pytest.raises(HistoryDamaged):
-            list(jepsen_edn.read(Source(io.BytesIO(text.encode()), Path("h"))))
+            list(jepsen_edn.read(HistorySource(io.BytesIO(text.encode()), Path("h"))))
         return
 
-    found = jepsen_edn.read(Source(io.BytesIO(text.encode()), Path("h")))
+    found = jepsen_edn.read(HistorySource(io.BytesIO(text.encode()), Path("h")))
 
     assert [operation.value for operation in found] == expected

@@ -13,7 +13,7 @@ pytest.importorskip("numba")
 
 from reprise.harness.formats import edn_scanned, jepsen_edn, jsonl
 from reprise.harness.formats.scanning import NotScannable, scan_events
-from reprise.harness.formats.source import Source
+from reprise.harness.formats.source import HistorySource
 from reprise.harness.history.columns import Events, Misfit, events_from
 from reprise.harness.history.journal import HistoryDamaged
 from reprise.reports.results.events import events_of
@@ -49,7 +49,7 @@ OURS = [
 ]
 
 
-def scan_jsonl(source: Source, shape_of) -> Events:
+def scan_jsonl(source: HistorySource, shape_of) -> Events:
     """Scan a file of ours, however small it is."""
     return scan_events(source, b"null", shape_of, jsonl._read_line, jsonl._originals)
 
@@ -68,9 +68,9 @@ def reported(events: Events) -> list[tuple]:
     ]
 
 
-def source_of(lines: list[str]) -> Source:
+def source_of(lines: list[str]) -> HistorySource:
     """A file of `lines`."""
-    return Source(io.BytesIO("".join(f"{line}\n" for line in lines).encode()), Path("h"))
+    return HistorySource(io.BytesIO("".join(f"{line}\n" for line in lines).encode()), Path("h"))
 
 
 def compared(lines: list[str], scan, read) -> None:
@@ -82,7 +82,7 @@ def compared(lines: list[str], scan, read) -> None:
     assert found == reported(events_from(read(source_of(lines))))
 
 
-def scan_edn(source: Source) -> Events:
+def scan_edn(source: HistorySource) -> Events:
     """As `edn_scanned.read_events` does for a large file."""
     return scan_events(
         source, b"nil", edn_scanned._shape_of, edn_scanned._read_line, edn_scanned._decode_all

@@ -15,7 +15,7 @@ from reprise.harness.scenario import (
     SECONDS_MAX,
     After,
     At,
-    FaultEntry,
+    ExactFault,
     Known,
     Scenario,
     dump_scenario,
@@ -47,7 +47,7 @@ moments = st.builds(At, time_s=seconds) | st.builds(
     After, f=names, type=kinds, nth=st.integers(1, 99), delay_s=seconds
 )
 entries = st.builds(
-    FaultEntry, f=names, when=moments, targets=st.lists(names, max_size=3), value=tables
+    ExactFault, f=names, when=moments, targets=st.lists(names, max_size=3), value=tables
 )
 scenarios = st.builds(
     Scenario,

@@ -13,7 +13,7 @@ from machine_lab import NODE, Lab, LabProbe, Platter, registration_payload
 
 from reprise.cluster.reference.machine.entries import encode_entry, encode_lease_payload
 from reprise.cluster.reference.machine.kv_requests import KvRequest, encode_kv
-from reprise.cluster.reference.probe import Crash
+from reprise.cluster.reference.probe import SimulatedCrash
 from reprise.cluster.reference.raft.messages import Entry
 
 POINTS = [
@@ -59,7 +59,7 @@ def live(platter, log, mode, probe, flush_every=1):
             if entry.index % flush_every == 0:
                 assert lab.machine.flush() is None
         assert lab.machine.flush() is None
-    except Crash:
+    except SimulatedCrash:
         return lab, True
     return lab, False
 

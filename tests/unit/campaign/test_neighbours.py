@@ -7,14 +7,14 @@ import pytest
 from reprise.commands.campaign.repeating.neighbours import NEIGHBOURS_MAX, deciding_run
 from reprise.harness.checkers.run.episode_facts import IN_PLACE_OF_CRASH, UNTIL_CRASH
 from reprise.harness.records.fix_evidence import NO_FAULTS, UNPROVEN
-from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.scenario import At, ExactFault, Scenario
 
 MISSED = "write snapshot 2"
 BEFORE = {"write log": 3, "fsync log": 3, "write snapshot": 1}
 
 
 def scenario_with(**value):
-    return Scenario(workload="set", faults=[FaultEntry(f="any", when=At(time_s=1), value=value)])
+    return Scenario(workload="set", faults=[ExactFault(f="any", when=At(time_s=1), value=value)])
 
 
 def lack_after(scenario, failed, run):

@@ -22,7 +22,7 @@ from reprise.harness.records.failure_cause import signatures_of
 from reprise.harness.verdict import judge, results, safety_checkers
 from reprise.reports.findings import Context, cards
 from reprise.reports.guarantees import guarantees
-from reprise.workloads.on_systems import ANY_METHODS, ON_SYSTEMS, Clients, on_system
+from reprise.workloads.on_systems import ANY_METHODS, ON_SYSTEMS, RunClients, on_system
 
 RUN = Run(nodes=("n1",), history=[], trace=[], options={}, final_state={})
 BROKEN = Verdict(valid=False, evidence=[finding("any", "unique", "ticket 1 repeats")])
@@ -48,7 +48,7 @@ def judged(*checkers, run=RUN, errors=0):
 def on_a_system(*checkers):
     own = reprise.Workload(name="own", generator=None, checkers=checkers)
     rest = {"promise": "", "timeout_ns": 1, "first_start_ns": 0, "nodes": 1}
-    return on_system(own, ANY_METHODS, clients=Clients(), **rest)[0].checkers
+    return on_system(own, ANY_METHODS, clients=RunClients(), **rest)[0].checkers
 
 
 @pytest.mark.parametrize(

@@ -6,7 +6,7 @@ from reprise.harness.check.durable_registers import DurableRegisters
 from reprise.harness.checkers.checker import Run
 from reprise.harness.checkers.objects.set_full import SetFull
 from reprise.harness.checkers.objects.total_queue import TotalQueue
-from reprise.harness.checkers.run.cut_off import Wait, longest_wait
+from reprise.harness.checkers.run.cut_off import OpenWait, longest_wait
 from reprise.harness.history.operation import NEMESIS, Operation
 
 SECOND_NS = 10**9
@@ -65,7 +65,7 @@ def test_a_violation_that_nothing_could_mend_counts(checker, history) -> None:
 
 def test_waits_for_nodes_and_keys_are_seen_in_the_history() -> None:
     """An episode may have faults in force, so only the world knows of a wait in it."""
-    now_ns, node = 15 * SECOND_NS, Wait("n2", 11 * SECOND_NS)
+    now_ns, node = 15 * SECOND_NS, OpenWait("n2", 11 * SECOND_NS)
     key = Operation(time_ns=3 * SECOND_NS, f="write-again")
 
     assert longest_wait([of_nemesis("episode", 0)], now_ns, None) is None

@@ -20,9 +20,9 @@ from reprise.harness.checkers.reference.first_cause import explain_findings
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.checkers.traits import Traits
 from reprise.harness.records.failure_cause import fails_for, signatures_of
-from reprise.harness.records.night_causes import Memory, after_night
+from reprise.harness.records.finding_summaries import finding_summaries
+from reprise.harness.records.night_causes import CauseMemory, after_night
 from reprise.harness.records.night_evidence import Observation, SeenCause
-from reprise.harness.records.signs import signs_of
 from reprise.harness.scenario import Scenario
 from reprise.harness.verdict import judge, results
 
@@ -105,7 +105,7 @@ def test_a_run_tells_a_night_where_its_findings_began():
     """A missing fsync without a power loss has done no harm."""
     checkers = [Reports("a", CLAIM), Reports("b", step("n2", 5)), Reports("c", step("n2", 5))]
 
-    signs = {sign.signature.checker: sign for sign in signs_of(judged(checkers))}
+    signs = {sign.signature.checker: sign for sign in finding_summaries(judged(checkers))}
 
     assert [name for name, sign in signs.items() if sign.is_latent] == ["a"]
     assert signs["b"].places == signs["c"].places == {"step 5 of n2"}
@@ -138,7 +138,7 @@ def test_a_night_still_sees_a_known_cause_that_now_follows_from_another():
     run = judged([Reports("a", step("n1", 1)), Reports("b", step("n1", 5))])
     record = result_of(Attempt(0, Scenario(workload="set")), run).record
     earlier = Observation(entry="e", seen=(SeenCause(cause=Cause("b", "rule")),))
-    known = after_night(Memory(), "first", {}, [earlier]).causes
+    known = after_night(CauseMemory(), "first", {}, [earlier]).causes
 
     assert [seen.signature for seen in causes_in(record)] == ["a: rule"]
     assert [seen.signature for seen in causes_in(record, known)] == ["a: rule", "b: rule"]

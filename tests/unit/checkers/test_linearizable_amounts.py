@@ -6,13 +6,13 @@ import pytest
 from call_rows import calls
 
 from reprise.harness.checkers.linearizable import counter_increments
-from reprise.harness.checkers.linearizable.calls import Kind
+from reprise.harness.checkers.linearizable.calls import CallKind
 from reprise.harness.checkers.linearizable.certificate import order_of
 from reprise.harness.checkers.linearizable.judge import judge
-from reprise.harness.checkers.linearizable.search import Budget
+from reprise.harness.checkers.linearizable.search import SearchLimits
 from reprise.harness.checkers.linearizable.verify import problem_with
 
-ADD, READ = Kind.ADD, Kind.READ
+ADD, READ = CallKind.ADD, CallKind.READ
 
 
 @pytest.mark.parametrize(
@@ -71,7 +71,10 @@ def test_a_long_counter_has_an_order(crashed):
     history = calls(*rows_of(10_000, crashed))
 
     assert judge(history, "counter").by == "counter"
-    assert problem_with(history, "counter", order_of(history, "counter", Budget()).tolist()) == ""
+    assert (
+        problem_with(history, "counter", order_of(history, "counter", SearchLimits()).tolist())
+        == ""
+    )
 
 
 def test_a_monitor_that_left_operations_out_reports_no_violation(monkeypatch):

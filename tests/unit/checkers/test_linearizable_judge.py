@@ -4,16 +4,21 @@ import numpy as np
 import pytest
 from call_rows import calls
 
-from reprise.harness.checkers.linearizable.calls import NIL, Kind
+from reprise.harness.checkers.linearizable.calls import NIL, CallKind
 from reprise.harness.checkers.linearizable.forced_order import inversions, number_values, uncovered
 from reprise.harness.checkers.linearizable.judge import judge
-from reprise.harness.checkers.linearizable.search import Budget, search
+from reprise.harness.checkers.linearizable.search import SearchLimits, search
 from reprise.harness.checkers.linearizable.sequential import MODELS
 from reprise.harness.checkers.linearizable.verify import problem_with
 from reprise.harness.errors import HarnessError
 
-READ, WRITE, CAS, ADD = Kind.READ, Kind.WRITE, Kind.CAS, Kind.ADD
-INSERT, REMOVE, READ_LIST, APPEND = Kind.INSERT, Kind.REMOVE, Kind.READ_LIST, Kind.APPEND
+READ, WRITE, CAS, ADD = CallKind.READ, CallKind.WRITE, CallKind.CAS, CallKind.ADD
+INSERT, REMOVE, READ_LIST, APPEND = (
+    CallKind.INSERT,
+    CallKind.REMOVE,
+    CallKind.READ_LIST,
+    CallKind.APPEND,
+)
 
 
 STALE = calls((0, 1, WRITE, 1), (2, 3, WRITE, 2), (4, 5, READ, 1))
@@ -68,11 +73,11 @@ def test_a_crashed_write_may_come_late(returned, valid):
         ("queue", calls((0, 1, INSERT, 1), (2, 3, REMOVE, NIL))),
         ("stack", calls((0, 1, INSERT, 1), (2, 3, INSERT, 2), (4, 5, REMOVE, 1))),
         ("stack", calls((0, 1, INSERT, 1), (2, 3, REMOVE, NIL))),
-        ("mutex", calls((0, 1, Kind.ACQUIRE, 0), (2, 3, Kind.ACQUIRE, 0))),
-        ("mutex", calls((0, 1, Kind.ACQUIRE, 1), (2, 3, Kind.RELEASE, 2))),
+        ("mutex", calls((0, 1, CallKind.ACQUIRE, 0), (2, 3, CallKind.ACQUIRE, 0))),
+        ("mutex", calls((0, 1, CallKind.ACQUIRE, 1), (2, 3, CallKind.RELEASE, 2))),
         (
             "multi-register",
-            calls((0, 1, Kind.WRITE_MANY, 0, (0, 1)), (2, 3, Kind.READ_MANY, 0, (0, 2))),
+            calls((0, 1, CallKind.WRITE_MANY, 0, (0, 1)), (2, 3, CallKind.READ_MANY, 0, (0, 2))),
         ),
     ],
 )
@@ -107,7 +112,7 @@ def test_a_search_without_budget_is_unknown_and_says_how_far():
     amounts = [(0, None, ADD, 2), *((2 * n + 1, 2 * n + 2, ADD, -1) for n in range(9))]
     history = calls(*amounts, (30, 31, READ, 4))
 
-    judged = judge(history, "counter", Budget(steps_max=3))
+    judged = judge(history, "counter", SearchLimits(steps_max=3))
 
     assert (judged.valid, judged.of) == ("unknown", 11)
     assert judged.explained < 11
@@ -117,7 +122,7 @@ def test_memory_is_a_bound_too():
     """A search that may not remember is unknown."""
     history = calls((0, 9, WRITE, 1), (1, 8, WRITE, 2), (2, 7, WRITE, 1), (10, 11, READ, 3))
 
-    found = search(history, MODELS["register"], Budget(remembered_max=1))
+    found = search(history, MODELS["register"], SearchLimits(remembered_max=1))
 
     assert found.valid == "unknown"
 

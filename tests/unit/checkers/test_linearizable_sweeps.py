@@ -5,7 +5,7 @@ import tracemalloc
 import numpy as np
 import pytest
 
-from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, Calls, Kind
+from reprise.harness.checkers.linearizable.calls import INFINITY, NIL, CallKind, Calls
 from reprise.harness.checkers.linearizable.compiled import COMPILED
 from reprise.harness.checkers.linearizable.jit_driver import (
     CONVICTING,
@@ -14,7 +14,7 @@ from reprise.harness.checkers.linearizable.jit_driver import (
     linearize_just_in_time,
 )
 from reprise.harness.checkers.linearizable.judge import judge
-from reprise.harness.checkers.linearizable.search import Budget
+from reprise.harness.checkers.linearizable.search import SearchLimits
 
 MEGABYTE = 1 << 20
 
@@ -37,16 +37,18 @@ def register(rows):
 
 def crowded(writers):
     """Writes that never return, of two values in turn, and reads of both in turn behind them."""
-    rows = [(n, INFINITY, Kind.WRITE, 1 + n % 2) for n in range(writers)]
+    rows = [(n, INFINITY, CallKind.WRITE, 1 + n % 2) for n in range(writers)]
     return rows + [
-        (writers + 2 * n, writers + 2 * n + 1, Kind.READ, 1 + n % 2) for n in range(writers)
+        (writers + 2 * n, writers + 2 * n + 1, CallKind.READ, 1 + n % 2) for n in range(writers)
     ]
 
 
 @pytest.mark.slow
 def test_a_search_without_memory_returns_unknown():
     """A sweep for which there is no memory says nothing, and says that it came nowhere."""
-    swept = linearize_just_in_time(register(crowded(6)), "register", Budget(sweep_bytes_max=1))
+    swept = linearize_just_in_time(
+        register(crowded(6)), "register", SearchLimits(sweep_bytes_max=1)
+    )
 
     assert (swept.valid, swept.steps, swept.explained) == ("unknown", 0, 0)
 
@@ -56,9 +58,9 @@ def test_a_judgement_without_memory_says_how_far_it_got():
     could put in order.
     """
     rows = crowded(40)
-    calls = register([*rows, (400, 401, Kind.READ, 3)])
+    calls = register([*rows, (400, 401, CallKind.READ, 3)])
 
-    found = judge(calls, "register", Budget(steps_max=50, sweep_bytes_max=1))
+    found = judge(calls, "register", SearchLimits(steps_max=50, sweep_bytes_max=1))
 
     assert found.valid == "unknown"
     assert 0 < found.explained < found.of
@@ -70,12 +72,15 @@ def test_a_wide_sweep_stays_within_its_memory(megabytes):
     """Memory for fewer places makes a sweep narrower, and all that it holds fits."""
     calls = register(crowded(300))
     linearize_just_in_time(
-        register(crowded(2)), "register", Budget(), WIDE_BREADTHS[-1:]
+        register(crowded(2)), "register", SearchLimits(), WIDE_BREADTHS[-1:]
     )  # compiles
     tracemalloc.start()
     try:
         swept = linearize_just_in_time(
-            calls, "register", Budget(sweep_bytes_max=megabytes * MEGABYTE), WIDE_BREADTHS[-1:]
+            calls,
+            "register",
+            SearchLimits(sweep_bytes_max=megabytes * MEGABYTE),
+            WIDE_BREADTHS[-1:],
         )
         peak = tracemalloc.get_traced_memory()[1]
     finally:
@@ -88,9 +93,11 @@ def test_a_wide_sweep_stays_within_its_memory(megabytes):
 def test_a_history_that_no_number_of_crashed_writes_explains_is_invalid():
     """A value that nobody wrote is a dead end however often crashed writes may take effect."""
     rows = crowded(8)
-    calls = register([*rows, (400, 401, Kind.READ, 3)])
+    calls = register([*rows, (400, 401, CallKind.READ, 3)])
 
-    swept = linearize_just_in_time(calls, "register", Budget(), (JitSettings(2, 2, counts=False),))
+    swept = linearize_just_in_time(
+        calls, "register", SearchLimits(), (JitSettings(2, 2, counts=False),)
+    )
 
     assert swept.valid is False
     assert swept.dead_at == 8
@@ -103,15 +110,17 @@ def test_a_sweep_that_does_not_count_explains_nothing():
     """
     calls = register(
         [
-            (0, INFINITY, Kind.WRITE, 1),
-            (1, 2, Kind.READ, 1),
-            (3, 4, Kind.WRITE, 2),
-            (5, 6, Kind.READ, 1),
+            (0, INFINITY, CallKind.WRITE, 1),
+            (1, 2, CallKind.READ, 1),
+            (3, 4, CallKind.WRITE, 2),
+            (5, 6, CallKind.READ, 1),
         ]
     )
 
-    assert linearize_just_in_time(calls, "register", Budget(), CONVICTING[:1]).valid == "unknown"
-    assert linearize_just_in_time(calls, "register", Budget()).valid is False
+    assert (
+        linearize_just_in_time(calls, "register", SearchLimits(), CONVICTING[:1]).valid == "unknown"
+    )
+    assert linearize_just_in_time(calls, "register", SearchLimits()).valid is False
 
 
 def test_a_stale_read_among_crashed_writes_has_a_small_window():
@@ -120,9 +129,9 @@ def test_a_stale_read_among_crashed_writes_has_a_small_window():
     """
     rows = []
     for n in range(200):
-        rows.append((6 * n, 6 * n + 1, Kind.WRITE, 1 + n % 40))
-        rows.append((6 * n + 2, INFINITY, Kind.WRITE, 100 + n % 40))
-        rows.append((6 * n + 3, 6 * n + 4, Kind.READ, 1 + (n - (n == 150)) % 40))
+        rows.append((6 * n, 6 * n + 1, CallKind.WRITE, 1 + n % 40))
+        rows.append((6 * n + 2, INFINITY, CallKind.WRITE, 100 + n % 40))
+        rows.append((6 * n + 3, 6 * n + 4, CallKind.READ, 1 + (n - (n == 150)) % 40))
 
     found = judge(register(rows), "register")
 

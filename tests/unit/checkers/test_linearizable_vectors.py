@@ -8,16 +8,16 @@ import numpy as np
 import pytest
 from call_rows import calls
 
-from reprise.harness.checkers.linearizable.calls import NIL, Kind
+from reprise.harness.checkers.linearizable.calls import NIL, CallKind
 from reprise.harness.checkers.linearizable.judge import judge
-from reprise.harness.checkers.linearizable.search import Budget, search
+from reprise.harness.checkers.linearizable.search import SearchLimits, search
 from reprise.harness.checkers.linearizable.search_driver import search_each_key
 from reprise.harness.checkers.linearizable.sequential import MODELS
 from reprise.harness.checkers.linearizable.vectors import independent_keys
 from reprise.harness.checkers.linearizable.verify import problem_with
 
 MODEL = "multi-register"
-SEE, PUT, BOTH = Kind.READ_MANY, Kind.WRITE_MANY, Kind.TXN_MANY
+SEE, PUT, BOTH = CallKind.READ_MANY, CallKind.WRITE_MANY, CallKind.TXN_MANY
 REGISTERS, CLIENTS = 4, 8
 
 
@@ -91,7 +91,7 @@ def test_a_long_history_has_an_order(values):
     """
     history = calls(*rows_of(20_000, values))
 
-    found = search_each_key(history, MODEL, Budget())
+    found = search_each_key(history, MODEL, SearchLimits())
 
     assert found.valid.tolist() == [1]
     assert problem_with(history, MODEL, found.orders[0].tolist()) == ""
@@ -110,7 +110,7 @@ def test_a_counterexample_holds_few_operations():
     assert (judged.valid, judged.whatever_before) == (False, True)
     assert len(judged.window) <= 6
     window = history.select(np.array(judged.window))
-    assert search(window, MODELS[MODEL], Budget()).valid is False
+    assert search(window, MODELS[MODEL], SearchLimits()).valid is False
 
 
 def test_a_read_of_an_unwritten_value_is_a_counterexample_alone():
@@ -127,7 +127,7 @@ def test_a_search_without_memory_says_how_far_it_came():
     """
     history = calls(*rows_of(400, values=2))
 
-    judged = judge(history, MODEL, Budget(remembered_max=20))
+    judged = judge(history, MODEL, SearchLimits(remembered_max=20))
 
     assert (judged.valid, judged.of) == ("unknown", 400)
     assert 0 < judged.explained < 400
@@ -137,10 +137,10 @@ def test_a_plain_search_counts_the_bytes_of_its_states():
     """A queue whose states grow long is given up when they would fill the memory, however few there
     are.
     """
-    rows = [(place, place + 1, Kind.INSERT, place // 2 + 1) for place in range(0, 1000, 2)]
+    rows = [(place, place + 1, CallKind.INSERT, place // 2 + 1) for place in range(0, 1000, 2)]
     history = calls(*rows)
 
-    assert search(history, MODELS["queue"], Budget()).valid is True
-    found = search(history, MODELS["queue"], Budget(remembered_bytes_max=1 << 20))
+    assert search(history, MODELS["queue"], SearchLimits()).valid is True
+    found = search(history, MODELS["queue"], SearchLimits(remembered_bytes_max=1 << 20))
     assert found.valid == "unknown"
     assert 0 < len(found.order) < 500

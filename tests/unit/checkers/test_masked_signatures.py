@@ -4,11 +4,11 @@ import pytest
 
 from reprise.cluster.error_line import signed_message
 from reprise.cluster.masking.mask import Mask
-from reprise.harness.checkers.entries import is_covered
+from reprise.harness.checkers.accept_entries import is_covered
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.signature import Cause
-from reprise.harness.records.night_causes import Memory, after_night
-from reprise.harness.records.night_evidence import Observation, Program, SeenCause
+from reprise.harness.records.night_causes import CauseMemory, after_night
+from reprise.harness.records.night_evidence import Observation, SeenCause, TestedProgram
 
 
 def cause(line: str) -> Cause:
@@ -45,7 +45,7 @@ def test_stars_stand_for_no_other_words(line):
 
 
 def states(*nights, accept=()):
-    memory = Memory()
+    memory = CauseMemory()
     for number, causes in enumerate(nights):
         seen = tuple(
             SeenCause(
@@ -53,7 +53,9 @@ def states(*nights, accept=()):
             )
             for cause in causes
         )
-        tonight = Observation(entry="e", program=Program({"a": "1"}), seen=seen, accept=accept)
+        tonight = Observation(
+            entry="e", program=TestedProgram({"a": "1"}), seen=seen, accept=accept
+        )
         memory = after_night(memory, str(number), {"e": "valid"}, [tonight])
     return {cause.example.cause: cause.state for cause in memory.causes}
 

@@ -3,7 +3,7 @@
 from checker_traces import TraceBuilder, invariants
 
 from reprise.cluster.trace import Fault, Installed, Reconfigured, Started, Transferred
-from reprise.harness.checkers.memberships import Members, members_at
+from reprise.harness.checkers.memberships import TracedMembers, members_at
 from reprise.harness.checkers.reference.durability.acknowledged import Durability
 from reprise.harness.checkers.reference.raft.invariants import RaftChecker
 from reprise.harness.checkers.reference.registry.checker import RegistryModel
@@ -26,7 +26,7 @@ def configure(builder, node, index, voters, *, outgoing=(), learners=(), applied
 
 def test_a_quorum_of_a_joint_configuration_is_one_of_both_halves():
     """Two of three new voters are not enough while the old ones have not agreed."""
-    joint = Members(3, ("n1", "n2", "n4"), ("n1", "n2", "n3"))
+    joint = TracedMembers(3, ("n1", "n2", "n4"), ("n1", "n2", "n3"))
     assert joint.has(["n1", "n2"])
     assert not joint.has(["n1", "n4"])
     assert not joint.has(["n2", "n3"])

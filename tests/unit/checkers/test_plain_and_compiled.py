@@ -9,8 +9,8 @@ import pytest
 from call_histories import joined
 
 from reprise.harness.checkers.linearizable import compiled, search_driver
-from reprise.harness.checkers.linearizable.calls import Kind
-from reprise.harness.checkers.linearizable.search import Budget
+from reprise.harness.checkers.linearizable.calls import CallKind
+from reprise.harness.checkers.linearizable.search import SearchLimits
 
 
 @pytest.fixture
@@ -24,16 +24,16 @@ def fresh(monkeypatch: pytest.MonkeyPatch):
 
 def _contended(writers: int):
     """Writes that all overlap, and reads afterwards that only some orders explain."""
-    writes = [[row, 10 * writers + row, Kind.WRITE, row + 1, 0, ()] for row in range(writers)]
+    writes = [[row, 10 * writers + row, CallKind.WRITE, row + 1, 0, ()] for row in range(writers)]
     start = 20 * writers
-    return joined([[*writes, [start, start + 1, Kind.READ, 2, 0, ()]]])
+    return joined([[*writes, [start, start + 1, CallKind.READ, 2, 0, ()]]])
 
 
 def test_small_history_is_not_compiled(fresh, monkeypatch) -> None:
     """A search that ends soon never asks for a compiler."""
     monkeypatch.setattr(search_driver, "compile_now", lambda: pytest.fail("compiled"))
 
-    found = search_driver.search_each_key(_contended(3), "cas-register", Budget())
+    found = search_driver.search_each_key(_contended(3), "cas-register", SearchLimits())
 
     assert found.valid.tolist() == [1]
     assert fresh.plain_steps == found.steps.sum()
@@ -45,7 +45,7 @@ def test_large_history_is_compiled_at_once(fresh, monkeypatch) -> None:
     monkeypatch.setattr(compiled, "PLAIN_ROWS_MAX", 2)
     monkeypatch.setattr(search_driver, "compile_now", lambda: bool(asked.append(1)))
 
-    found = search_driver.search_each_key(_contended(3), "cas-register", Budget())
+    found = search_driver.search_each_key(_contended(3), "cas-register", SearchLimits())
 
     assert asked
     assert found.valid.tolist() == [1]
@@ -63,5 +63,5 @@ def test_compiler_that_cannot_be_loaded_is_done_without(fresh, monkeypatch, erro
     assert compiled.compile_now() is False
     assert compiled.is_usable() is False
     assert compiled.column(np.arange(3)) == [0, 1, 2]
-    found = search_driver.search_each_key(_contended(3), "cas-register", Budget())
+    found = search_driver.search_each_key(_contended(3), "cas-register", SearchLimits())
     assert found.valid.tolist() == [1]

@@ -26,8 +26,8 @@ from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.migration.nights import migrated_observation
 from reprise.harness.records.crash_causes import REORDERED, CrashCause
 from reprise.harness.records.failure_cause import findings_of, main_cause, signatures_of
-from reprise.harness.records.night_causes import Memory, after_night
-from reprise.harness.records.night_evidence import Observation, Program, SeenCause
+from reprise.harness.records.night_causes import CauseMemory, after_night
+from reprise.harness.records.night_evidence import Observation, SeenCause, TestedProgram
 from reprise.harness.verdict import judge, results
 
 ROUGH = "errors: no-unexpected-failure (panic: no row)"
@@ -207,12 +207,12 @@ FIELDS = {
 )
 def test_a_cause_that_was_stored_as_text_is_the_typed_one_of_the_next_night(cause):
     """That holds even if the text does not tell where its parts end."""
-    memory = Memory()
+    memory = CauseMemory()
     for night, stored in enumerate([{"signature": cause.words}, {"cause": asdict(cause)}]):
         migrated = migrated_observation({"entry": "shop", "seen": [stored]})
         tonight = msgspec.convert(migrated, Observation)
         memory = after_night(memory, str(night), {"shop": "valid"}, [tonight])
-        memory = msgspec.json.decode(msgspec.json.encode(memory), type=Memory)
+        memory = msgspec.json.decode(msgspec.json.encode(memory), type=CauseMemory)
 
     assert [(cause.example.cause, cause.state) for cause in memory.causes] == [(cause, "open")]
 
@@ -222,7 +222,7 @@ def test_an_older_entry_of_explore_accepts_its_cause_in_a_night_that_misses_it()
     rough = Cause(EXPLORE, "reordered: log", message="no store")
     cause = replace(rough, place="read_index")
     seen = SeenCause(cause=cause, is_accepted=True, accept_lines=(cause.words,))
-    memory = after_night(Memory(), "1", {}, [Observation(entry="shop", seen=(seen,))])
+    memory = after_night(CauseMemory(), "1", {}, [Observation(entry="shop", seen=(seen,))])
 
     for accept, state in [((rough.words,), "accepted"), ((), "open")]:
         later = after_night(memory, "2", {}, [Observation(entry="shop", accept=accept)])
@@ -231,7 +231,7 @@ def test_an_older_entry_of_explore_accepts_its_cause_in_a_night_that_misses_it()
 
 def states_after(*nights, accept=()):
     """Each night is the version of the program, and the signatures that it has shown."""
-    memory = Memory()
+    memory = CauseMemory()
     for number, (version, *signatures) in enumerate(nights):
         seen = tuple(
             SeenCause(
@@ -243,7 +243,7 @@ def states_after(*nights, accept=()):
             for signature in signatures
         )
         tonight = Observation(
-            entry="shop", program=Program({"shop": version}), seen=seen, accept=accept
+            entry="shop", program=TestedProgram({"shop": version}), seen=seen, accept=accept
         )
         memory = after_night(memory, str(number), {"shop": "valid"}, [tonight])
     return {cause.signature: cause.state for cause in memory.causes}

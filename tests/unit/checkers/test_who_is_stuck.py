@@ -11,7 +11,7 @@ from reprise.harness.checkers.acceptance import Acceptance
 from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.traits import Traits
-from reprise.harness.records.explanation import Frame
+from reprise.harness.records.explanation import StackFrame
 from reprise.harness.records.stuck_nodes import SeenNode, SeenThread, telling, waits_of, with_waits
 
 S = 1_000_000_000
@@ -20,7 +20,7 @@ IDLE = replace(LIVE, is_dead=True)
 ASKED = replace(IDLE, is_unanswered=True)
 INCOMING = replace(IDLE, is_incoming=True)
 POWER = Stopped(at_ns=3 * S, node="db-1", incarnation=1, cause="power", exit_code=-9)
-ASK = Frame(function="ask", file="/app/worker.py", line=9, is_own=True)
+ASK = StackFrame(function="ask", file="/app/worker.py", line=9, is_own=True)
 ACCEPTS = SeenThread(may_accept=True)
 OVERDUE = {"invariant": "done", "time_ns": 30 * S, "advice": "wait", "unsynced": ["aof"]}
 
@@ -76,7 +76,7 @@ def test_threads_that_wait_alike_are_counted_after_the_stuck_one():
 def test_a_stack_without_code_of_the_user_ends_at_the_library_that_was_started():
     """Neither its parser of arguments nor its launcher tells where it waits."""
     names = ["kombu", "celery", "celery", "click", "celery"]
-    frames = [Frame(function="f", file=f"/site-packages/{name}/a.py") for name in names]
+    frames = [StackFrame(function="f", file=f"/site-packages/{name}/a.py") for name in names]
 
     assert telling([*frames, replace(ASK, function="<module>")]) == frames[:2]
     assert telling([*frames[:4], replace(frames[4], function="<module>")]) == frames[:2]

@@ -23,7 +23,7 @@ from reprise.cluster.reference.encryption.registry_rows import (
     index_key,
     registry_key,
 )
-from reprise.cluster.reference.probe import Crash, SilentProbe
+from reprise.cluster.reference.probe import SilentProbe, SimulatedCrash
 
 KEY = registry_key(1, node16(NODE))
 OLD = encode_row(RegistryRow(NODE, 2, 5))
@@ -208,7 +208,7 @@ def test_points_of_a_no_op():
 def test_row_survives_at_after_set(kind):
     """A node that dies at reg.after_set leaves the row, a power loss included."""
     platter = Platter()
-    with pytest.raises(Crash):
+    with pytest.raises(SimulatedCrash):
         applier_of(platter, LabProbe("reg.after_set", kind)).apply_registration(
             1, Registration(1, NODE, 1)
         )
@@ -289,6 +289,6 @@ def test_row_writes_counts_only_durable_ones():
     probe = LabProbe("reg.mid_set", "kill")
     registry = registry_of(platter, probe)
 
-    with pytest.raises(Crash):
+    with pytest.raises(SimulatedCrash):
         EncryptionApplier(registry, probe).apply_registration(1, Registration(1, NODE, 1))
     assert registry.row_writes == 0

@@ -17,7 +17,7 @@ from reprise.cluster.reference.encryption.sidecar import (
     utc_text,
 )
 from reprise.cluster.reference.encryption.sidecar_file import read_sidecar, write_sidecar
-from reprise.cluster.reference.probe import Crash
+from reprise.cluster.reference.probe import SimulatedCrash
 from reprise.cluster.reference.storage.real_disk import RealDisk
 from reprise.cluster.reference.storage.sim_disk import SimDisk
 
@@ -135,7 +135,7 @@ def test_a_power_loss_at_any_step_leaves_the_old_or_the_new_file():
         disk.calm = False
         try:
             write_sidecar(disk, SIDECAR)
-        except Crash:
+        except SimulatedCrash:
             outcomes.append("crash")
         else:
             outcomes.append("done")

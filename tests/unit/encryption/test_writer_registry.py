@@ -13,7 +13,7 @@ from reprise.cluster.reference.encryption.errors import (
 )
 from reprise.cluster.reference.encryption.registry import writer_registry_for
 from reprise.cluster.reference.encryption.registry_rows import encode_index, index_key, registry_key
-from reprise.cluster.reference.probe import Crash, SilentProbe
+from reprise.cluster.reference.probe import SilentProbe, SimulatedCrash
 from reprise.cluster.reference.storage.memory_store import MemoryStore
 
 KEY = registry_key(1, 2)
@@ -78,7 +78,7 @@ def test_crash_between_write_and_sync(kind):
     probe = LabProbe("reg.mid_set", kind)
     registry, store = opened(probe)
 
-    with pytest.raises(Crash):
+    with pytest.raises(SimulatedCrash):
         registry.set_registry_row(KEY, VALUE, 7)
 
     survivors = store.platter.after(kind).written

@@ -9,17 +9,17 @@ import pytest
 
 from reprise.harness.formats import edn_scanned, jepsen_edn
 from reprise.harness.formats.reused_processes import PROCESS_OFFSET, renumber_processes
-from reprise.harness.formats.source import Source
+from reprise.harness.formats.source import HistorySource
 from reprise.harness.history.journal import HistoryDamaged
 from reprise.harness.history.operation import Operation
 
 
-def source_of(text: str = "") -> Source:
+def source_of(text: str = "") -> HistorySource:
     """A file of `text`."""
-    return Source(io.BytesIO(text.encode()), Path("h"))
+    return HistorySource(io.BytesIO(text.encode()), Path("h"))
 
 
-def lived(*events: tuple[int, str]) -> tuple[list[int], Source]:
+def lived(*events: tuple[int, str]) -> tuple[list[int], HistorySource]:
     """The processes that events of (process, type) are told of, and the source with its notes."""
     source = source_of()
     reported = renumber_processes(

@@ -11,10 +11,16 @@ from reprise.commands.campaign.judge.fact_sums import summed_facts
 from reprise.commands.campaign.judge.goals import Goals
 from reprise.commands.campaign.judge.run_record import RunRecord
 from reprise.commands.campaign.judge.verdict import judge as judge_attempts
+from reprise.harness.checkers.accept_entries import (
+    AcceptEntry,
+    escaped,
+    is_covered,
+    mistake_in,
+    parse_entry,
+)
 from reprise.harness.checkers.acceptance import Acceptance
 from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.composition import compose_checkers
-from reprise.harness.checkers.entries import Entry, escaped, is_covered, mistake_in, parse_entry
 from reprise.harness.checkers.objects.set_full import SetFull
 from reprise.harness.checkers.run.rejoin import Rejoin
 from reprise.harness.checkers.run.unexpected_exits import UnexpectedExits
@@ -200,7 +206,7 @@ def test_any_message_stays_one_entry(parts):
     line = escaped(f"errors: rule ({''.join(parts)})")
 
     assert mistake_in(line) == ""
-    assert parse_entry(entry_in(f"{line} # why")) == Entry(line)
+    assert parse_entry(entry_in(f"{line} # why")) == AcceptEntry(line)
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-be"])

@@ -7,7 +7,7 @@ import pytest
 
 from reprise.harness.check.encoding import calls_of
 from reprise.harness.check.models import CONVENTIONS
-from reprise.harness.checkers.linearizable.calls import INFINITY, Kind
+from reprise.harness.checkers.linearizable.calls import INFINITY, CallKind
 from reprise.harness.checkers.linearizable.sequential import IMPOSSIBLE, MODELS, actions
 from reprise.harness.history.columns import Misfit, columns_of
 from reprise.harness.history.conventions import independent
@@ -149,7 +149,7 @@ def test_store_without_append_is_one_of_registers() -> None:
 
     calls = calls_of(made("kv", *lines), CONVENTIONS["kv"]).calls
 
-    assert calls.kind.tolist() == [Kind.READ, Kind.WRITE, Kind.READ, Kind.READ]
+    assert calls.kind.tolist() == [CallKind.READ, CallKind.WRITE, CallKind.READ, CallKind.READ]
     assert [value == 0 for value in calls.value.tolist()] == [True, False, False, True]
     assert calls.value[1] == calls.value[2]
 
@@ -161,7 +161,7 @@ def test_failed_operations_are_no_calls() -> None:
     found = calls_of(made("register", *lines), CONVENTIONS["register"])
 
     assert found.rows.tolist() == [1, 2]
-    assert found.calls.kind.tolist() == [Kind.WRITE, Kind.READ]
+    assert found.calls.kind.tolist() == [CallKind.WRITE, CallKind.READ]
     assert found.calls.returned.tolist() == [INFINITY, 5]
 
 

@@ -16,7 +16,7 @@ from reprise.commands.campaign.reference.simulation import simulate
 from reprise.harness.generator import PENDING, in_order, new_context, once
 from reprise.harness.history.faults import healing_position
 from reprise.harness.history.operation import NEMESIS, Operation
-from reprise.harness.scenario import At, FaultEntry, InOrder, OnEvent, Scenario
+from reprise.harness.scenario import At, ExactFault, InOrder, OnEvent, Scenario
 
 _S = 1_000_000_000
 
@@ -125,7 +125,7 @@ def test_operations_wait_for_what_was_over_before_them():
     ]
     assert counts == [(0, 0, 1), (1, 1, 1), (2, 1, 1)]
     assert scenario.faults == [
-        FaultEntry(f="transfer", targets=["n2"], when=OnEvent(event="role", role="leader"))
+        ExactFault(f="transfer", targets=["n2"], when=OnEvent(event="role", role="leader"))
     ]
     assert (places[1].get("delay_s", 0), places[2].get("delay_s", 0)) == (pytest.approx(1.0), 0)
 
@@ -181,7 +181,7 @@ def test_a_carried_run_fails_alike_in_simulation():
             "exact_operations": [{"f": "txn", "at_s": 0.1, "value": [["append", 3, 34]]}],
         },
         faults=[
-            FaultEntry(
+            ExactFault(
                 f="crash-point",
                 when=At(time_s=0.1),
                 value={

@@ -2,15 +2,17 @@
 
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.records.cause_families import consequences_by_cause
-from reprise.harness.records.night_causes import Memory, after_night
+from reprise.harness.records.finding_summaries import FindingSummary
+from reprise.harness.records.night_causes import CauseMemory, after_night
 from reprise.harness.records.night_evidence import Observation, SeenCause
-from reprise.harness.records.signs import Sign
 
 A, B, C = (Cause(name, "rule") for name in "abc")
 
 
 def sign(cause, place="", follows=None, *, is_latent=False):
-    return Sign(cause, follows.stored if follows else "", frozenset(place.split()), is_latent)
+    return FindingSummary(
+        cause, follows.stored if follows else "", frozenset(place.split()), is_latent
+    )
 
 
 ONLY_A, ONLY_B = [sign(A)], [sign(B)]
@@ -69,7 +71,7 @@ def test_a_night_opens_no_consequence_until_it_shows_without_its_cause():
     )
     reproducers = Observation(entry="e", seen=(SeenCause(cause=B),))
 
-    first = after_night(Memory(), "1", {}, [search, reproducers])
+    first = after_night(CauseMemory(), "1", {}, [search, reproducers])
     second = after_night(first, "2", {}, [reproducers])
 
     assert [(cause.example.cause, cause.example.consequences) for cause in first.causes] == [
@@ -85,7 +87,9 @@ def test_two_worlds_do_not_explain_each_others_causes_away():
         for cause, other in ((A, B), (B, A))
     ]
 
-    assert [cause.example.cause for cause in after_night(Memory(), "1", {}, worlds).causes] == [
+    assert [
+        cause.example.cause for cause in after_night(CauseMemory(), "1", {}, worlds).causes
+    ] == [
         A,
         B,
     ]

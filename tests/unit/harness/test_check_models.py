@@ -9,7 +9,7 @@ from reprise.harness.check.models.record import linearizable_model
 from reprise.harness.check.operations import READ, WHOLE, WRITE, OperationSpec
 from reprise.harness.check.run_checker import LinearizableObject
 from reprise.harness.checkers.checker import Run
-from reprise.harness.checkers.linearizable.calls import Kind
+from reprise.harness.checkers.linearizable.calls import CallKind
 from reprise.harness.checkers.linearizable.sequential import IMPOSSIBLE, MODELS, Model
 from reprise.harness.history.operation import Operation
 
@@ -22,7 +22,7 @@ def test_models_name_what_exists():
 
 def _largest(state, action):
     """The step of an object that keeps the largest value."""
-    if action.kind == Kind.WRITE:
+    if action.kind == CallKind.WRITE:
         return max(state, action.value)
     return state if state == action.value or not action.known else IMPOSSIBLE
 
@@ -36,7 +36,7 @@ def test_a_new_object_is_one_record(monkeypatch, seen, valid):
     }
     monkeypatch.setitem(CONVENTIONS, "maximum", specs)
     monkeypatch.setitem(MODELS, "maximum", None)
-    semantics = Model(0, (Kind.READ, Kind.WRITE), _largest)
+    semantics = Model(0, (CallKind.READ, CallKind.WRITE), _largest)
     model = linearizable_model("maximum", "largest values", "maximum", semantics=semantics)
     monkeypatch.setitem(JUDGES, "maximum", model)
     history = []

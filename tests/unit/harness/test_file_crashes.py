@@ -15,11 +15,11 @@ from reprise.commands.campaign.judge.verdict import judge
 from reprise.commands.campaign.search.attempt_result import AttemptResult
 from reprise.commands.campaign.search.file_crashes import FileCrashes
 from reprise.harness.checkers.checker import Run
-from reprise.harness.checkers.run.episode_facts import PLACES
+from reprise.harness.checkers.run.episode_facts import SITES_SEEN
 from reprise.harness.checkers.run.rejoin import Rejoin
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.scenario import Scenario
-from reprise.nemesis.episodes.place_watch import file_places
+from reprise.nemesis.episodes.crash_site_watch import file_sites
 
 SECOND_NS = 1_000_000_000
 
@@ -34,7 +34,7 @@ def test_files_that_are_only_overwritten_are_marked_so():
     """A full disk takes such writes, so the list of faults aims none at them."""
     records = [*ledger("write db"), LedgerRecord(2, "write", "wal", in_place=True)]
 
-    places = {(place.operation, place.files) for place in file_places(records, "serving")}
+    places = {(place.operation, place.files) for place in file_sites(records, "serving")}
 
     assert places == {("write", "db"), ("write", "wal"), ("overwrite", "wal")}
 
@@ -48,10 +48,10 @@ def watched(search: FileCrashes, **seen: list[LedgerRecord]) -> list[str]:
     """Let the next run see these operations of each role, and return its steps."""
     attempt = search.next_attempt()
     places = {
-        f"system {role}": {str(site): count for site, count in file_places(done, "serving").items()}
+        f"system {role}": {str(site): count for site, count in file_sites(done, "serving").items()}
         for role, done in seen.items()
     }
-    record = RunRecord(0, True, "", {PLACES: places}, 0.0)
+    record = RunRecord(0, True, "", {SITES_SEEN: places}, 0.0)
     search.learn_from_seed(AttemptResult(attempt, record, []))
     return attempt.scenario.faults[0].value["steps"]
 
@@ -93,7 +93,7 @@ def test_rare_operations_come_first_and_each_kind_once_before_any_twice() -> Non
 )
 def test_files_with_other_numbers_are_of_the_same_kind(path: str, alike: str, other: str) -> None:
     """The armed crash strikes at them, in whichever order another run writes them."""
-    [place] = file_places(ledger(f"write {path}"), "serving")
+    [place] = file_sites(ledger(f"write {path}"), "serving")
 
     def struck_at(name: str) -> bool:
         gate = CrashGate(lambda _strike: None)

@@ -27,7 +27,7 @@ from reprise.harness.generator import (
     PENDING,
     Context,
     Generator,
-    Log,
+    LogLine,
     Sleep,
     after,
     any_of,
@@ -326,7 +326,7 @@ class TestPace:
         """A line for the log takes no time and no thread."""
         taken = quick([log("now"), A], new_context(1, Draws()))
 
-        assert taken[0] == Log(0, 0, "now")
+        assert taken[0] == LogLine(0, 0, "now")
         assert rows(taken)[1] == (0, 0, "a", None)
 
     def test_at_holds_the_first_item_back(self) -> None:

@@ -14,7 +14,7 @@ from reprise.harness.history.journal import (
     FLUSH_NS,
     HistoryDamaged,
     HistoryInvalid,
-    Journal,
+    HistoryJournal,
     load_history,
 )
 from reprise.harness.history.operation import NEMESIS, Operation
@@ -49,7 +49,7 @@ class TestJournal:
 
     def test_record_gives_index_and_time(self) -> None:
         """Indexes count from 0; everything else stays."""
-        journal = Journal()
+        journal = HistoryJournal()
         one = Operation(process=3, type="ok", f="w", value=[1], error="e", node="n1")
         journal.record(read(), 5)
 
@@ -61,7 +61,7 @@ class TestJournal:
     def test_a_full_chunk_is_written(self) -> None:
         """Without a clock the number of operations decides."""
         file = io.BytesIO()
-        journal = Journal(file)
+        journal = HistoryJournal(file)
         for n in range(CHUNK_OPERATIONS - 1):
             journal.record(read(n), n)
         assert file.getvalue() == b""
@@ -73,7 +73,7 @@ class TestJournal:
     def test_an_old_chunk_is_written(self) -> None:
         """With a clock half a second is enough, also when nothing more is recorded."""
         file, clock = io.BytesIO(), Clock()
-        journal = Journal(file, clock)
+        journal = HistoryJournal(file, clock)
         journal.record(read(), 0)
         clock.now_ns = FLUSH_NS - 1
         journal.flush_if_due()
@@ -89,7 +89,7 @@ class TestJournal:
     def test_close_writes_the_rest(self) -> None:
         """What is left at the end is written, once."""
         file = io.BytesIO()
-        journal = Journal(file)
+        journal = HistoryJournal(file)
         journal.record(read(), 0)
 
         journal.close()
@@ -99,7 +99,7 @@ class TestJournal:
 
     def test_a_journal_without_a_file_only_collects(self) -> None:
         """Simulated seeds that nobody will read cost no encoding."""
-        journal = Journal()
+        journal = HistoryJournal()
         for n in range(CHUNK_OPERATIONS + 1):
             journal.record(read(n), n)
         journal.close()
@@ -109,7 +109,7 @@ class TestJournal:
 
     def test_a_value_that_is_no_plain_data_is_named(self) -> None:
         """The error says which operation holds it, not only that there is one."""
-        journal = Journal(io.BytesIO())
+        journal = HistoryJournal(io.BytesIO())
         journal.record(read(), 0)
         journal.record(Operation(f="write", value=object()), 1)
 
@@ -118,7 +118,7 @@ class TestJournal:
 
     def test_harness_errors_are_counted_and_noted(self) -> None:
         """The number goes to the facts, the words to the notes."""
-        journal = Journal()
+        journal = HistoryJournal()
         journal.harness_error(4, "the client raised")
         journal.note(5, "healed")
 
@@ -133,7 +133,7 @@ class TestLoading:
         """The operations come back equal."""
         path = tmp_path / "history.jsonl"
         with path.open("wb") as file:
-            journal = Journal(file)
+            journal = HistoryJournal(file)
             journal.record(Operation(process=2, f="cas", value=["k", [1, None]]), 3)
             journal.record(Operation(process=2, type="info", f="cas", error="zeitüber\n"), 9)
             journal.close()

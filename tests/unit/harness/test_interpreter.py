@@ -32,12 +32,12 @@ from reprise.harness.generator import (
     time_limit,
     until_ok,
 )
-from reprise.harness.history.journal import Journal
+from reprise.harness.history.journal import HistoryJournal
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.history.paired import pair
 from reprise.harness.runner import interpreter
 from reprise.harness.runner.test import Test, Workload, arrange, exact_faults
-from reprise.harness.scenario import After, At, FaultEntry
+from reprise.harness.scenario import After, At, ExactFault
 
 READ = {"f": "read"}
 
@@ -69,7 +69,7 @@ class Rig:
         self.world = TinyWorld()
         self.client = ScriptedClient(answer)
         self.nemesis = ScriptedNemesis(wait_ns=nemesis_wait_ns)
-        self.journal = Journal()
+        self.journal = HistoryJournal()
         self.test = Test(
             name="rig",
             workload="rig",
@@ -187,7 +187,7 @@ class TestHistory:
         """A killed harness leaves the invocation behind, though nothing happened after it."""
         rig = Rig(clients(READ), lambda op: (3 * SECOND_NS, op.completed("ok")))
         file = io.BytesIO()
-        rig.journal = Journal(file, rig.world.now_ns)
+        rig.journal = HistoryJournal(file, rig.world.now_ns)
         seen: list[int] = []
 
         async def look() -> None:
@@ -430,7 +430,7 @@ class TestBounds:
 
         file = io.BytesIO()
         rig = Rig(clients(repeat(READ)))
-        rig.journal = Journal(file)
+        rig.journal = HistoryJournal(file)
         rig.world.spawn(explode(rig.world))
 
         with pytest.raises(MemoryError):
@@ -480,8 +480,8 @@ class TestArrange:
     def test_exact_faults_strike_at_their_moments(self, outlasts: bool) -> None:
         """One at its time, one right after the third read of all clients together."""
         entries = [
-            FaultEntry(f="break", targets=["n2"], when=At(time_s=0.5)),
-            FaultEntry(f="arm", targets=["leader"], value={"nth": 3}, when=After(f="read", nth=3)),
+            ExactFault(f="break", targets=["n2"], when=At(time_s=0.5)),
+            ExactFault(f="arm", targets=["leader"], value={"nth": 3}, when=After(f="read", nth=3)),
         ]
         arranged = arrange(
             self.workload(),
@@ -509,7 +509,7 @@ class TestArrange:
         """
         names = [f"fault {number}" for number in range(9)]
         entries = [
-            FaultEntry(f=name, when=At(time_s=number / 10)) for number, name in enumerate(names)
+            ExactFault(f=name, when=At(time_s=number / 10)) for number, name in enumerate(names)
         ]
         history = Rig(exact_faults(entries[::-1]), nemesis_wait_ns=SECOND_NS // 3).run()
 

@@ -11,7 +11,7 @@ from generator_runs import Draws
 from tiny_world import ScriptedClient, ScriptedNemesis, TinyWorld
 
 from reprise.harness.generator import PENDING, SECOND_NS, Context, generator
-from reprise.harness.history.journal import Journal
+from reprise.harness.history.journal import HistoryJournal
 from reprise.harness.history.operation import Operation
 from reprise.harness.runner import interpreter
 from reprise.harness.runner.test import Test
@@ -58,7 +58,7 @@ def asked_by_a_run(*, read_ns: int, end_ns: int) -> list[int]:
         generator=generator(Coy(read_ns=read_ns, end_ns=end_ns, asked=asked)),
         time_limit_ns=SECOND_NS,
     )
-    world.kernel.run(interpreter.run(test, world, Journal(), Draws()))  # type: ignore[arg-type]
+    world.kernel.run(interpreter.run(test, world, HistoryJournal(), Draws()))  # type: ignore[arg-type]
     return asked
 
 

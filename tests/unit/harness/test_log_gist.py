@@ -9,9 +9,9 @@ from reprise.cluster.error_line import signed_message
 from reprise.commands.campaign.explore.program.accepted import Accepted, complete_entries
 from reprise.commands.campaign.explore.program.stored_causes import fails_alike
 from reprise.commands.campaign.explore.program.workplace import Ending
+from reprise.harness.checkers.accept_entries import escaped
 from reprise.harness.checkers.acceptance import Acceptance
 from reprise.harness.checkers.checker import Run, Verdict
-from reprise.harness.checkers.entries import escaped
 from reprise.harness.checkers.evidence import finding
 from reprise.harness.checkers.signature import cause_in, signed_fields
 from reprise.harness.checkers.traits import Traits

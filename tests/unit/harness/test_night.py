@@ -19,17 +19,17 @@ from reprise.commands.cli.nightly_entry import ENTRY_OUTPUT
 from reprise.harness.checkers.checker import Valid
 from reprise.harness.errors import UserMistake
 from reprise.harness.records.night_folder import GOES_ON_FOR_S, open_night, read_runs, write_run
-from reprise.harness.records.night_plan import Expected, Step
+from reprise.harness.records.night_plan import Expected, PlanEntry
 from reprise.harness.records.night_progress import (
     ATTEMPTS_MAX,
-    Began,
-    Begun,
-    Done,
-    Ended,
-    Line,
-    Outcome,
+    EntryBegun,
+    EntryDone,
+    EntryOutcome,
+    EntryStopped,
+    JournalLine,
+    NightBegan,
+    NightEnded,
     RunLine,
-    Stopped,
     fold,
     given_up,
     grade,
@@ -54,9 +54,9 @@ def run(valid: Valid) -> RunLine:
     )
 
 
-def step(expect: Expected) -> Step:
+def step(expect: Expected) -> PlanEntry:
     """An entry that is to come to this verdict."""
-    return Step(
+    return PlanEntry(
         name="one",
         kind="run",
         budget_s=1.0,
@@ -86,7 +86,7 @@ def test_the_grade_of_an_entry(
     expect: Expected, state: str, valids: list[Valid], wanted: str
 ) -> None:
     """Every run must come to the expected verdict, and an entry that was not done never passes."""
-    outcome = Outcome(state=state, wall_s=1.0, runs=tuple(map(run, valids)))  # type: ignore[arg-type]
+    outcome = EntryOutcome(state=state, wall_s=1.0, runs=tuple(map(run, valids)))  # type: ignore[arg-type]
 
     assert grade(step(expect), outcome) == wanted
 
@@ -105,21 +105,21 @@ def test_a_search_took_what_it_took_before_a_kill_too() -> None:
 
 def test_a_journal_says_where_a_night_stopped() -> None:
     """Entries that are done stay done; being ended by a person counts against no entry."""
-    done = Outcome(state="done", wall_s=1.0)
-    lines: list[Line] = [
-        Began(5),
-        Begun(0),
-        Done(0, done),
-        Begun(1),
-        Begun(1),
-        Stopped(1),
-        Begun(1),
+    done = EntryOutcome(state="done", wall_s=1.0)
+    lines: list[JournalLine] = [
+        NightBegan(5),
+        EntryBegun(0),
+        EntryDone(0, done),
+        EntryBegun(1),
+        EntryBegun(1),
+        EntryStopped(1),
+        EntryBegun(1),
     ]
     progress = fold(lines)
 
     assert (progress.began_s, progress.outcomes, progress.ended) == (5, {0: done}, False)
     assert progress.attempts == {0: 1, 1: 2}
-    assert fold([*lines, Ended()]).ended
+    assert fold([*lines, NightEnded()]).ended
 
 
 def test_an_entry_that_ends_the_night_again_and_again_is_given_up() -> None:
@@ -141,7 +141,7 @@ def test_a_night_goes_on_only_as_the_same_night(tmp_path: Path) -> None:
     other = open_night(tmp_path, "night", "another", late, "20260102T000001Z")
     assert other.path.name == "20260102T000001Z"
     with other.writing() as journal:
-        journal.write(Ended())
+        journal.write(NightEnded())
     again = open_night(tmp_path, "night", "another", late, "20260102T000002Z")
     assert again.path.name == "20260102T000002Z"
 
@@ -154,7 +154,7 @@ def test_a_torn_line_is_cut_off_and_a_night_has_one_writer(tmp_path: Path) -> No
     with night.journal.open("ab") as file:
         file.write(b'{"type":"beg')
     with night.writing() as journal:
-        journal.write(Begun(0))
+        journal.write(EntryBegun(0))
         with pytest.raises(UserMistake, match="another process is running"), night.writing():
             pass
 

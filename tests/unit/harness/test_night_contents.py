@@ -14,8 +14,8 @@ from reprise.commands.campaign.nightly.loading import build_and_load
 from reprise.commands.campaign.project.keeping import Used, project_of
 from reprise.harness.records.crash_causes import FOR_LACK_OF_TIME, Exploration
 from reprise.harness.records.night_contents import Contents
-from reprise.harness.records.night_evidence import Program
-from reprise.harness.records.night_plan import Explore, Step
+from reprise.harness.records.night_evidence import TestedProgram
+from reprise.harness.records.night_plan import Explore, PlanEntry
 from reprise.harness.run_result import RunResult
 from reprise.harness.scenario import Scenario
 
@@ -122,17 +122,17 @@ def test_tracked_files_stand_for_what_is_not_observed(root, name, is_change) -> 
 
 def test_a_memory_without_contents_is_compared_as_its_release_did(root) -> None:
     """To know more about a program is no change."""
-    earlier, contents = Program({"db.toml": "1"}), night(root, OPENED)
+    earlier, contents = TestedProgram({"db.toml": "1"}), night(root, OPENED)
 
-    assert not Program({"db.toml": "1"}, contents=contents).differs_from(earlier)
-    assert Program({"db.toml": "2"}, contents=contents).differs_from(earlier)
+    assert not TestedProgram({"db.toml": "1"}, contents=contents).differs_from(earlier)
+    assert TestedProgram({"db.toml": "2"}, contents=contents).differs_from(earlier)
 
 
 @pytest.mark.parametrize(("left_out", "clean"), [([], 1), ([f"losses, {FOR_LACK_OF_TIME}"], 0)])
 def test_an_exploration_that_lacked_time_is_not_clean(root, monkeypatch, left_out, clean) -> None:
     """The loss that shows a cause may be among those that it has left out."""
     monkeypatch.chdir(root)
-    step = Step(
+    step = PlanEntry(
         name="db",
         kind="explore",
         budget_s=1,

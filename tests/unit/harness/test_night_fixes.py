@@ -8,7 +8,7 @@ import pytest
 from reprise.commands.campaign.nightly import proving_fixes
 from reprise.harness.records.bisection import Bisection
 from reprise.harness.records.night_bisections import KeptBisection
-from reprise.harness.records.night_plan import NightPlan, Step
+from reprise.harness.records.night_plan import NightPlan, PlanEntry
 from reprise.harness.scenario import Scenario
 
 
@@ -35,7 +35,7 @@ def test_an_open_cause_with_a_commit_gets_half_of_the_time_once_the_program_has_
         proving_fixes, "run_reproducers", lambda *_, time_s, **__: times_s.append(time_s)
     )
     entry = {"kind": "run", "budget_s": 1, "expect": "valid", "keep_going": True, "fresh": True}
-    step = Step(name="e", scenarios=(Scenario(workload="set"),), **entry)
+    step = PlanEntry(name="e", scenarios=(Scenario(workload="set"),), **entry)
     plan = NightPlan(name="n", text="", steps=(step,), bisect_s=bisect_s)
     night, bar = SimpleNamespace(store=None, step=str), SimpleNamespace(say=str)
 

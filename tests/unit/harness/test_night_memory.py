@@ -24,10 +24,10 @@ from reprise.commands.campaign.nightly.reproducers import (
     with_later_findings,
 )
 from reprise.commands.cli import main
-from reprise.harness.checkers.run.crash_facts import has_struck_alike
+from reprise.harness.checkers.run.crash_facts import has_fired_alike
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.errors import UserMistake
-from reprise.harness.records.night_evidence import Commit, Observation, Program, SeenCause
+from reprise.harness.records.night_evidence import Commit, Observation, SeenCause, TestedProgram
 from reprise.harness.records.night_folder import open_night
 from reprise.harness.records.night_memory import (
     OWN_RUNS,
@@ -37,9 +37,9 @@ from reprise.harness.records.night_memory import (
     save_memory,
 )
 from reprise.harness.records.night_plan import NightPlan
-from reprise.harness.records.night_progress import Done
+from reprise.harness.records.night_progress import EntryDone
 from reprise.harness.run_result import RunResult
-from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.scenario import At, ExactFault, Scenario
 from reprise.harness.store import RunFolder, Store
 from reprise.reports.night_page import write_pages
 from reprise.reports.site.server import make_app
@@ -55,7 +55,9 @@ def begin_night(store, day, *seen):
     text = f'# {day}\n[[entries]]\nname = "db"\nrun = "set"\n'
     night = open_night(store, "plan", text, 100, f"2026010{day}T000000Z")
     commit = Commit("c0ffee1" * 5, HOSTILE, is_dirty=True)
-    observation = Observation(entry="db", commit=commit, program=Program({"db": "1"}), seen=seen)
+    observation = Observation(
+        entry="db", commit=commit, program=TestedProgram({"db": "1"}), seen=seen
+    )
     observation_file(night.step(0), OWN_RUNS).write_bytes(msgspec.json.encode(observation))
     return night
 
@@ -64,7 +66,7 @@ def whole_night(store, day, *seen):
     """The same with a valid run, its pages and its checkpoint."""
     night = begin_night(store, day, *seen)
     with night.writing() as journal:
-        journal.write(Done(0, done(store, True)))
+        journal.write(EntryDone(0, done(store, True)))
     save_memory(store, "plan")
     write_pages(PLAN, night)
     return night
@@ -212,9 +214,9 @@ def test_a_run_that_misses_the_crash_point_of_its_reproducer_is_not_clean():
     """A power loss at another moment does not make up for it."""
     failed = {"faults_struck": {"power": 1}, "disk_crashes": 1}
 
-    assert has_struck_alike({"faults_struck": {"power": 2}, "disk_crashes": 1}, failed)
-    assert not has_struck_alike({"faults_struck": {"power": 2}}, failed)
-    assert not has_struck_alike({"faults_struck": {"kill": 1}, "disk_crashes": 1}, failed)
+    assert has_fired_alike({"faults_struck": {"power": 2}, "disk_crashes": 1}, failed)
+    assert not has_fired_alike({"faults_struck": {"power": 2}}, failed)
+    assert not has_fired_alike({"faults_struck": {"kill": 1}, "disk_crashes": 1}, failed)
 
 
 def nightly(folder, head, entry, *options):
@@ -290,14 +292,14 @@ def test_the_headline_of_a_night_names_a_thin_search(tmp_path, thin):
     night, outcome = begin_night(tmp_path, 1), done(tmp_path, True)
     runs = tuple(msgspec.structs.replace(run, thin=thin) for run in outcome.runs)
     with night.writing() as journal:
-        journal.write(Done(0, msgspec.structs.replace(outcome, runs=runs)))
+        journal.write(EntryDone(0, msgspec.structs.replace(outcome, runs=runs)))
     write_pages(PLAN, night)
 
     assert ("The search of “db” was thin" in night.index.read_text()) == bool(thin)
 
 
 @pytest.mark.parametrize(
-    ("faults", "rates"), [([], 1), ([FaultEntry(f="kill", when=At(time_s=1))], 2)]
+    ("faults", "rates"), [([], 1), ([ExactFault(f="kill", when=At(time_s=1))], 2)]
 )
 def test_an_entry_with_exact_faults_has_a_rate_for_each_release(monkeypatch, faults, rates):
     """After an upgrade its fault may miss the bug every time."""

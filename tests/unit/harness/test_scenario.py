@@ -9,7 +9,7 @@ import pytest
 from reprise.harness.scenario import (
     After,
     At,
-    FaultEntry,
+    ExactFault,
     Known,
     Scenario,
     ScenarioError,
@@ -80,13 +80,13 @@ def test_a_full_scenario_is_read() -> None:
         options={"keys": 4, "deep": {"list": [1, 2.5, "x", True]}},
         stimuli={"crash_points_hit/apply.after_set": 1},
         faults=[
-            FaultEntry(
+            ExactFault(
                 f="arm",
                 targets=["leader"],
                 value={"point": "apply.after_set", "nth": 3},
                 when=After(f="register", nth=2, delay_s=0.5),
             ),
-            FaultEntry(f="kill", when=At(time_s=3.0)),
+            ExactFault(f="kill", when=At(time_s=3.0)),
         ],
     )
 

@@ -29,7 +29,7 @@ from reprise.commands.campaign.search.attempt_result import result_of, without_r
 from reprise.commands.campaign.search.reruns import can_confirm, second_try
 from reprise.harness.checkers.acceptance import MASKED
 from reprise.harness.checkers.run.cut_off import WAITED
-from reprise.harness.checkers.run.episode_facts import ENTRIES_DONE
+from reprise.harness.checkers.run.episode_facts import PLANNED_DONE
 from reprise.harness.checkers.run.shared_data import DISTURBED
 from reprise.harness.records.explanation import CrashStack
 from reprise.harness.run_result import RunResult
@@ -193,7 +193,7 @@ STATES = [Goal("life", RECORDING), *(Goal(f"crash {n}", CRASH_STATE) for n in ra
 )
 def test_a_thin_pass_says_what_is_left_and_how_long_all_would_take(wanted, spent_s, thin):
     """A quarter of the work has taken two minutes. States get only half of a budget."""
-    attempts = [seed(facts={ENTRIES_DONE: {"short": 1}}, goals=("life", "crash 0"))]
+    attempts = [seed(facts={PLANNED_DONE: {"short": 1}}, goals=("life", "crash 0"))]
 
     verdict = judge(Goals(wanted=wanted, spent_s=spent_s), attempts, 120.0)
 
@@ -202,7 +202,7 @@ def test_a_thin_pass_says_what_is_left_and_how_long_all_would_take(wanted, spent
 
 def test_goals_of_earlier_nights_make_no_search_thin_but_count_for_its_advice():
     """One budget should do for all of them."""
-    wanted, attempts = [*ENTRIES, Goal("new")], [seed(facts={ENTRIES_DONE: {"short": 1}})]
+    wanted, attempts = [*ENTRIES, Goal("new")], [seed(facts={PLANNED_DONE: {"short": 1}})]
 
     thin = judge(Goals(wanted=wanted, earlier={"long": 2}), attempts, 96.0).thin
 

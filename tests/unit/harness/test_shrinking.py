@@ -22,7 +22,7 @@ from reprise.commands.campaign.shrink.recorded_schedule import RecordedSchedule,
 from reprise.harness.history.operation import Operation
 from reprise.harness.records.failure_cause import Cause, causes_of, fails_for, main_cause
 from reprise.harness.run_result import RunResult
-from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.scenario import At, ExactFault, Scenario
 from reprise.workloads.exact import ExactStep
 
 EASY = {"loss_percent": 0, "delay_min_ms": 1, "delay_max_ms": 1}
@@ -40,8 +40,8 @@ def step(number: int, **fields: Any) -> ExactStep:
     )
 
 
-def fault(number: int, **value: Any) -> FaultEntry:
-    return FaultEntry(
+def fault(number: int, **value: Any) -> ExactFault:
+    return ExactFault(
         f="kill",
         when=At(time_s=number / 5 + 0.123456789),
         value={"order": ["n2", "n1", "n3"], **value},
@@ -138,8 +138,8 @@ def test_the_same_results_shrink_to_the_same_schedule() -> None:
 def test_a_node_that_is_gone_is_named_nowhere() -> None:
     """Faults that meant it alone go with it, orders are without it."""
     begun = schedule(1, 1)
-    aimed = FaultEntry(f="pause", when=At(time_s=1.0), targets=["n3"])
-    both = FaultEntry(f="pause", when=At(time_s=1.0), targets=["n1", "n3", "leader"])
+    aimed = ExactFault(f="pause", when=At(time_s=1.0), targets=["n3"])
+    both = ExactFault(f="pause", when=At(time_s=1.0), targets=["n1", "n3", "leader"])
     begun = msgspec.structs.replace(begun, faults=(*begun.faults, aimed, both))
     one, two = fewer_nodes(begun)
 

@@ -9,7 +9,7 @@ import pytest
 
 from reprise.cluster.trace import Applied, Event, Stopped
 from reprise.harness.errors import UserMistake
-from reprise.harness.history.journal import Journal
+from reprise.harness.history.journal import HistoryJournal
 from reprise.harness.history.operation import Operation
 from reprise.harness.run_result import RunResult
 from reprise.harness.store import NotARunFolder, RunFolder, Store, open_run
@@ -126,7 +126,7 @@ class TestFiles:
         """A journal writes into the folder, and the folder reads it."""
         folder = finished(Store(tmp_path))
         with folder.open_history() as file:
-            journal = Journal(file)
+            journal = HistoryJournal(file)
             journal.record(Operation(f="read"), 3)
             journal.close()
 

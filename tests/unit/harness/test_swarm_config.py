@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from reprise.cluster.worlds.tape import Tape
 from reprise.commands.campaign.reference.swarm_config import draw_configuration
-from reprise.harness.scenario import SURVIVABLE, At, FaultEntry, Scenario
+from reprise.harness.scenario import SURVIVABLE, At, ExactFault, Scenario
 
 
 def drawn(seed: int, message: frozenset[str] = frozenset(), **fields: object) -> Scenario:
@@ -47,6 +47,6 @@ def test_a_given_setting_stays_and_changes_no_other() -> None:
 
 def test_exact_faults_are_left_alone() -> None:
     """Random faults cannot be combined with them."""
-    faults = [FaultEntry(f="kill", when=At(time_s=1.0))]
+    faults = [ExactFault(f="kill", when=At(time_s=1.0))]
 
     assert all(drawn(seed, faults=faults).nemesis == [] for seed in range(20))

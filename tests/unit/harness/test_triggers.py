@@ -14,7 +14,7 @@ from reprise.cluster.worlds.system.node import role_of
 from reprise.commands.campaign.reference.simulation import simulate
 from reprise.harness.errors import UserMistake
 from reprise.harness.history.operation import NEMESIS, Operation
-from reprise.harness.scenario import FaultEntry, OnEvent, Scenario
+from reprise.harness.scenario import ExactFault, OnEvent, Scenario
 from reprise.harness.triggers import Trigger, TriggerMatcher
 from reprise.nemesis.catalogue import check_trigger
 
@@ -164,7 +164,7 @@ def test_a_role_is_known_from_the_events_of_its_node() -> None:
     assert came(trigger, role("n1", "leader"), started("n1", 2), stop) == []
 
 
-def finished(*faults: FaultEntry, seed: int = 1) -> Any:
+def finished(*faults: ExactFault, seed: int = 1) -> Any:
     """A short simulated run with these faults."""
     return simulate(
         Scenario(
@@ -184,7 +184,7 @@ def test_a_fault_strikes_where_its_event_happened() -> None:
     """``there`` is the node of the event; the faults of one moment come one after the other."""
     when = OnEvent(event="point", point="snap.renamed", nth=3)
     done = finished(
-        FaultEntry(f="kill", targets=["there"], when=when), FaultEntry(f="start", when=when)
+        ExactFault(f="kill", targets=["there"], when=when), ExactFault(f="start", when=when)
     )
     third = [event for event in done.trace if type(event) is Passed][2]
     [killed] = [event for event in done.trace if type(event) is Stopped and event.cause == "kill"]
@@ -204,7 +204,7 @@ def test_a_fault_strikes_where_its_event_happened() -> None:
 def test_a_moment_that_never_came_leaves_the_run_unknown() -> None:
     """The finding says in words what was waited for."""
     when = OnEvent(event="halted", on="n2", after=Trigger(event="leader-changed", nth=9))
-    done = finished(FaultEntry(f="kill", targets=["n1"], when=when))
+    done = finished(ExactFault(f="kill", targets=["n1"], when=when))
 
     assert done.results.valid == "unknown"
     [missing] = done.results.checkers["exact-faults"].evidence
@@ -228,6 +228,6 @@ def test_a_moment_that_can_never_come_is_refused(
 ) -> None:
     """Names of the cluster are checked before the run, with what was probably meant."""
     with pytest.raises(UserMistake) as mistake:
-        check_trigger(FaultEntry(f="kill", targets=targets, when=when), ["n1", "n2", "n3"])
+        check_trigger(ExactFault(f="kill", targets=targets, when=when), ["n1", "n2", "n3"])
 
     assert words in str(mistake.value)

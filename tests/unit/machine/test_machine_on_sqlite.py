@@ -12,7 +12,7 @@ from reprise.cluster.reference.encryption.registry import StateStoreRegistry, wr
 from reprise.cluster.reference.machine.entries import encode_entry
 from reprise.cluster.reference.machine.kv_requests import KvRequest, encode_kv
 from reprise.cluster.reference.machine.machine import MachineConfig, StateMachine
-from reprise.cluster.reference.probe import Crash, SilentProbe
+from reprise.cluster.reference.probe import SilentProbe, SimulatedCrash
 from reprise.cluster.reference.raft.messages import Entry
 from reprise.cluster.reference.storage.directories import make_directories
 from reprise.cluster.reference.storage.sim_disk import SimDisk
@@ -38,7 +38,7 @@ class DiskProbe(SilentProbe):
 
     def reach(self, point):
         if point == self.point:
-            raise Crash(point, "power")
+            raise SimulatedCrash(point, "power")
 
     def claim(self, durable_id, path):
         missing = self._disk.unsynced(path)
@@ -61,7 +61,7 @@ def live(disk, point=""):
             assert not machine.apply(Entry(at + 1, 1, encode_entry(at, PAYLOADS[at]))).halt
             assert machine.flush() is None
         result = machine.state_hash(), machine.read("k"), probe
-    except Crash:
+    except SimulatedCrash:
         result = 0, None, probe
     machine.store.abandon()
     return result

@@ -13,7 +13,7 @@ from reprise.cluster.reference.machine.versioned_rows import (
     FINAL_WATERMARK_KEY,
     PENDING_WATERMARK_KEY,
 )
-from reprise.cluster.reference.probe import Crash
+from reprise.cluster.reference.probe import SimulatedCrash
 from reprise.cluster.reference.storage.state_store import StoreRefused
 
 MS = 1 << 16
@@ -167,7 +167,7 @@ def test_a_crash_in_a_compaction_shows_no_gap(point, nth, kind):
     for commit_ts in range(1, count + 1):
         write(lab, commit_ts, "k", commit_ts)
     expected = lab.machine.state_hash()
-    with pytest.raises(Crash):
+    with pytest.raises(SimulatedCrash):
         compact(lab, count - 1)
 
     after = Lab(lab.platter.after(kind), mvcc=True)

@@ -12,7 +12,7 @@ from reprise.commands.campaign.reference.simulation import simulate
 from reprise.harness.errors import UserMistake
 from reprise.harness.generator import new_context
 from reprise.harness.history.operation import NEMESIS, Operation
-from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.scenario import At, ExactFault, Scenario
 from reprise.nemesis.aim import aimed
 from reprise.nemesis.catalogue import check_fault
 from reprise.nemesis.targets import targets_of
@@ -71,7 +71,7 @@ def test_random_faults_draw_their_group() -> None:
 )
 def test_a_group_that_does_not_exist_is_refused(groups: int, group: Any, reported: str) -> None:
     """A fault on it would hit nobody."""
-    entry = FaultEntry(f="kill", targets=["leader"], value={"group": group}, when=At(time_s=1.0))
+    entry = ExactFault(f="kill", targets=["leader"], value={"group": group}, when=At(time_s=1.0))
     with pytest.raises(UserMistake) as mistake:
         check_fault(entry, NODES, groups)
     assert reported in str(mistake.value)
@@ -79,7 +79,7 @@ def test_a_group_that_does_not_exist_is_refused(groups: int, group: Any, reporte
 
 def test_the_history_says_whose_leader_was_hit() -> None:
     """A killed leader of group 1 leads group 1 until then, whatever it is in group 0."""
-    kill = FaultEntry(f="kill", targets=["leader"], value={"group": 1}, when=At(time_s=1.0))
+    kill = ExactFault(f="kill", targets=["leader"], value={"group": 1}, when=At(time_s=1.0))
     scenario = Scenario(workload="set", seed=1, groups=2, nodes=3, time_limit_s=2.0, faults=[kill])
     done = simulate(scenario)
 

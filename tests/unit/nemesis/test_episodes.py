@@ -14,12 +14,12 @@ from reprise.commands.campaign.reference.simulation import simulate
 from reprise.harness.errors import UserMistake
 from reprise.harness.fault_names import shown_step
 from reprise.harness.history.operation import NEMESIS, Operation
-from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.scenario import At, ExactFault, Scenario
 from reprise.nemesis.episodes.crash_points import LOAD, LOG, START, LearnedSteps, line_kind
 from reprise.nemesis.episodes.program_schedule import draw_program_episode, program_openings
 from reprise.nemesis.episodes.schedule import Scope
 from reprise.nemesis.episodes.steps import VERBS, check_steps, with_fewer_steps
-from reprise.nemesis.episodes.waits import Clients, Patience
+from reprise.nemesis.episodes.waits import ClientProgress, FailoverTimeout
 
 NODES = ("n1", "n2", "n3")
 SECOND_NS = 10**9
@@ -56,7 +56,7 @@ def drawn(scope: Scope, each: int = 30) -> list[list[str]]:
 
 def run(*steps: str, nodes: int = 3, **more: Any) -> tuple[Any, dict[str, Any]]:
     """Return the results of a simulated run with one episode, and the episode's completion."""
-    fault = FaultEntry(f="episode", when=At(time_s=1.0), value={"steps": [*steps]})
+    fault = ExactFault(f="episode", when=At(time_s=1.0), value={"steps": [*steps]})
     settings = {"workload": "register", "rate": 40.0, "time_limit_s": 2.0, **more}
     finished = simulate(Scenario(nodes=nodes, faults=[fault], **settings))
     done = [operation for operation in finished.history if operation.f == "episode"][-1]
@@ -141,7 +141,7 @@ def test_shrinking_tries_to_leave_out_every_step() -> None:
 
 def test_patience_follows_the_slowest_failover() -> None:
     """A program without failover is waited for less and less."""
-    patience = Patience(8 * SECOND_NS)
+    patience = FailoverTimeout(8 * SECOND_NS)
     patience.in_vain()
     assert patience.limit_ns == 4 * SECOND_NS
 
@@ -153,7 +153,7 @@ def test_patience_follows_the_slowest_failover() -> None:
 
 def test_only_writes_that_began_after_a_fault_show_its_effect() -> None:
     """An old leader may still answer reads, and writes that it had committed."""
-    clients = Clients()
+    clients = ClientProgress()
     clients.count_from(10)
     for process, (time_ns, f, value) in enumerate(
         [(5, "write", 1), (11, "read", 1), (12, "txn", [["r", 1, None]]), (13, "write", 2)]
@@ -240,7 +240,7 @@ def test_nothing_is_awaited_of_a_cluster_without_a_majority() -> None:
 def test_slow_motion_outlasts_a_partition_and_ends_with_the_episode() -> None:
     """``latest`` is the node that was hit last."""
     steps = ["slow-motion 30", "pause follower", "cut leader", "restore latest", "await-calm"]
-    fault = FaultEntry(f="episode", when=At(time_s=1.0), value={"steps": steps})
+    fault = ExactFault(f="episode", when=At(time_s=1.0), value={"steps": steps})
 
     finished = simulate(Scenario(workload="register", nodes=3, time_limit_s=2.0, faults=[fault]))
     actions = [event.action for event in finished.trace if isinstance(event, Fault)]
@@ -256,7 +256,7 @@ def test_slow_motion_outlasts_a_partition_and_ends_with_the_episode() -> None:
 def test_an_episode_whose_time_is_up_skips_to_its_last_step() -> None:
     """Its completion has the steps that a replay must repeat."""
     steps = ["kill n1", "sleep 600", "kill n2", "await-calm"]
-    fault = FaultEntry(
+    fault = ExactFault(
         f="episode", when=At(time_s=1.0), value={"steps": steps, "end_ns": 1_500_000_000}
     )
 

@@ -10,7 +10,7 @@ from reprise.cluster.worlds.world import DiskCrash
 from reprise.commands.campaign.reference.simulation import simulate
 from reprise.harness.errors import UserMistake
 from reprise.harness.history.operation import NEMESIS
-from reprise.harness.scenario import After, At, FaultEntry, Scenario
+from reprise.harness.scenario import After, At, ExactFault, Scenario
 from reprise.nemesis.catalogue import NEMESES, OPERATIONS, SYSTEM_CLASSES, check_fault
 from reprise.nemesis.disk_crash import arguments_of
 from reprise.nemesis.reference.exact import crash_order
@@ -38,7 +38,7 @@ def finished(*faults, nodes=3):
 
 
 def fault(f, *targets, after_s=1.0, **value):
-    return FaultEntry(f=f, targets=[*targets], value=value, when=At(time_s=after_s))
+    return ExactFault(f=f, targets=[*targets], value=value, when=At(time_s=after_s))
 
 
 def completions(done, f):
@@ -102,7 +102,7 @@ def test_faults_of_one_moment_happen_in_the_order_of_the_file():
         ("dump", [], {}),
         ("start", ["down"], {}),
     ]
-    done = finished(*[FaultEntry(f=f, targets=to, value=v, when=when) for f, to, v in entries])
+    done = finished(*[ExactFault(f=f, targets=to, value=v, when=when) for f, to, v in entries])
     (armed,) = completions(done, "arm")[-1:]
     (struck,) = armed.value["nodes"]
     (hit,) = [event for event in done.trace if type(event) is HitPoint]
@@ -187,7 +187,7 @@ def test_a_fault_that_could_not_happen_is_refused(f, targets, value, reported):
     """
     fine = fault("kill", "n1")
     with pytest.raises(UserMistake, match=re.escape(reported)) as mistake:
-        finished(fine, FaultEntry(f=f, targets=targets, value=value, when=At(time_s=1.0)))
+        finished(fine, ExactFault(f=f, targets=targets, value=value, when=At(time_s=1.0)))
     assert str(mistake.value).startswith("faults[1]: ")
 
 
@@ -207,7 +207,7 @@ def test_drawn_faults_may_be_written_down_again():
             value = {**op.value}
             targets = value.pop("targets", [])
             check_fault(
-                FaultEntry(f=op.f, targets=targets, value=value, when=At(time_s=1.0)), nodes
+                ExactFault(f=op.f, targets=targets, value=value, when=At(time_s=1.0)), nodes
             )
 
 
@@ -229,7 +229,7 @@ def test_a_fault_whose_moment_never_came_earns_no_pass():
     done = finished(
         fault("kill", "n1"),
         fault("start", "n1", after_s=1.5),
-        FaultEntry(f="kill", targets=["n1"], when=After(f="register", nth=99)),
+        ExactFault(f="kill", targets=["n1"], when=After(f="register", nth=99)),
     )
     assert done.results.valid == "unknown"
     assert done.results.facts["exact_faults"] == 2
@@ -251,7 +251,7 @@ def test_the_arguments_of_a_crash_at_a_disk_are_those_of_its_fault():
     value = arguments_of(DiskCrash("fsync"))
 
     check_fault(
-        FaultEntry(f="disk-crash", targets=["n1"], value=value, when=At(time_s=1.0)), ("n1",), 1
+        ExactFault(f="disk-crash", targets=["n1"], value=value, when=At(time_s=1.0)), ("n1",), 1
     )
 
     assert value["operation"] == "fsync"

@@ -11,9 +11,9 @@ from reprise.commands.campaign.reference.simulation import simulate
 from reprise.commands.cli import main
 from reprise.commands.cli.options import known
 from reprise.harness.checkers.run import missed_faults
-from reprise.harness.checkers.run.crash_facts import has_struck_alike
+from reprise.harness.checkers.run.crash_facts import has_fired_alike
 from reprise.harness.migration.runs import migrated_facts
-from reprise.harness.scenario import At, FaultEntry, Scenario, dump_scenario, load_scenario
+from reprise.harness.scenario import At, ExactFault, Scenario, dump_scenario, load_scenario
 from reprise.nemesis.catalogue import OPERATIONS
 from reprise.nemesis.episodes.steps import VERBS
 from reprise.reports.fault_spans import collect_fault_spans
@@ -37,7 +37,7 @@ ORDER = ["n1", "n2", "n3"]
 
 
 def fault(f, *targets, time_s=1.0, **value):
-    return FaultEntry(f=f, targets=[*targets], value=value, when=At(time_s=time_s))
+    return ExactFault(f=f, targets=[*targets], value=value, when=At(time_s=time_s))
 
 
 def disk_fault(path):
@@ -131,8 +131,8 @@ def test_a_pass_need_not_repeat_the_faults_that_an_earlier_release_only_counted(
     passed = finished(disk_fault("g0/snap"), must_strike=False).results.facts
     old = {"power_losses": 1, "faults": {"clock-rate": 3, "disk-eio": 1}}
 
-    assert has_struck_alike(passed, migrated_facts(old))
-    assert not has_struck_alike(passed, migrated_facts({**old, "kills": 1}))
+    assert has_fired_alike(passed, migrated_facts(old))
+    assert not has_fired_alike(passed, migrated_facts({**old, "kills": 1}))
 
 
 def test_the_tables_of_faults_name_operations_and_steps_that_exist():

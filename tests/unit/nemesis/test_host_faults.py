@@ -15,17 +15,17 @@ from reprise.harness.checkers.checker import Run
 from reprise.harness.checkers.run.wall_clocks import WallClocks
 from reprise.harness.errors import UserMistake
 from reprise.harness.history.operation import NEMESIS, Operation
-from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.scenario import At, ExactFault, Scenario
 from reprise.nemesis.partition import GRUDGES, minority_third, one_link, star
 
 ORDER = ("n1", "n2", "n3", "n4", "n5")
 
 
-def fault(f: str, *targets: str, after_s: float = 1.0, **value: Any) -> FaultEntry:
-    return FaultEntry(f=f, targets=[*targets], value=value, when=At(time_s=after_s))
+def fault(f: str, *targets: str, after_s: float = 1.0, **value: Any) -> ExactFault:
+    return ExactFault(f=f, targets=[*targets], value=value, when=At(time_s=after_s))
 
 
-def run(*faults: FaultEntry, **fields: Any) -> Finished:
+def run(*faults: ExactFault, **fields: Any) -> Finished:
     scenario = Scenario(
         workload="set", seed=1, nodes=3, time_limit_s=4.0, faults=[*faults], **fields
     )
@@ -204,7 +204,7 @@ def test_damage_to_a_running_node_is_no_pass() -> None:
     ],
     ids=lambda case: case if isinstance(case, str) else case.f,
 )
-def test_faults_that_make_no_sense_are_refused(entry: FaultEntry, words: str) -> None:
+def test_faults_that_make_no_sense_are_refused(entry: ExactFault, words: str) -> None:
     """A wrong argument is found before the run, and the message names it."""
     with pytest.raises(UserMistake, match=words):
         run(entry)

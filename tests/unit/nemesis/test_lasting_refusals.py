@@ -12,9 +12,9 @@ from reprise.cluster.worlds.run_signals import RunSignals
 from reprise.harness.generator import SECOND_NS
 from reprise.harness.history.operation import Operation
 from reprise.nemesis.episodes.calm_waits import CalmWaits
-from reprise.nemesis.episodes.course import Course
+from reprise.nemesis.episodes.episode_state import EpisodeState
 from reprise.nemesis.episodes.faults import Faults
-from reprise.nemesis.episodes.refusals import Refusals
+from reprise.nemesis.episodes.refusals import RefusalWatch
 
 
 class World:
@@ -26,7 +26,7 @@ class World:
     def __init__(self, later_outcomes):
         self.signals = RunSignals()
         self.settings = RunSettings(recovery_ns=2 * SECOND_NS)
-        self.refusals = Refusals()
+        self.refusals = RefusalWatch()
         self._now_ns = 0
         self._outcomes = [*later_outcomes]
         self._write("ok")
@@ -56,7 +56,7 @@ class World:
 def test_one_old_failure_is_no_lasting_refusal(later, is_finding):
     """If the recovery timeout ends between two attempts, the next attempt decides."""
     world = World(later)
-    course, clients = Course(world), SimpleNamespace(writes=1, served_at={})
+    course, clients = EpisodeState(world), SimpleNamespace(writes=1, served_at={})
     waits = CalmWaits(Faults(world), clients, course, work_ns=SECOND_NS)
 
     asyncio.run(waits.outlast(world.refusals, [], calm_ns=0))
@@ -67,7 +67,7 @@ def test_one_old_failure_is_no_lasting_refusal(later, is_finding):
 @pytest.mark.parametrize("stuck", ["counter/add", "queue/enqueue", "queue/dequeue", "append/txn"])
 def test_one_stuck_workload_among_working_ones_is_no_calm(stuck):
     """The closing crash would cure it."""
-    refusals = Refusals()
+    refusals = RefusalWatch()
 
     def ends(f, outcome):
         for kind in ("invoke", outcome):
@@ -93,7 +93,7 @@ def test_one_stuck_workload_among_working_ones_is_no_calm(stuck):
 @pytest.mark.parametrize(("outcome", "stopped"), [("ok", []), ("fail", ["pay"]), ("info", ["pay"])])
 def test_a_kind_of_a_promise_that_only_fails_stops_the_faults(outcome, stopped):
     """Another kind works, and a third never has. The ending gives the verdict."""
-    refusals, world = Refusals(), TinyWorld()
+    refusals, world = RefusalWatch(), TinyWorld()
     world.trace = list
     for outcomes in ({"pay": "ok", "visit": "ok"}, {"pay": outcome, "visit": "ok", "new": "fail"}):
         refusals.count_from(0)
@@ -117,7 +117,7 @@ def test_a_kind_of_a_promise_that_only_fails_stops_the_faults(outcome, stopped):
 )
 def test_a_stuck_kind_of_a_shipped_workload_stops_the_faults(f, error, waited_s):
     """An answer costs no wait, and a kind that nobody tries only a short one."""
-    refusals, world = Refusals(), World([])
+    refusals, world = RefusalWatch(), World([])
     world.settings = RunSettings(recovery_ns=2 * SECOND_NS, standstill_ns=SECOND_NS)
     for kind in ("invoke", "ok"):
         refusals.see(Operation(time_ns=0, type=kind, f=f))

@@ -14,11 +14,11 @@ from reprise.commands.campaign.reference.plan import make_plan
 from reprise.commands.campaign.reference.simulation import simulate, simulate_plan
 from reprise.harness.errors import UserMistake
 from reprise.harness.history.operation import NEMESIS
-from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.scenario import At, ExactFault, Scenario
 
 
 def fault(f, *targets, after_s, **value):
-    return FaultEntry(f=f, targets=[*targets], value=value, when=At(time_s=after_s))
+    return ExactFault(f=f, targets=[*targets], value=value, when=At(time_s=after_s))
 
 
 def calm(*faults, nodes=3, seed=1, **options):

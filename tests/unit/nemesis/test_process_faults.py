@@ -9,18 +9,18 @@ import pytest
 from reprise.cluster.trace import SnapshotTaken, Started, Stopped
 from reprise.commands.campaign.reference.simulation import simulate
 from reprise.harness.errors import UserMistake
-from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.scenario import At, ExactFault, Scenario
 from reprise.nemesis.catalogue import check_fault
 
 NODES = ("n1", "n2", "n3")
 
 
-def fault(f: str, *targets: str, at_s: float = 1.0, **value: Any) -> FaultEntry:
+def fault(f: str, *targets: str, at_s: float = 1.0, **value: Any) -> ExactFault:
     """A fault at a time."""
-    return FaultEntry(f=f, targets=[*targets], value=value, when=At(time_s=at_s))
+    return ExactFault(f=f, targets=[*targets], value=value, when=At(time_s=at_s))
 
 
-def finished(*faults: FaultEntry) -> Any:
+def finished(*faults: ExactFault) -> Any:
     """A short simulated run with these faults, in which nothing of the harness went wrong."""
     done = simulate(
         Scenario(
@@ -85,7 +85,7 @@ def test_a_node_keeps_the_configuration_it_was_started_with_anew() -> None:
         (fault("reconfigure", durability="data"), "this key is missing"),
     ],
 )
-def test_wrong_arguments_are_refused_before_the_run(entry: FaultEntry, words: str) -> None:
+def test_wrong_arguments_are_refused_before_the_run(entry: ExactFault, words: str) -> None:
     """The message says which argument, and what is allowed."""
     with pytest.raises(UserMistake, match=words):
         check_fault(entry, NODES)

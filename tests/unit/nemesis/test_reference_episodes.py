@@ -15,7 +15,7 @@ from reprise.commands.campaign.reference.recorded_run import schedule_of
 from reprise.commands.campaign.reference.simulation import simulate
 from reprise.commands.campaign.shrink.recorded_schedule import scenario_of
 from reprise.harness.errors import UserMistake
-from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.scenario import At, ExactFault, Scenario
 
 pytestmark = pytest.mark.slow
 
@@ -24,7 +24,7 @@ CUT_OFF = ("cut leader", "change touched remove", "await-leader", "await-writes 
 
 def run(*steps: str, **more: Any) -> tuple[Any, list[str]]:
     """Return a simulated run with one episode, and what the episode saw."""
-    fault = FaultEntry(f="episode", when=At(time_s=1.0), value={"steps": [*steps]})
+    fault = ExactFault(f="episode", when=At(time_s=1.0), value={"steps": [*steps]})
     options = {"loss_percent": 0, "snapshot_threshold": 0}
     size = {"nodes": 3, "rate": 30.0, "time_limit_s": 1.1, "options": options}
     finished = simulate(Scenario(workload="set", faults=[fault], **size, **more))

@@ -12,7 +12,7 @@ from generator_runs import Draws, quick
 from reprise.harness.errors import UserMistake
 from reprise.harness.generator import limit, new_context
 from reprise.harness.history.operation import Operation
-from reprise.harness.scenario import At, FaultEntry
+from reprise.harness.scenario import At, ExactFault
 from reprise.nemesis.catalogue import NEMESES, check_fault
 from reprise.nemesis.upgrade import UpgradeNemesis
 
@@ -130,7 +130,7 @@ def test_upgrades_end_at_the_newest_version_and_downgrades_begin_again() -> None
 
 def test_the_arguments_of_an_exact_upgrade_are_checked() -> None:
     """A misspelt one is refused before the run."""
-    wrong = FaultEntry(f="upgrade", targets=["n1"], value={"versio": "2"}, when=At(time_s=1.0))
+    wrong = ExactFault(f="upgrade", targets=["n1"], value={"versio": "2"}, when=At(time_s=1.0))
 
     with pytest.raises(UserMistake, match="did you mean 'version'"):
         check_fault(wrong, NODES)

@@ -25,7 +25,7 @@ from reprise.cluster.reference.encryption.sidecar import (
 from reprise.cluster.reference.machine.entries import encode_entry, encode_registration_payload
 from reprise.cluster.reference.node.crash_points import KEY_POINTS
 from reprise.cluster.reference.node.key_guards import check_own_registrations
-from reprise.cluster.reference.probe import Crash, SilentProbe
+from reprise.cluster.reference.probe import SilentProbe, SimulatedCrash
 from reprise.cluster.reference.raft.messages import Entry
 from reprise.cluster.reference.storage.sim_disk import SimDisk
 from reprise.cluster.requests import CrashOrder
@@ -146,7 +146,7 @@ def test_a_crash_at_any_step_is_repaired_by_the_next_start(action, durability):
                 change(lab, *LIFE[done])
                 lab.put(f"k{done}", SECRET, done + 1)
                 done += 1
-            except Crash:
+            except SimulatedCrash:
                 crashes += 1
                 lab.die(power=action == "power")
                 lab.start()

@@ -2,16 +2,16 @@
 
 import pytest
 
-from reprise.cluster.reference.node.journal import Journal, RecoveredLog
-from reprise.cluster.reference.probe import Crash, SilentProbe
+from reprise.cluster.reference.node.journal import RaftJournal, RecoveredLog
+from reprise.cluster.reference.probe import SilentProbe, SimulatedCrash
 from reprise.cluster.reference.raft.messages import Entry, HardState, SnapshotMeta
 from reprise.cluster.reference.storage.sim_disk import SimDisk
 from reprise.cluster.reference.storage.wal import LogDamaged
 
 
-def journal_on(disk: SimDisk) -> Journal:
+def journal_on(disk: SimDisk) -> RaftJournal:
     """Open the journal of `disk`, as a start does."""
-    return Journal.open(disk, "wal", SilentProbe(), 1 << 20)
+    return RaftJournal.open(disk, "wal", SilentProbe(), 1 << 20)
 
 
 def entries(first: int, last: int, term: int) -> list[Entry]:
@@ -71,7 +71,7 @@ def test_a_reset_begins_the_log_anew():
     assert found.entries == entries(10, 11, 2)
 
 
-def write_one_by_one(journal: Journal, count: int) -> None:
+def write_one_by_one(journal: RaftJournal, count: int) -> None:
     """Write entries 1 ... `count`, each with the commit index that covers it."""
     for index in range(1, count + 1):
         journal.write(entries(index, index, 1), HardState(1, "n1", index), sync=True)
@@ -87,7 +87,7 @@ class DiesAtWrite(SilentProbe):
         if point == "wal.after_write_before_fsync":
             self.left -= 1
             if self.left == 0:
-                raise Crash(point, "kill")
+                raise SimulatedCrash(point, "kill")
 
 
 @pytest.mark.parametrize("nth", range(1, 60))
@@ -96,8 +96,8 @@ def test_the_commit_index_on_disk_never_speaks_of_entries_that_are_not(nth):
     log.
     """
     disk = SimDisk()
-    journal = Journal.open(disk, "wal", DiesAtWrite(nth), 256)
-    with pytest.raises(Crash):
+    journal = RaftJournal.open(disk, "wal", DiesAtWrite(nth), 256)
+    with pytest.raises(SimulatedCrash):
         write_one_by_one(journal, 60)
     disk.kill()
     found = journal_on(disk).recovered

@@ -7,7 +7,7 @@ from node_lab import MS, Lab
 
 from reprise.cluster.reference.node.dump import dump_disk
 from reprise.cluster.reference.node.membership import PendingTransfer
-from reprise.cluster.reference.probe import Crash
+from reprise.cluster.reference.probe import SimulatedCrash
 from reprise.cluster.requests import CrashOrder
 from reprise.cluster.trace import Reconfigured
 
@@ -97,7 +97,7 @@ def test_a_death_before_the_file_is_mended_at_the_next_start():
     """
     lab = leading()
     lab.node.arm(CrashOrder(point=POINT))
-    with pytest.raises(Crash):
+    with pytest.raises(SimulatedCrash):
         lab.ask("membership.change", adds=["n2"])
     lab.die()
     assert b'configuration":null' in peers_file(lab)
@@ -115,7 +115,7 @@ def test_a_change_that_died_with_its_leader_never_was():
     """
     lab = leading()
     lab.node.arm(CrashOrder(point="join.after_confchange_proposed"))
-    with pytest.raises(Crash):
+    with pytest.raises(SimulatedCrash):
         lab.ask("membership.change", adds=["n2"])
     lab.die()
 

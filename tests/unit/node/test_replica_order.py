@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 from node_lab import MS, Lab
 
-from reprise.cluster.reference.probe import Crash
+from reprise.cluster.reference.probe import SimulatedCrash
 from reprise.cluster.reference.raft.messages import (
     Append,
     AppendReply,
@@ -49,7 +49,7 @@ def test_a_leader_replicates_while_its_own_disk_still_works() -> None:
     lab.receive(VoteReply("n2", "n1", 1, pre=True, granted=True))
     assert lab.node is not None
     lab.node.arm(CrashOrder(point="wal.after_write_before_fsync", nth=1))
-    with pytest.raises(Crash):
+    with pytest.raises(SimulatedCrash):
         lab.receive(VoteReply("n2", "n1", 1, pre=False, granted=True))
     lab.die()
 
@@ -89,7 +89,7 @@ def test_a_crash_keeps_what_has_left_and_loses_what_has_not() -> None:
     lab.lead()
     assert lab.node is not None
     lab.node.arm(CrashOrder(point="eng.after_set_applied_before_resolve", opcode=0))
-    with pytest.raises(Crash):
+    with pytest.raises(SimulatedCrash):
         lab.put("a", 7, sequence=1)
     lab.die(power=True)
     lab.lead()

@@ -3,12 +3,12 @@
 import pytest
 from node_lab import Lab
 
-from reprise.cluster.reference.node.node import Node
-from reprise.cluster.reference.probe import Crash
+from reprise.cluster.reference.node.node import ReferenceNode
+from reprise.cluster.reference.probe import SimulatedCrash
 from reprise.cluster.requests import CrashOrder
 
 
-def snapshot_now(lab: Lab, node: Node) -> None:
+def snapshot_now(lab: Lab, node: ReferenceNode) -> None:
     """Take a local snapshot to its end."""
     node.replicas[0].start_snapshot()
     while node.deadline_ns(lab.now_ns) == lab.now_ns:
@@ -24,7 +24,7 @@ def test_a_snapshot_that_the_log_does_not_know_does_not_cost_the_one_it_knows():
     for sequence in range(1, 6):
         assert lab.put("k", sequence, sequence).status == "ok"
     node.arm(CrashOrder(point="snap.raft_snap_file_written"))
-    with pytest.raises(Crash):
+    with pytest.raises(SimulatedCrash):
         snapshot_now(lab, node)
     lab.die(power=True)
     node = lab.start()

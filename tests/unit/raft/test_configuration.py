@@ -5,8 +5,8 @@ import pytest
 
 from reprise.cluster.reference.raft.configuration import (
     NOBODY,
-    Change,
     Configuration,
+    ConfigurationChange,
     configuration_after,
     decode_configuration,
     encode_configuration,
@@ -24,13 +24,13 @@ JOINT = Configuration(("n1", "n2", "n4"), ("n1", "n2", "n3"))
 @pytest.mark.parametrize(
     ("change", "following"),
     [
-        (Change(adds=("n5",)), Configuration(("n1", "n2", "n3"), (), ("n4", "n5"))),
-        (Change(promotes=("n4",)), Configuration(("n1", "n2", "n3", "n4"))),
-        (Change(removes=("n2",)), Configuration(("n1", "n3"), (), ("n4",))),
-        (Change(removes=("n4",)), Configuration(("n1", "n2", "n3"))),
-        (Change(promotes=("n4",), removes=("n3",)), JOINT),
+        (ConfigurationChange(adds=("n5",)), Configuration(("n1", "n2", "n3"), (), ("n4", "n5"))),
+        (ConfigurationChange(promotes=("n4",)), Configuration(("n1", "n2", "n3", "n4"))),
+        (ConfigurationChange(removes=("n2",)), Configuration(("n1", "n3"), (), ("n4",))),
+        (ConfigurationChange(removes=("n4",)), Configuration(("n1", "n2", "n3"))),
+        (ConfigurationChange(promotes=("n4",), removes=("n3",)), JOINT),
         (
-            Change(adds=("n5",), removes=("n1", "n2", "n4")),
+            ConfigurationChange(adds=("n5",), removes=("n1", "n2", "n4")),
             Configuration(("n3",), ("n1", "n2", "n3"), ("n5",)),
         ),
     ],
@@ -45,13 +45,13 @@ def test_what_a_change_makes(change, following):
 @pytest.mark.parametrize(
     ("change", "words"),
     [
-        (Change(), "names nobody"),
-        (Change(adds=("",)), "stands twice, or is empty"),
-        (Change(adds=("n5",), removes=("n5",)), "stands twice"),
-        (Change(adds=("n4",)), "n4 is a member already"),
-        (Change(promotes=("n2",)), "n2 is no learner"),
-        (Change(removes=("n9",)), "n9 is no member"),
-        (Change(removes=("n1", "n2", "n3")), "nobody would be left"),
+        (ConfigurationChange(), "names nobody"),
+        (ConfigurationChange(adds=("",)), "stands twice, or is empty"),
+        (ConfigurationChange(adds=("n5",), removes=("n5",)), "stands twice"),
+        (ConfigurationChange(adds=("n4",)), "n4 is a member already"),
+        (ConfigurationChange(promotes=("n2",)), "n2 is no learner"),
+        (ConfigurationChange(removes=("n9",)), "n9 is no member"),
+        (ConfigurationChange(removes=("n1", "n2", "n3")), "nobody would be left"),
     ],
 )
 def test_what_makes_no_sense(change, words):

@@ -8,10 +8,10 @@ from reprise.commands.campaign.shrink.needed_faults import listed_faults, note_n
 from reprise.commands.cli.output import finding_lines
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.records.armed_crashes import stacks_of_crashes
-from reprise.harness.records.explanation import CrashStack, Frame, read_explanation
+from reprise.harness.records.explanation import CrashStack, StackFrame, read_explanation
 from reprise.harness.records.failure_cause import main_cause
 from reprise.harness.run_result import RunResult
-from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.scenario import At, ExactFault, Scenario
 from reprise.harness.store import RunFolder
 from reprise.reports.findings import Context, cards
 from reprise.reports.verdicts import headline
@@ -49,7 +49,7 @@ def test_faults_that_merely_came_earlier_are_in_no_headline(stored, shown):
 
 def test_only_faults_that_shrinking_could_leave_out_are_needed():
     """Neither a random fault is, nor a restart at the end of the run."""
-    exact = Scenario(workload="set", faults=[FaultEntry(f="kill", when=At(time_s=0))])
+    exact = Scenario(workload="set", faults=[ExactFault(f="kill", when=At(time_s=0))])
     history = [Operation(index=0, time_ns=5, process=NEMESIS, type="info", f="kill")]
     trace = [kill(2, "worker-1"), kill(9, "db-1")]
 
@@ -60,7 +60,7 @@ def test_only_faults_that_shrinking_could_leave_out_are_needed():
 def test_a_crash_never_gets_the_stack_of_another():
     """Here only the second of three armed calls was seen."""
     trace = [kill(10, message="at a"), kill(15), kill(20, message="at b"), kill(30, message="at c")]
-    taken = [CrashStack(node="n1", time_ns=19, frames=(Frame(function="b"),))]
+    taken = [CrashStack(node="n1", time_ns=19, frames=(StackFrame(function="b"),))]
 
     stacks = stacks_of_crashes(RunResult(world="sim"), trace, taken)
 
@@ -79,7 +79,7 @@ def test_a_run_without_stacks_says_how_to_get_them(world, advice):
 @pytest.mark.parametrize("is_complete", [True, False])
 def test_shrinking_that_ran_out_of_time_blames_no_fault(tmp_path, is_complete):
     """It has not tried to do without each fault that is left."""
-    exact = Scenario(workload="set", faults=[FaultEntry(f="kill", when=At(time_s=0))])
+    exact = Scenario(workload="set", faults=[ExactFault(f="kill", when=At(time_s=0))])
     history = [Operation(index=0, time_ns=5, process=NEMESIS, type="info", f="kill")]
     results = RunResult.from_json(
         {"valid": False, "checkers": {"set": {"valid": False, "evidence": [{"what": "x"}]}}}

@@ -12,7 +12,12 @@ from system_runs import MS, crash, stored_run, write_activity, write_logs
 from reprise.cluster.worlds.activity import DiskCall, MessageRecord
 from reprise.cluster.worlds.log_times import TIMES
 from reprise.harness.history.operation import NEMESIS, Operation
-from reprise.harness.records.explanation import EXPLANATION_FILE, CrashStack, Explanation, Frame
+from reprise.harness.records.explanation import (
+    EXPLANATION_FILE,
+    CrashStack,
+    Explanation,
+    StackFrame,
+)
 from reprise.reports.element.needle import Needle
 from reprise.reports.element.short_form import LINES_MAX, short_story
 from reprise.reports.findings import Context, cards
@@ -165,8 +170,8 @@ def test_a_crash_shows_the_own_frames_first_or_why_it_has_none(tmp_path):
     """The terminal has the top one."""
     run = stored_run(tmp_path, LOSS, [*crash(200, 210, "n1"), *crash(300, 310, "n2")])
     frames = (
-        Frame(function="sendall"),
-        Frame(function="bill", file="shop.py", line=9, is_own=True),
+        StackFrame(function="sendall"),
+        StackFrame(function="bill", file="shop.py", line=9, is_own=True),
     )
     stacks = (
         CrashStack(node="n1", time_ns=200 * MS, frames=frames),

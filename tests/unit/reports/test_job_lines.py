@@ -16,7 +16,7 @@ from reprise.harness.checkers.run.restores import RESTORED
 from reprise.harness.checkers.run.synced_writes import SURVIVED, SyncedWrites
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.checkers.stored_traits import as_stored
-from reprise.harness.records.signs import signs_of
+from reprise.harness.records.finding_summaries import finding_summaries
 from reprise.harness.run_result import Summary
 from reprise.reports.failure_words import failure_of
 from reprise.reports.job_lines import job_guarantees, job_standing
@@ -75,7 +75,9 @@ def test_a_checker_without_a_verdict_gives_no_tick():
 def test_a_cause_of_another_seed_breaks_its_guarantee_too():
     """A search shows only its first failure, and links the runs of further causes."""
     lost = failed(durability=[{"checker": "durability", "invariant": "I22", "what": "lost"}])
-    other = RunRecord(7, False, "", {}, 0.0, run="store/registry/second", signs=signs_of(lost))
+    other = RunRecord(
+        7, False, "", {}, 0.0, run="store/registry/second", signs=finding_summaries(lost)
+    )
     summary = failed(registry=[NO_HALT]).replace(violations=violations_of([other]))
 
     assert marks(summary) == "✓✓✗✗"

@@ -16,8 +16,14 @@ from reprise.commands.cli.find_run import find_run_path
 from reprise.harness.checkers.checker import Valid
 from reprise.harness.migration.runs import with_signature
 from reprise.harness.records.night_folder import NightFolder, open_night
-from reprise.harness.records.night_plan import NightPlan, Step
-from reprise.harness.records.night_progress import Done, Ended, Outcome, RunLine, run_line
+from reprise.harness.records.night_plan import NightPlan, PlanEntry
+from reprise.harness.records.night_progress import (
+    EntryDone,
+    EntryOutcome,
+    NightEnded,
+    RunLine,
+    run_line,
+)
 from reprise.harness.run_result import Summary
 from reprise.harness.store import Store
 from reprise.reports.index_page import index_rows
@@ -25,9 +31,9 @@ from reprise.reports.night_page import write_pages
 from reprise.reports.verdicts import badge_of, planted_bug
 
 
-def step(name: str) -> Step:
+def step(name: str) -> PlanEntry:
     """An entry that is to be valid."""
-    return Step(
+    return PlanEntry(
         name=name,
         kind="run",
         budget_s=90.0,
@@ -38,7 +44,7 @@ def step(name: str) -> Step:
     )
 
 
-def done(store: Path, valid: Valid, words: str = "") -> Outcome:
+def done(store: Path, valid: Valid, words: str = "") -> EntryOutcome:
     """An outcome with one run, whose report lies in `store`."""
     line = RunLine(
         world="sim",
@@ -51,7 +57,7 @@ def done(store: Path, valid: Valid, words: str = "") -> Outcome:
         report=str(store / "set" / "t" / "report.html"),
         command="./reprise replay store/set/t",
     )
-    return Outcome(state="done", wall_s=2.0, runs=(line,))
+    return EntryOutcome(state="done", wall_s=2.0, runs=(line,))
 
 
 PLAN = NightPlan(
@@ -63,9 +69,11 @@ def pages(store: Path) -> NightFolder:
     """A night in which one entry passed, one failed, one could not be done, and one is left."""
     night = open_night(store, "night", "plan", 100, "20260101T000000Z")
     with night.writing() as journal:
-        journal.write(Done(0, done(store, True)))
-        journal.write(Done(1, done(store, False, "set: element 3 & more \x00 was lost")))
-        journal.write(Done(2, Outcome(state="failed", wall_s=1.0, words="no containers here")))
+        journal.write(EntryDone(0, done(store, True)))
+        journal.write(EntryDone(1, done(store, False, "set: element 3 & more \x00 was lost")))
+        journal.write(
+            EntryDone(2, EntryOutcome(state="failed", wall_s=1.0, words="no containers here"))
+        )
     write_pages(PLAN, night)
     return night
 
@@ -157,7 +165,7 @@ def test_later_nights_show_how_each_entry_did_before(tmp_path: Path) -> None:
     """The next night links the one before, and has its grade beside each entry."""
     earlier = pages(tmp_path)
     with earlier.writing() as journal:
-        journal.write(Ended())
+        journal.write(NightEnded())
     night = open_night(tmp_path, "night", "plan", 200, "20260102T000000Z")
     write_pages(PLAN, night)
     page = night.index.read_text(encoding="utf-8")
@@ -174,7 +182,7 @@ def night_with(store: Path, day: int, *causes: str) -> NightFolder:
     outcome = done(store, False)
     run = replace(outcome.runs[0], cause=causes[0], causes=causes)
     with night.writing() as journal:
-        journal.write(Done(0, replace(outcome, runs=(run,))))
+        journal.write(EntryDone(0, replace(outcome, runs=(run,))))
     write_pages(NightPlan(name="night", text="", steps=(step("one"),)), night)
     return night
 

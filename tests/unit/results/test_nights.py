@@ -15,8 +15,14 @@ import pytest
 import reprise
 from reprise.commands.campaign.nightly.pruning import Pruned, prune
 from reprise.commands.campaign.nightly.webhook import post_summary
-from reprise.harness.records.night_plan import NightPlan, Step
-from reprise.harness.records.night_progress import Done, Outcome, Progress, RunLine, fold
+from reprise.harness.records.night_plan import NightPlan, PlanEntry
+from reprise.harness.records.night_progress import (
+    EntryDone,
+    EntryOutcome,
+    NightProgress,
+    RunLine,
+    fold,
+)
 from reprise.harness.run_result import RunResult
 from reprise.harness.store import Store
 from reprise.reports.night_summary import Past, night_view
@@ -91,7 +97,7 @@ def test_trends_are_a_frame_and_a_picture(tmp_path: Path, old_store: Path) -> No
 def summary(verdicts: dict[str, bool], past: list[dict[str, str]]) -> list[tuple[str, bool, str]]:
     """(name, new, flaky) of the rows of a night after `past`, newest first."""
     steps = [
-        Step(
+        PlanEntry(
             name=name,
             kind="run",
             budget_s=1,
@@ -115,8 +121,8 @@ def summary(verdicts: dict[str, bool], past: list[dict[str, str]]) -> list[tuple
             report="",
             command="",
         )
-        lines.append(Done(number, Outcome(state="done", wall_s=1, runs=(run,))))
-    progress: Progress = fold(lines)
+        lines.append(EntryDone(number, EntryOutcome(state="done", wall_s=1, runs=(run,))))
+    progress: NightProgress = fold(lines)
     before = [Past(started="", counts={}, grades=grades, index="") for grades in past]
     view = night_view(
         NightPlan(name="n", text="", steps=tuple(steps)), progress, started="", past=before

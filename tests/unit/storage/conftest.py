@@ -13,7 +13,7 @@ import apsw
 import pytest
 from descriptors import closing_files_below
 
-from reprise.cluster.reference.probe import Crash, SilentProbe
+from reprise.cluster.reference.probe import SilentProbe, SimulatedCrash
 from reprise.cluster.reference.storage import vfs
 
 
@@ -34,7 +34,7 @@ class StrikingProbe(SilentProbe):
         if point == self.point:
             self.left -= 1
             if self.left == 0:
-                raise Crash(point, self.kind)
+                raise SimulatedCrash(point, self.kind)
 
     def armed(self, point: str) -> bool:
         return point == self.point and self.left == 1
@@ -57,7 +57,7 @@ class Deadline:
             return
         self.left -= 1
         if self.left == 0:
-            raise Crash(call, "kill")
+            raise SimulatedCrash(call, "kill")
 
 
 class DeadlyFile:
@@ -97,7 +97,7 @@ class DeadlyDisk:
 
 @pytest.fixture
 def deadly():
-    """A disk that raises `Crash` at the nth call, and its deadline."""
+    """A disk that raises `SimulatedCrash` at the nth call, and its deadline."""
 
     def make(disk, calls):
         deadline = Deadline(calls)

@@ -7,7 +7,7 @@ from __future__ import annotations
 import pytest
 from crc32c import crc32c
 
-from reprise.cluster.reference.probe import Crash, SilentProbe
+from reprise.cluster.reference.probe import SilentProbe, SimulatedCrash
 from reprise.cluster.reference.storage.sim_disk import SimDisk
 from reprise.cluster.reference.storage.snapshot_files import (
     SnapshotCorrupt,
@@ -121,7 +121,7 @@ def test_a_crash_leaves_a_whole_stream_file_or_none(
     for kind, expected in (("kill", after_kill), ("lost", after_power)):
         disk = SimDisk()
         files = open_files(disk, striking(disk, point))
-        with pytest.raises(Crash, match=point):
+        with pytest.raises(SimulatedCrash, match=point):
             write(files, 7)
         strike(disk, kind)
         files = open_files(disk)
@@ -345,7 +345,7 @@ def test_a_crash_while_receiving_leaves_a_whole_file_or_none(striking, strike, p
         send(source, target, 9)
         target.spool_finish()
 
-    with pytest.raises(Crash, match=point):
+    with pytest.raises(SimulatedCrash, match=point):
         receive()
     strike(disk, kind)
     target = open_files(disk)

@@ -3,7 +3,7 @@
 Goal: after a crash at any call, no acknowledged batch is lost, the store has the state after some
 batch, and SQLite leaves no error in C code, no open connection and no write to the failed disk.
 
-Method: a disk that raises `Crash` at the nth call. Each round opens the store, compares it with the
+Method: a disk that raises `SimulatedCrash` at the nth call. Each round opens the store, compares it with the
 model, and writes batches until the crash, which is a kill or a power loss at random.
 """
 
@@ -15,7 +15,7 @@ from collections import Counter
 
 import pytest
 
-from reprise.cluster.reference.probe import Crash, SilentProbe
+from reprise.cluster.reference.probe import SilentProbe, SimulatedCrash
 from reprise.cluster.reference.storage.directories import make_directories
 from reprise.cluster.reference.storage.sim_disk import SimDisk
 from reprise.cluster.reference.storage.sqlite_store import SqliteStore
@@ -46,7 +46,7 @@ def one_life(deadly, disk, draw, last, acknowledged):
             store.batch([row], applied_index=last, sync=sync)
             if sync:
                 acknowledged = last
-    except Crash:
+    except SimulatedCrash:
         if draw.random() < 0.5:
             disk.kill()
         else:
@@ -97,7 +97,7 @@ def test_a_creation_may_die_at_every_call(deadly):
             doomed, deadline = deadly(disk, calls)
             try:
                 SqliteStore.open(doomed, "store", SilentProbe()).abandon()
-            except Crash:
+            except SimulatedCrash:
                 disk.power_loss(random.Random(seed).randrange)
             store = SqliteStore.open(disk, "store", SilentProbe())
             assert store.scan(b"") == []

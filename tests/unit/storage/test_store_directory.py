@@ -8,7 +8,7 @@ import random
 
 import pytest
 
-from reprise.cluster.reference.probe import Crash, SilentProbe
+from reprise.cluster.reference.probe import SilentProbe, SimulatedCrash
 from reprise.cluster.reference.storage.sim_disk import SimDisk
 from reprise.cluster.reference.storage.state_store import (
     APPLIED_INDEX_KEY,
@@ -82,7 +82,7 @@ def test_a_swap_may_die_anywhere(striking, strike, point, kind, left_open):
     disk = with_old_store()
     place = directory_of(disk, striking(disk, point))
     place.open()
-    with pytest.raises(Crash, match=point):
+    with pytest.raises(SimulatedCrash, match=point):
         place.replace(NEW)
     strike(disk, kind, seed=kind)
     place.abandon()
@@ -112,7 +112,7 @@ def test_a_swap_may_die_at_every_call(deadly, strike, seed):
         try:
             place.open()
             place.replace(NEW)
-        except Crash:
+        except SimulatedCrash:
             strike(disk, "power", seed=seed * 1000 + calls)
         place.abandon()
         store = directory_of(disk).open()
@@ -131,7 +131,7 @@ def test_the_repair_may_die_too(striking, strike, point):
         def fsync_dir(self, path):
             self.deadline -= 1
             if self.deadline == 0:
-                raise Crash("fsync_dir", "power")
+                raise SimulatedCrash("fsync_dir", "power")
             super().fsync_dir(path)
 
     for deadline in range(1, 6):
@@ -142,13 +142,13 @@ def test_the_repair_may_die_too(striking, strike, point):
             store.close()
             place = directory_of(disk, striking(disk, point))
             place.open()
-            with pytest.raises(Crash, match=point):
+            with pytest.raises(SimulatedCrash, match=point):
                 place.replace(NEW)
             disk.kill()
             place.abandon()
             disk.deadline = deadline
             repairing = directory_of(disk)
-            with pytest.raises(Crash, match="fsync_dir"):
+            with pytest.raises(SimulatedCrash, match="fsync_dir"):
                 repairing.open()
             disk.power_loss(random.Random(seed).randrange)
             repairing.abandon()

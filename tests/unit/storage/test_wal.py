@@ -6,7 +6,7 @@ import errno
 
 import pytest
 
-from reprise.cluster.reference.probe import Crash, SilentProbe
+from reprise.cluster.reference.probe import SilentProbe, SimulatedCrash
 from reprise.cluster.reference.storage.disk import DiskFault
 from reprise.cluster.reference.storage.sim_disk import SimDisk
 from reprise.cluster.reference.storage.wal import LogDamaged, LogFailed, WriteAheadLog
@@ -147,7 +147,7 @@ def test_a_crash_point_leaves_what_its_name_says(striking, strike, point, kind, 
     log_of(disk, [(1, b"first")])
     disk.kill()
     log, _ = open_log(disk, striking(disk, point))
-    with pytest.raises(Crash, match=point):
+    with pytest.raises(SimulatedCrash, match=point):
         log.append([(1, b"in hand" * 20)], sync=True)
     strike(disk, kind)
     log, records = open_log(disk)

@@ -13,7 +13,7 @@ from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from reprise.cluster.reference.probe import Crash, SilentProbe
+from reprise.cluster.reference.probe import SilentProbe, SimulatedCrash
 from reprise.cluster.reference.storage.sim_disk import SimDisk
 from reprise.cluster.reference.storage.wal import LogDamaged, WriteAheadLog
 
@@ -35,7 +35,7 @@ class Striking(SilentProbe):
 
     def reach(self, point: str) -> None:
         if point == self.point:
-            raise Crash(point, "power")
+            raise SimulatedCrash(point, "power")
 
     def armed(self, point: str) -> bool:
         return point == self.point
@@ -102,7 +102,7 @@ class LogMachine(RuleBasedStateMachine):
     )
     def die_in_append(self, records, point, seed) -> None:
         self.probe.point = point
-        with pytest.raises(Crash):
+        with pytest.raises(SimulatedCrash):
             self.log.append(records, sync=True)
         self.probe.point = ""
         if seed is None:

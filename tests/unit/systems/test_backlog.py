@@ -5,7 +5,7 @@ from reprise.harness.generator import SECOND_NS
 from reprise.workloads.jobs import ExactlyOnce
 from reprise.workloads.promise.calls import Call
 from reprise.workloads.promise.definition import define
-from reprise.workloads.promise.load import Load
+from reprise.workloads.promise.load import PromiseLoad
 
 
 class Shipping(Promise):
@@ -40,7 +40,7 @@ def call(load, time_s, name, *args, result=None):
 
 def test_only_the_jobs_before_the_wait_are_awaited():
     """A later job that takes effect does not stand in for an earlier one."""
-    load = Load(define(ExactlyOnce))
+    load = PromiseLoad(define(ExactlyOnce))
     call(load, 1, "submit", 1)
     load.backlog.begin_wait(2 * SECOND_NS)
     call(load, 3, "submit", 2)
@@ -56,7 +56,7 @@ def test_only_the_jobs_before_the_wait_are_awaited():
 
 def test_a_rule_that_needs_all_work_done_ends_the_wait_too():
     """It never holds for the earlier calls alone."""
-    load = Load(define(Counting))
+    load = PromiseLoad(define(Counting))
     call(load, 1, "submit", 1)
     load.backlog.begin_wait(2 * SECOND_NS)
     call(load, 3, "submit", 2)
@@ -68,7 +68,7 @@ def test_a_rule_that_needs_all_work_done_ends_the_wait_too():
 
 def test_overdue_jobs_are_named_with_the_age_of_the_oldest():
     """Young jobs are not overdue."""
-    load = Load(define(ExactlyOnce))
+    load = PromiseLoad(define(ExactlyOnce))
     for job, time_s in enumerate([1, 2, 40, 79], 1):
         call(load, time_s, "submit", job)
 
@@ -82,7 +82,7 @@ def test_overdue_jobs_are_named_with_the_age_of_the_oldest():
 
 def test_a_read_with_an_argument_is_overdue_since_the_write_of_that_argument():
     """Older writes are about other orders."""
-    load = Load(define(Shipping))
+    load = PromiseLoad(define(Shipping))
     call(load, 1, "order", 1, result=101)
     call(load, 50, "order", 2, result=102)
 

@@ -9,7 +9,7 @@ from reprise.commands.campaign.shrink.first_guesses import blamed_scenarios, clu
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.records.failure_cause import Cause
 from reprise.harness.run_result import RunResult
-from reprise.harness.scenario import After, At, FaultEntry, Scenario
+from reprise.harness.scenario import After, At, ExactFault, Scenario
 
 IDLE = ["hold-writes", "sleep 500", "power all", "sleep 500"]
 BUSY = ["burst 30", "power all"]
@@ -45,7 +45,7 @@ SCENARIO = Scenario(
     time_limit_s=12,
     options={"settle_s": 7},
     faults=[
-        FaultEntry(f="episode", when=At(time_s=begin_s), value={"steps": steps})
+        ExactFault(f="episode", when=At(time_s=begin_s), value={"steps": steps})
         for begin_s, _, steps, _ in EPISODES
     ],
 )
@@ -95,7 +95,7 @@ def test_the_second_guess_has_the_whole_episode_and_load() -> None:
 
 def test_nothing_is_guessed_without_a_fault_that_can_be_moved() -> None:
     """The finding came before all faults, the fault waits for an event, or the load is listed."""
-    waiting = [FaultEntry(f="kill", when=After(f="add"))]
+    waiting = [ExactFault(f="kill", when=After(f="add"))]
 
     assert not guessed({"time_ns": 500_000_000})
     assert not guessed({}, replace(SCENARIO, faults=waiting))

@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from reprise.commands.campaign.systems.plan import all_methods
 from reprise.harness.checkers.checker import verdict_word
 from reprise.harness.checkers.objects.seen_appends import SeenAppends
-from reprise.harness.verdict import Judgement
+from reprise.harness.verdict import RunJudgement
 from reprise.workloads.on_systems import ON_SYSTEMS
 from reprise.workloads.system_promises import PROMISES, isolation
 
@@ -79,7 +79,7 @@ CELLS = [
 ]
 
 
-def words(judgement: Judgement) -> str:
+def words(judgement: RunJudgement) -> str:
     return "\n".join(
         finding["what"] for each in judgement.verdicts.values() for finding in each.evidence
     )

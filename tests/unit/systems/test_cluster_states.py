@@ -43,7 +43,7 @@ from reprise.harness.history.operation import Operation
 from reprise.harness.records.fix_evidence import missing_evidence
 from reprise.harness.run_result import RunResult, Summary
 from reprise.harness.scenario import Scenario
-from reprise.nemesis.episodes.life import (
+from reprise.nemesis.episodes.recording_stages import (
     CATCHING_UP,
     CRASH_OF_ALL,
     NEW_LEADER,

@@ -26,14 +26,14 @@ from reprise.commands.campaign.systems.resolved_run import resolve
 from reprise.harness.checkers.checker import Run
 from reprise.harness.errors import UserMistake
 from reprise.harness.history.faults import healing_position
-from reprise.harness.history.journal import Journal
+from reprise.harness.history.journal import HistoryJournal
 from reprise.harness.runner import interpreter
-from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.scenario import At, ExactFault, Scenario
 from reprise.workloads import antithesis
 
 MS = 1_000_000
 BOX = Container(image="box", image_id="1", command=("run",), names=("box",))
-PAUSE = FaultEntry(f="pause", when=At(time_s=0.5), targets=["db"])
+PAUSE = ExactFault(f="pause", when=At(time_s=0.5), targets=["db"])
 RESUME = replace(PAUSE, f="resume")
 QUICK, ENDLESS = (250, 0), (10**9, 0)
 """Milliseconds and exit code."""
@@ -110,7 +110,7 @@ def run(script, seed=0, faults=(PAUSE,), **options):
         faults=[*faults],
         options=options,
     )
-    tape, journal, world = Tape(seed), Journal(), World(script)
+    tape, journal, world = Tape(seed), HistoryJournal(), World(script)
     test = plan_system(resolve(scenario, system), tape, ()).test
     test = replace(test, nemesis=NotesFaults(test.nemesis))
 

@@ -4,8 +4,8 @@ import pytest
 
 from reprise.cluster.trace import Fault, Stopped
 from reprise.harness.checkers.checker import Run
-from reprise.harness.checkers.run.entry_effects import EpisodeFacts
-from reprise.harness.checkers.run.episode_facts import ENTRIES_STRUCK
+from reprise.harness.checkers.run.episode_effects import EpisodeFacts
+from reprise.harness.checkers.run.episode_facts import PLANNED_FIRED
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.nemesis.episodes.listed_faults import effect_of
 
@@ -28,7 +28,7 @@ def has_struck(fault, steps, record, counts=()):
         crash = Stopped(cause="kill", exit_code=-9, **where)
         trace.append(crash if action == "kill" else Fault(action=action, target=node, **where))
     run = Run(nodes=NODES, history=history, trace=trace, options={}, final_state={})
-    return ENTRIES_STRUCK in EpisodeFacts(effect_of).check(run).facts
+    return PLANNED_FIRED in EpisodeFacts(effect_of).check(run).facts
 
 
 @pytest.mark.parametrize(

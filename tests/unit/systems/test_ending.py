@@ -17,7 +17,7 @@ from reprise.harness.generator import each_thread, limit
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.records.failure_cause import signatures_of
 from reprise.harness.verdict import results
-from reprise.nemesis.episodes.refusals import Refusals, Refused
+from reprise.nemesis.episodes.refusals import RefusalWatch, Refused
 from reprise.nemesis.ready import until_ready
 from reprise.workloads.drain import AcknowledgedQueue
 from reprise.workloads.user_operations import with_answers_of
@@ -299,7 +299,7 @@ def test_none_is_the_answer_of_a_users_reads(f, value):
 def test_an_episode_sees_what_is_still_refused(outcomes, lasting):
     """All of it has worked before. What nobody tries any more does not count."""
     calls = [("n1", "write", ["a", 1]), ("n1", "write", ["b", 2]), ("n2", "read", ["a", None])]
-    refusals = Refusals()
+    refusals = RefusalWatch()
     for ends in (["ok"] * 3, outcomes.split()):
         refusals.count_from(0)
         made = [(node, end, f, value) for (node, f, value), end in zip(calls, ends, strict=True)]

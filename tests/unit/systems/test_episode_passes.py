@@ -5,7 +5,7 @@ from reprise.commands.campaign.shrink.minimiser import repeat_passes
 from reprise.commands.campaign.shrink.passes import EPISODE_STEPS
 from reprise.commands.campaign.shrink.recorded_schedule import RecordedSchedule
 from reprise.harness.run_result import RunResult
-from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.scenario import At, ExactFault, Scenario
 from reprise.reports.fault_counts import fault_count
 
 RENAME = "arm-disk all kill after rename state 1"
@@ -14,8 +14,8 @@ SCHEDULE = RecordedSchedule(
     scenario=Scenario(workload="set"),
     steps=(),
     faults=(
-        FaultEntry(f="episode", when=At(time_s=1), value={"steps": ["pause n1"]}),
-        FaultEntry(f="episode", when=At(time_s=2), value={"steps": STEPS}),
+        ExactFault(f="episode", when=At(time_s=1), value={"steps": ["pause n1"]}),
+        ExactFault(f="episode", when=At(time_s=2), value={"steps": STEPS}),
     ),
 )
 

@@ -23,17 +23,21 @@ from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.systems.faults import everyday_list, planned_entries
 from reprise.commands.campaign.systems.resolved_run import resolve
 from reprise.harness.checkers.checker import Run
-from reprise.harness.checkers.run.entry_effects import Effect, EpisodeFacts, crashed_at_its_place
-from reprise.harness.checkers.run.episode_facts import ENTRIES_DONE, MESSAGES_TRIED
+from reprise.harness.checkers.run.episode_effects import (
+    EpisodeFacts,
+    ExpectedEffect,
+    crashed_at_its_site,
+)
+from reprise.harness.checkers.run.episode_facts import MESSAGES_TRIED, PLANNED_DONE
 from reprise.harness.errors import UserMistake
 from reprise.harness.history.operation import NEMESIS, Operation
-from reprise.harness.list_entries import AFTER_FIRST_START, fault_and_place, target_and_fault
+from reprise.harness.planned_fault_names import AFTER_FIRST_START, fault_and_site, target_and_fault
 from reprise.harness.scenario import Drawn, Scenario, dump_scenario
 from reprise.nemesis.episodes import listed_faults
-from reprise.nemesis.episodes.entry_steps import draw_entry
-from reprise.nemesis.episodes.everyday import EVERYDAY
-from reprise.nemesis.episodes.everyday import Fault as ListedFault
 from reprise.nemesis.episodes.listed_faults import effect_of
+from reprise.nemesis.episodes.planned_fault_steps import draw_planned_fault
+from reprise.nemesis.episodes.planned_faults import PLANNED_FAULTS
+from reprise.nemesis.episodes.planned_faults import FaultTemplate as ListedFault
 from reprise.nemesis.episodes.steps import check_steps
 from reprise.reports.accounts import thin_phrase
 
@@ -164,7 +168,7 @@ def test_each_place_that_was_seen_gets_its_faults_and_the_rare_one_first():
     names = listed({"system": places}, system="redis", workload="set")
 
     faults = [target_and_fault(name)[1] for name in names]
-    assert {fault for fault in faults if fault_and_place(fault)[1]} == {
+    assert {fault for fault in faults if fault_and_site(fault)[1]} == {
         *(f"{how} {site}" for how in ("kill", "power loss") for site in places if "at " in site),
         f"full disk {LOG}",
         "failing disk at fsync of log while starting",
@@ -199,7 +203,7 @@ def test_files_with_random_names_are_one_kind(operations):
 
     found = listed({"relay": places})
 
-    files = {place.files for name in found if (place := fault_and_place(name)[1])}
+    files = {place.files for name in found if (place := fault_and_site(name)[1])}
     assert files == {"tmp?*", "index.new", "state.new", "views.new"}
 
 
@@ -213,7 +217,7 @@ def test_the_name_of_an_entry_is_all_that_its_seed_needs(system, nodes, is_repea
     places |= {"at fsync_dir of . while starting after a stop": 1, "of child 8 while busy": 1}
     fields = {"system": system, "workload": "set", "nodes": nodes}
     names = listed(dict.fromkeys(("system", "system follower"), places), **fields)
-    drawn = Drawn(kind=EVERYDAY, entries=tuple(names))
+    drawn = Drawn(kind=PLANNED_FAULTS, entries=tuple(names))
     run = resolve(Scenario(world="local", nemesis=["episodes"], drawn=drawn, **fields))
 
     entries = planned_entries(run)
@@ -221,7 +225,7 @@ def test_the_name_of_an_entry_is_all_that_its_seed_needs(system, nodes, is_repea
     assert [entry.name for entry in entries] == names
     assert any(odd in name for name in names)
     for entry in entries:
-        steps = draw_entry(entry, "n1", 20, Stream("entry", 1), is_repeat=is_repeat)
+        steps = draw_planned_fault(entry, "n1", 20, Stream("entry", 1), is_repeat=is_repeat)
         check_steps({"steps": steps}, run.nodes)
         assert steps[-1] == "await-work"
 
@@ -246,7 +250,7 @@ def test_most_seeds_of_a_cluster_are_left_to_random_episodes(system, nodes, ever
 
     kinds = [search.next_attempt().scenario.kind for _ in range(12)]
 
-    assert kinds.count(EVERYDAY) == 12 / every
+    assert kinds.count(PLANNED_FAULTS) == 12 / every
 
 
 @pytest.mark.parametrize(("progress", "first"), [(None, 5), ({}, 1)])
@@ -254,7 +258,7 @@ def test_the_list_of_a_cluster_begins_at_once_only_in_a_night(progress, first):
     """A short search finds more with episodes, and short nights must still get through the list."""
     search = planner(listed=progress, system="etcd", workload="set", nodes=3)
 
-    assert [search.next_attempt().scenario.kind for _ in range(6)].index(EVERYDAY) == first
+    assert [search.next_attempt().scenario.kind for _ in range(6)].index(PLANNED_FAULTS) == first
 
 
 def test_after_its_list_an_application_gets_episodes_and_random_entries():
@@ -267,7 +271,7 @@ def test_after_its_list_an_application_gets_episodes_and_random_entries():
     repeats = [seed for seed in seeds if seed.drawn.is_repeat]
     assert len({plan.drawn.entries for plan in repeats}) == len(repeats) > 4
     assert sum(seed.kind == "episodes" for seed in seeds) > len(repeats)
-    assert max(seed.rate for seed in seeds if seed.kind == EVERYDAY) <= 20
+    assert max(seed.rate for seed in seeds if seed.kind == PLANNED_FAULTS) <= 20
 
 
 def test_the_next_search_goes_on_where_one_has_stopped_and_begins_anew_after_the_end():
@@ -297,7 +301,7 @@ def test_seeds_that_run_at_once_share_the_list_and_random_kinds_follow():
         assert sorted(in_order_of_the_list(seed), key=left.index) == in_order_of_the_list(seed)
         left = [entry for entry in left if entry not in seed.drawn.entries]
     assert not left
-    assert [seed.kind for seed in seeds] == [*[EVERYDAY] * 4, "episodes", "episodes"]
+    assert [seed.kind for seed in seeds] == [*[PLANNED_FAULTS] * 4, "episodes", "episodes"]
     subject_of(OUTBOX).check(seeds[0])
     assert msgspec.convert(tomllib.loads(dump_scenario(seeds[0])), Scenario) == seeds[0]
 
@@ -407,8 +411,8 @@ def test_on_several_cores_an_entry_at_messages_gets_all_its_kinds_at_once():
 
 def test_other_runs_get_only_the_cores_that_the_list_of_an_application_leaves_free():
     """They would slow down the entries."""
-    assert {plan.kind for plan in first_plans(planner(cores=2))} == {EVERYDAY}
-    assert first_plans(planner(cores=32))[-1].kind != EVERYDAY
+    assert {plan.kind for plan in first_plans(planner(cores=2))} == {PLANNED_FAULTS}
+    assert first_plans(planner(cores=32))[-1].kind != PLANNED_FAULTS
 
 
 def test_the_number_of_cores_changes_no_simulated_seed():
@@ -461,7 +465,9 @@ def test_entries_end_with_a_wait_for_work_and_strike_busy_and_idle_services():
     drawn = {}
     for entry in everyday_list(resolve(seed, subject_of(OUTBOX).searching.system(seed)), {}):
         for number in range(12):
-            steps = draw_entry(entry, entry.target.scope.nodes[0], 20, Stream("entry", number))
+            steps = draw_planned_fault(
+                entry, entry.target.scope.nodes[0], 20, Stream("entry", number)
+            )
             check_steps({"steps": steps}, ("n1", "db-1", "relay-1"))
             assert steps[-1] == "await-work"
             drawn.setdefault(entry.name, set()).update(steps)
@@ -474,11 +480,11 @@ def test_entries_end_with_a_wait_for_work_and_strike_busy_and_idle_services():
 def test_one_of_several_workers_is_paused_twice(system, pauses):
     """The work that has begun may be that of its peer."""
     known = Path(__file__).parents[3] / "benchmarks/everyday/known"
-    drawn = Drawn(kind=EVERYDAY, entries=("worker: long pause",))
+    drawn = Drawn(kind=PLANNED_FAULTS, entries=("worker: long pause",))
     fields = {"system": str(known / system), "nodes": 1}
     run = resolve(Scenario(workload="jobs", nemesis=["episodes"], drawn=drawn, **fields))
 
-    steps = draw_entry(planned_entries(run)[0], "worker-1", 20, Stream("entry", 1))
+    steps = draw_planned_fault(planned_entries(run)[0], "worker-1", 20, Stream("entry", 1))
 
     assert steps.count("await-busy") == pauses
 
@@ -486,7 +492,9 @@ def test_one_of_several_workers_is_paused_twice(system, pauses):
 def test_an_entry_that_the_system_lacks_is_refused():
     """A stored seed would otherwise pass without its fault."""
     seed = planner().next_attempt().scenario
-    renamed = msgspec.structs.replace(seed, drawn=Drawn(kind=EVERYDAY, entries=("mail: kill",)))
+    renamed = msgspec.structs.replace(
+        seed, drawn=Drawn(kind=PLANNED_FAULTS, entries=("mail: kill",))
+    )
 
     with pytest.raises(UserMistake, match=r"drawn\.entries in the world local: 'mail: kill'"):
         subject_of(OUTBOX).check(renamed)
@@ -669,7 +677,7 @@ def test_entries_of_earlier_nights_wait_behind_new_ones_and_the_oldest_comes_fir
 
 def test_a_night_that_has_ended_the_list_goes_on_with_the_oldest_entries():
     """Random repeats would leave some of them untried on this build for many nights."""
-    done = {ENTRIES_DONE: {"a: kill": 1, "a: clean stop": 1}}
+    done = {PLANNED_DONE: {"a: kill": 1, "a: clean stop": 1}}
     ages = {"a: kill": 1, "a: clean stop": 3}
     checklist = checklist_of("a: kill", "a: clean stop", earlier={**done, AGES: ages})
 
@@ -690,7 +698,7 @@ def test_in_the_second_half_of_a_long_search_each_seed_works_at_the_list(left_s,
         kinds.append((attempt := search.next_attempt(left_s)).scenario.kind)
         finish(search, attempt, 1)
 
-    assert kinds.count(EVERYDAY) == listed_seeds
+    assert kinds.count(PLANNED_FAULTS) == listed_seeds
 
 
 AFTER_A_VOTE = ListedFault(
@@ -698,7 +706,7 @@ AFTER_A_VOTE = ListedFault(
     applies=lambda target: target.is_cluster,
     needs=("kill", "arm"),
     steps=lambda author: [f"arm-log {author.victim} kill voted", "await-crash 100"],
-    effect=Effect("kill", crashed_at_its_place),
+    effect=ExpectedEffect("kill", crashed_at_its_site),
     cost_s=0.1,
     roles="leader",
 )
@@ -723,4 +731,4 @@ def test_a_new_fault_needs_only_its_value(monkeypatch, struck, state):
 
 def test_an_entry_that_no_fault_has_is_never_done():
     """A scenario may give an episode any name."""
-    assert ENTRIES_DONE not in facts_of("system: kil")
+    assert PLANNED_DONE not in facts_of("system: kil")

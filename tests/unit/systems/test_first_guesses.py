@@ -8,7 +8,7 @@ from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.history.threads import threads_of
 from reprise.harness.records.failure_cause import Cause
 from reprise.harness.run_result import RunResult
-from reprise.harness.scenario import After, At, FaultEntry, Scenario
+from reprise.harness.scenario import After, At, ExactFault, Scenario
 from reprise.nemesis.episodes.fixed_waits import at_recorded_times
 
 
@@ -29,10 +29,10 @@ HISTORY = [
     event(9.0, NEMESIS, "resume", kind="info"),
     event(9.5, 6, "register/read", ["r3", None]),
 ]
-KILLS = [FaultEntry(f="kill", when=At(time_s=at_s)) for at_s in (1, 5, 8)]
+KILLS = [ExactFault(f="kill", when=At(time_s=at_s)) for at_s in (1, 5, 8)]
 
 
-def guessed(named: list[int], faults: list[FaultEntry] = KILLS) -> list[RecordedSchedule]:
+def guessed(named: list[int], faults: list[ExactFault] = KILLS) -> list[RecordedSchedule]:
     """The guesses for a finding that names these events."""
     found = {"invariant": "I32", "operations": named, "workload": "register"}
     results = RunResult.from_json(
@@ -65,7 +65,7 @@ def test_a_key_that_a_final_read_has_missed_becomes_the_only_one() -> None:
 
 def test_a_fault_that_waits_for_an_event_stays_as_it_is() -> None:
     """So does the time that it has."""
-    faults = [FaultEntry(f="kill", when=After(f="write", type="ok", nth=2))]
+    faults = [ExactFault(f="kill", when=After(f="write", type="ok", nth=2))]
 
     for scenario in map(scenario_of, guessed([3, 6], faults)):
         assert (scenario.faults, scenario.time_limit_s) == (faults, 9)
@@ -86,7 +86,7 @@ def test_an_episode_sleeps_as_long_as_it_has_waited_for_clients(end_s: float, re
         "4.00 s: 10 writes acknowledged",
     ]
     history = [event(at_s, NEMESIS, "episode", {"steps": steps, "seen": seen}) for at_s in (1, 4)]
-    late = FaultEntry(f="episode", when=At(time_s=0.5), value={"steps": steps})
+    late = ExactFault(f="episode", when=At(time_s=0.5), value={"steps": steps})
 
     [fixed] = at_recorded_times([late], history, end_s)
 

@@ -8,9 +8,9 @@ from reprise.commands.campaign.systems.faults import untrusted_nodes
 from reprise.commands.campaign.systems.resolved_run import resolve
 from reprise.harness.checkers.run.episode_facts import FIRST_FILES_LOST
 from reprise.harness.checkers.run.unused_disks import TRUSTED_FILES
-from reprise.harness.list_entries import AFTER_FIRST_START
+from reprise.harness.planned_fault_names import AFTER_FIRST_START
 from reprise.harness.run_result import Summary
-from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.scenario import At, ExactFault, Scenario
 from reprise.reports.services import limit_phrases
 from tests.unit.systems.test_everyday_faults import OUTBOX, finish, listed, planner, record_of
 
@@ -94,7 +94,7 @@ def test_a_system_without_power_losses_does_not_get_the_entry():
 )
 def test_a_scenario_distrusts_the_services_that_its_steps_name(episode, nodes):
     """A role is one of the episode's service."""
-    faults = [FaultEntry(f="episode", when=At(time_s=0.0), value=episode)]
+    faults = [ExactFault(f="episode", when=At(time_s=0.0), value=episode)]
     scenario = Scenario(workload="jobs", system=OUTBOX, world="local", nodes=1, faults=faults)
 
     assert untrusted_nodes(resolve(scenario, planner().searching.system(scenario))) == nodes

@@ -4,7 +4,7 @@ import pytest
 
 from reprise.cluster.ledger import LedgerRecord
 from reprise.cluster.worlds.disks.file_kinds import kind_of_path
-from reprise.nemesis.episodes.installs import Peer, has_skipped_the_log
+from reprise.nemesis.episodes.installs import PeerRecords, has_skipped_the_log
 
 ENTRY_BYTES = 100
 
@@ -23,7 +23,7 @@ def new_file(path, size):
 
 
 SNAPSHOT = new_file("snapshot.new", 5000)
-PEERS = [Peer(appended(0, 200, overhead=40), appended(200, 20, overhead=40))] * 2
+PEERS = [PeerRecords(appended(0, 200, overhead=40), appended(200, 20, overhead=40))] * 2
 
 
 @pytest.mark.parametrize(
@@ -50,7 +50,7 @@ def test_only_a_new_file_in_place_of_the_missed_entries_is_an_install(own, is_in
 
 def test_peers_that_hardly_sync_show_no_log():
     """A log that is written through memory leaves no records."""
-    peers = [Peer(appended(0, 3), [])] * 2
+    peers = [PeerRecords(appended(0, 3), [])] * 2
 
     assert not has_skipped_the_log([*SNAPSHOT, *appended(0, 1)], peers)
 
@@ -59,7 +59,7 @@ def test_pages_that_are_written_again_are_no_missed_entries():
     """A database as the log rewrites its pages for each entry, and once for a batch."""
     page = appended(0, 40, batch=40)
 
-    assert not has_skipped_the_log([*page, *SNAPSHOT, *page], [Peer(page * 200, page)] * 2)
+    assert not has_skipped_the_log([*page, *SNAPSHOT, *page], [PeerRecords(page * 200, page)] * 2)
 
 
 @pytest.mark.parametrize(

@@ -8,7 +8,7 @@ from reprise.cluster.worlds.run_signals import RunSignals
 from reprise.harness.checkers.run.node_agreement import NEVER_AT_REST
 from reprise.harness.generator import SECOND_NS
 from reprise.harness.runner.timeouts import ClientTimeouts
-from reprise.workloads.system_client import Clients, NodeCaller, _Tried
+from reprise.workloads.system_client import NodeCaller, RunClients, _Tried
 
 AGREE_NS = 10 * SECOND_NS
 
@@ -35,7 +35,7 @@ class Store:
         self.time_ns += duration_ns
 
     def compare(self):
-        clients = Clients(nodes=self.nodes, agree_ns=AGREE_NS)
+        clients = RunClients(nodes=self.nodes, agree_ns=AGREE_NS)
         caller = NodeCaller(self, "n1", ClientTimeouts(SECOND_NS), _Tried(), clients=clients)
         return asyncio.run(caller.compare())
 

@@ -10,8 +10,8 @@ from reprise.commands.campaign.seeds.seed_plan import Place
 from reprise.commands.campaign.systems.faults import everyday_list
 from reprise.commands.campaign.systems.resolved_run import resolve
 from reprise.harness.scenario import Drawn, Scenario
-from reprise.nemesis.episodes.entry_steps import draw_entry
-from reprise.nemesis.episodes.everyday import EVERYDAY
+from reprise.nemesis.episodes.planned_fault_steps import draw_planned_fault
+from reprise.nemesis.episodes.planned_faults import PLANNED_FAULTS
 from reprise.nemesis.episodes.steps import check_steps
 from tests.unit.systems.test_everyday_faults import DRAW, facts_of, finish, listed, planner
 
@@ -46,11 +46,13 @@ def test_the_steps_of_an_install_join_the_list_once_one_was_seen():
 @pytest.mark.parametrize("is_repeat", [False, True])
 def test_every_entry_of_a_store_is_an_episode(is_repeat):
     """Its steps are checked as those of a scenario."""
-    scenario = Scenario(**STORE, world="local", nemesis=["episodes"], drawn=Drawn(kind=EVERYDAY))
+    scenario = Scenario(
+        **STORE, world="local", nemesis=["episodes"], drawn=Drawn(kind=PLANNED_FAULTS)
+    )
     run = resolve(scenario, planner(**STORE).searching.system(scenario))
 
     for entry in everyday_list(run, SEEN):
-        steps = draw_entry(entry, "n1", 20.0, DRAW, is_repeat=is_repeat)
+        steps = draw_planned_fault(entry, "n1", 20.0, DRAW, is_repeat=is_repeat)
         check_steps({"steps": steps}, run.nodes)
         assert steps[-1] == "await-work"
 
@@ -97,7 +99,7 @@ def test_a_long_budget_begins_the_list_of_a_cluster_after_its_first_recording(li
     for _ in range(8):
         attempt = search.next_attempt()
         finish(search, attempt)
-        with_entries += [attempt.number] if attempt.scenario.kind == EVERYDAY else []
+        with_entries += [attempt.number] if attempt.scenario.kind == PLANNED_FAULTS else []
 
     assert with_entries == numbers
 

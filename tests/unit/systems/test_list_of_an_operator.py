@@ -15,9 +15,9 @@ from reprise.commands.campaign.systems.restorable import why_no_restore
 from reprise.commands.campaign.systems.validation import check_system
 from reprise.commands.campaign.systems.went_through import left_out
 from reprise.harness.errors import UserMistake
-from reprise.harness.scenario import At, Drawn, FaultEntry, Scenario
-from reprise.nemesis.episodes.entry_steps import draw_entry
-from reprise.nemesis.episodes.everyday import EVERYDAY
+from reprise.harness.scenario import At, Drawn, ExactFault, Scenario
+from reprise.nemesis.episodes.planned_fault_steps import draw_planned_fault
+from reprise.nemesis.episodes.planned_faults import PLANNED_FAULTS
 from reprise.nemesis.episodes.steps import check_steps
 from tests.unit.systems.test_everyday_faults import DRAW
 
@@ -30,14 +30,16 @@ TOML = '[system]\ncommand = ["db"]\nprotocol = "redis"\n'
 
 def entries(scenario=STORE, **attributes):
     """Return the steps of each entry, for a system with these further attributes."""
-    listing = replace(scenario, nemesis=["episodes"], drawn=Drawn(kind=EVERYDAY))
+    listing = replace(scenario, nemesis=["episodes"], drawn=Drawn(kind=PLANNED_FAULTS))
     run = resolve(listing)
     vars(run.system).update(attributes)
-    return {fault.name: draw_entry(fault, "n1", 20.0, DRAW) for fault in everyday_list(run, {})}
+    return {
+        fault.name: draw_planned_fault(fault, "n1", 20.0, DRAW) for fault in everyday_list(run, {})
+    }
 
 
 def with_fault(f="episode", **value):
-    return replace(STORE, faults=[FaultEntry(f=f, when=At(time_s=1.0), value=value)])
+    return replace(STORE, faults=[ExactFault(f=f, when=At(time_s=1.0), value=value)])
 
 
 @pytest.mark.parametrize(

@@ -6,9 +6,9 @@ from pathlib import Path
 
 import pytest
 
-from reprise.harness.checkers.run.entry_effects import Effect, counted
+from reprise.harness.checkers.run.episode_effects import ExpectedEffect, counted
 from reprise.nemesis.episodes import listed_faults
-from reprise.nemesis.episodes.everyday import Fault
+from reprise.nemesis.episodes.planned_faults import FaultTemplate
 
 
 @pytest.mark.parametrize("part", ["name", "applies", "needs", "steps", "effect"])
@@ -16,19 +16,19 @@ def test_no_part_of_a_fault_can_be_left_out(part):
     """Without its effect it would always count as struck."""
     parts = {
         field.name: getattr(listed_faults.KILL, field.name)
-        for field in fields(Fault)
+        for field in fields(FaultTemplate)
         if field.name != part
     }
 
     with pytest.raises(TypeError, match=part):
-        Fault(**parts)
+        FaultTemplate(**parts)
 
 
 @pytest.mark.parametrize(
     "make",
     [
-        Effect,
-        lambda: Effect("kil"),
+        ExpectedEffect,
+        lambda: ExpectedEffect("kil"),
         lambda: counted("snapshot installed"),
         lambda: replace(listed_faults.KILL, needs=("kil",)),
     ],

@@ -15,7 +15,7 @@ from naive_stores import could_be_correct
 
 from reprise.commands.campaign.project.extensions import register
 from reprise.harness.checkers.checker import verdict_word
-from reprise.harness.checkers.run.accounts import unanswered_kinds
+from reprise.harness.checkers.run.answer_counts import unanswered_kinds
 from reprise.harness.history.operation import WRITE_AGAIN
 from reprise.workloads.catalogue import WORKLOADS
 from reprise.workloads.on_systems import ON_SYSTEMS

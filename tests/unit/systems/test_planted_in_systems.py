@@ -17,13 +17,13 @@ from reprise.cluster.worlds.real_time.timeline import WallTimeline
 from reprise.cluster.worlds.tape import Tape
 from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.generator import limit
-from reprise.harness.history.journal import Journal
+from reprise.harness.history.journal import HistoryJournal
 from reprise.harness.runner.client import IdleNemesis
 from reprise.harness.runner.interpreter import run
 from reprise.harness.runner.test import Test, arrange
 from reprise.harness.runner.timeouts import ClientTimeouts
 from reprise.workloads.catalogue import WORKLOADS
-from reprise.workloads.on_systems import Clients, on_system, variant_for
+from reprise.workloads.on_systems import RunClients, on_system, variant_for
 
 pytestmark = pytest.mark.slow
 
@@ -87,7 +87,7 @@ class Line:
 
 def judged(world: Nodes, *, hopeless: bool = False) -> dict[str, Verdict]:
     """The verdicts about a short run of `register` with one client at each node."""
-    timeouts, journal = ClientTimeouts(400 * MS), Journal()
+    timeouts, journal = ClientTimeouts(400 * MS), HistoryJournal()
     workload, _ = on_system(
         WORKLOADS["register"].make({"keys": 1, "read_percent": 1, "cas_percent": 0}),
         variant_for("register", METHODS),
@@ -95,7 +95,7 @@ def judged(world: Nodes, *, hopeless: bool = False) -> dict[str, Verdict]:
         timeout_ns=timeouts,
         first_start_ns=0,
         nodes=3,
-        clients=Clients(methods=METHODS, threads=3, agree_ns=50 * MS),
+        clients=RunClients(methods=METHODS, threads=3, agree_ns=50 * MS),
     )
 
     counted = {"generator": limit(300, workload.generator), "readers": limit(12, workload.readers)}

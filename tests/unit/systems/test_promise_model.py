@@ -13,7 +13,7 @@ import reprise
 from reprise import Operation, Promise, Run, operation, unique
 from reprise.harness.check.run_checker import LinearizableObject
 from reprise.harness.history.paired import paired
-from reprise.harness.history.promised import call_value
+from reprise.harness.history.promise_calls import call_value
 from reprise.workloads.promise.definition import define
 from reprise.workloads.promise.model import check_model
 

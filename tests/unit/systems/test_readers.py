@@ -6,7 +6,7 @@ import pytest
 
 from reprise.cluster.requests import ok, unknown
 from reprise.harness.runner.timeouts import ClientTimeouts
-from reprise.workloads.system_client import Clients, NodeCaller, Unsuccessful, _Tried
+from reprise.workloads.system_client import NodeCaller, RunClients, Unsuccessful, _Tried
 
 TIMEOUT_NS = 1000
 
@@ -44,7 +44,7 @@ class Node:
 def test_a_reader_hurries_only_a_node_of_a_cluster_that_can_be_quick(nodes, durations_ns, answered):
     """Or a correct system with slow reads would never give its first answer."""
     names = tuple(f"n{number + 1}" for number in range(nodes))
-    clients = Clients(nodes=names, threads=0, readers=1)
+    clients = RunClients(nodes=names, threads=0, readers=1)
     timeouts = ClientTimeouts(TIMEOUT_NS)
     reader = NodeCaller(Node(durations_ns), "n1", timeouts, _Tried(), clients=clients)
 

@@ -13,7 +13,7 @@ from reprise.commands.campaign.systems.recorded_faults import written_down
 from reprise.harness.errors import UserMistake
 from reprise.harness.generator import SECOND_NS
 from reprise.harness.history.operation import NEMESIS, Operation
-from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.scenario import At, ExactFault, Scenario
 
 ORDER = ["n2", "n1", "n3"]
 
@@ -65,8 +65,8 @@ def test_faults_keep_their_times_and_the_nodes_that_they_hit(trace: Any, target:
     )
 
     assert scenario.faults == [
-        FaultEntry(f="power-loss", when=At(time_s=1.25), targets=["n1"], value={"duration_ns": 5}),
-        FaultEntry(f="kill", when=At(time_s=2.5), targets=[target], value={"duration_ns": 5}),
+        ExactFault(f="power-loss", when=At(time_s=1.25), targets=["n1"], value={"duration_ns": 5}),
+        ExactFault(f="kill", when=At(time_s=2.5), targets=[target], value={"duration_ns": 5}),
     ]
     assert (scenario.nemesis, scenario.options) == ([], {"read_percent": 5})
 
@@ -88,7 +88,7 @@ def test_a_run_without_faults_has_none_again() -> None:
 
 def test_exact_faults_are_repeated_as_they_are() -> None:
     """The scenario says already what to do."""
-    fault = FaultEntry(f="heal", when=At(time_s=1.0))
+    fault = ExactFault(f="heal", when=At(time_s=1.0))
 
     assert again((1.0, "heal", {"targets": []}, {}), faults=[fault]).faults == [fault]
 

@@ -23,7 +23,7 @@ from reprise.harness.errors import RunFailed, UserMistake
 from reprise.harness.history.operation import Operation
 from reprise.harness.records.failure_cause import Cause
 from reprise.harness.run_result import RunResult
-from reprise.harness.scenario import At, FaultEntry, Scenario, dump_scenario
+from reprise.harness.scenario import At, ExactFault, Scenario, dump_scenario
 from reprise.harness.store import RunFolder
 
 LOST = {"checker": "set", "invariant": "I22", "what": "element 1 was added and then lost"}
@@ -46,7 +46,7 @@ def results(*, fails: bool) -> RunResult:
 def scenario_with(*faults: str) -> Scenario:
     """One fault a second."""
     entries = [
-        FaultEntry(f=f, when=At(time_s=1.0 + number), targets=["n1"])
+        ExactFault(f=f, when=At(time_s=1.0 + number), targets=["n1"])
         for number, f in enumerate(faults)
     ]
     return Scenario(
@@ -285,7 +285,7 @@ def test_the_first_repeat_ends_soon_after_the_finding(failed_run: RunFolder, sys
 def test_a_partition_is_aimed_at_the_leader_first() -> None:
     """Who leads differs from run to run, and many failures need a leader that is cut off."""
     cut = {"grudge": "halves", "around_leader": False, "order": ["n1"]}
-    partition = FaultEntry(f="start-partition", when=At(time_s=1.0), value=cut)
+    partition = ExactFault(f="start-partition", when=At(time_s=1.0), value=cut)
     scenario = Scenario(workload="register", faults=[partition, *scenario_with("kill").faults])
 
     half, _, aimed, *_ = smaller_scenarios(scenario)
@@ -501,9 +501,9 @@ def test_a_cause_is_more_than_a_verdict(failed_run: RunFolder, system: Any) -> N
 def test_a_scenario_with_fewer_nodes_no_longer_names_the_others() -> None:
     """A fault that hit only those is gone; roles stay."""
     faults = [
-        FaultEntry(f="kill", when=At(time_s=1), targets=["n5"]),
-        FaultEntry(f="kill", when=At(time_s=2), targets=["n4", "n2", "leader"]),
-        FaultEntry(f="episode", when=At(time_s=3), value={"order": ["n4", "n1", "n3"]}),
+        ExactFault(f="kill", when=At(time_s=1), targets=["n5"]),
+        ExactFault(f="kill", when=At(time_s=2), targets=["n4", "n2", "leader"]),
+        ExactFault(f="episode", when=At(time_s=3), value={"order": ["n4", "n1", "n3"]}),
     ]
     scenario = Scenario(workload="set", system="etcd", nodes=5, faults=faults)
 

@@ -17,7 +17,7 @@ from reprise.harness.checkers.run.restores import Restores, across_restores
 from reprise.harness.checkers.traits import Traits
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.history.paired import pair
-from reprise.harness.history.restored import Window, taken_back
+from reprise.harness.history.restored import RestoreWindow, taken_back
 from reprise.reports.finding_context import Context
 from reprise.reports.findings import cards
 from reprise.workloads.acknowledged import Acknowledged
@@ -95,7 +95,7 @@ def test_a_dequeue_that_found_nothing_has_taken_nothing():
     """With an unknown outcome it would explain any lost element."""
     events = history((10, "enqueue", 1), (110, "dequeue", None, None), (120, "dequeue", None, 1))
 
-    changed = taken_back(events, [Window(APPLIED, RESTORED)])
+    changed = taken_back(events, [RestoreWindow(APPLIED, RESTORED)])
 
     assert [event.type for event in changed[1::2]] == ["ok", "fail", "info"]
 
@@ -291,7 +291,7 @@ def test_what_was_taken_back_is_still_a_history():
     """No process goes on after an unknown outcome, and all events keep their places."""
     events = history((110, "add", 1), (120, "add", 2), (130, "read", None, [1, 2]), (310, "add", 3))
 
-    changed = taken_back(events, [Window(APPLIED, RESTORED)])
+    changed = taken_back(events, [RestoreWindow(APPLIED, RESTORED)])
 
     assert pair(changed) == pair(events)
     assert [operation.type for operation in changed[1::2]] == ["info", "info", "fail", "ok"]

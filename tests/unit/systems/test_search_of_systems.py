@@ -20,7 +20,7 @@ from reprise.commands.campaign.search.planner import SearchMode
 from reprise.commands.cli import main
 from reprise.commands.cli.output import cause_lines, print_summary
 from reprise.harness.checkers.acceptance import MASKED
-from reprise.harness.checkers.run.entry_effects import EpisodeFacts
+from reprise.harness.checkers.run.episode_effects import EpisodeFacts
 from reprise.harness.checkers.run.shared_data import DISTURBED
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.errors import RunFailed

@@ -35,7 +35,7 @@ from reprise.harness.errors import UserMistake
 from reprise.harness.generator import limit, new_context
 from reprise.harness.history.operation import Operation
 from reprise.harness.run_result import RunResult, Summary
-from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.scenario import At, ExactFault, Scenario
 from reprise.nemesis.episodes.faults import Faults
 from reprise.nemesis.partition import links_of
 from reprise.reports.services import services_phrase
@@ -191,7 +191,7 @@ def test_a_mistake_is_refused_before_the_start(
 ) -> None:
     """The line names the service."""
     (tmp_path / "app.toml").write_text(FILE + more)
-    faults = [FaultEntry(when=At(time_s=0.1), **fault)] if fault else []
+    faults = [ExactFault(when=At(time_s=0.1), **fault)] if fault else []
     given = {"system": str(tmp_path / "app.toml"), "world": "local", "nodes": 2, "faults": faults}
 
     with pytest.raises(UserMistake, match=words):

@@ -15,12 +15,12 @@ from reprise.commands.campaign.project.extensions import register
 from reprise.commands.campaign.project.systems import load_system
 from reprise.commands.campaign.systems.joint_scenarios import with_renamed
 from reprise.commands.campaign.systems.supported_workloads import supported_workloads
-from reprise.harness.checkers.run.accounts import used_up_kinds
+from reprise.harness.checkers.run.answer_counts import used_up_kinds
 from reprise.harness.checkers.signature import cause_in, rough_cause_in
 from reprise.harness.errors import UserMistake
 from reprise.harness.scenario import Scenario
 from reprise.harness.verdict import results
-from reprise.nemesis.episodes.refusals import Refusals, Refused
+from reprise.nemesis.episodes.refusals import RefusalWatch, Refused
 from reprise.reports.guarantees import guarantees
 from reprise.workloads.catalogue import WORKLOADS
 from reprise.workloads.on_systems import ON_SYSTEMS
@@ -660,7 +660,7 @@ def test_a_late_second_effect_is_found(settle_s, recovery_s, monkeypatch):
 @pytest.mark.parametrize(("effects", "lasting"), [([1], [Refused("jobs")]), ([1, 2], [])])
 def test_an_episode_waits_for_a_stuck_worker(effects, lasting):
     """The next crash might cure it. Any further effect shows that it works."""
-    refusals = Refusals(has_jobs=True)
+    refusals = RefusalWatch(has_jobs=True)
     for f, value in [
         ("effects", {"args": [], "read": True, "result": [1]}),
         ("submit", {"args": [3], "result": None}),

@@ -16,7 +16,7 @@ from reprise.harness.checkers.acceptance import Acceptance
 from reprise.harness.checkers.evidence import finding
 from reprise.harness.checkers.exits import ExitSigner
 from reprise.harness.checkers.finding import Finding
-from reprise.harness.checkers.signature import cause_in, error_and_place
+from reprise.harness.checkers.signature import cause_in, error_and_location
 
 RESET = "ConnectionResetError: [Errno 104] Connection reset by peer"
 DIED = "RuntimeError: worker thread died"
@@ -139,7 +139,9 @@ def test_caught_errors_before_the_same_last_line_are_different_causes(end, exit_
 
     exits = [signer_of(f"{bug}{end}\n", exit_code) for bug in bugs]
 
-    assert len({error_and_place(signer.fields(ending)) for signer, ending, _ in exits}) == len(bugs)
+    assert len({error_and_location(signer.fields(ending)) for signer, ending, _ in exits}) == len(
+        bugs
+    )
 
 
 @pytest.mark.parametrize("exit_code", [1, -6])

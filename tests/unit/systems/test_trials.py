@@ -5,9 +5,9 @@ from collections.abc import Callable
 from msgspec.structs import replace
 
 from reprise.commands.campaign.shrink.trials import PROOF_MIN, Tally, Trials, is_proved
-from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.scenario import At, ExactFault, Scenario
 
-KILLS = [FaultEntry(f="kill", when=At(time_s=at_s)) for at_s in (1, 4, 7)]
+KILLS = [ExactFault(f="kill", when=At(time_s=at_s)) for at_s in (1, 4, 7)]
 ORIGINAL = Scenario(workload="set", system="redis", nodes=1, time_limit_s=9, faults=KILLS)
 GUESS = replace(ORIGINAL, faults=KILLS[:1], time_limit_s=2, rate=5)
 RUN_S = 45

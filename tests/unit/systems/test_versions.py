@@ -16,7 +16,7 @@ from reprise.commands.campaign.systems.fault_choice import check_faults
 from reprise.commands.campaign.systems.options import system_with_options
 from reprise.commands.campaign.systems.versions import first_versions, running_versions
 from reprise.harness.errors import UserMistake
-from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.scenario import At, ExactFault, Scenario
 from reprise.reports.wording import version_phrase, versions_phrase
 
 
@@ -144,7 +144,7 @@ def test_a_misspelt_fault_of_a_system_is_refused() -> None:
 
 def test_an_exact_upgrade_names_a_version_that_exists() -> None:
     """A run that ended with an error in the middle would have tested nothing."""
-    fault = FaultEntry(f="upgrade", targets=["n1"], value={"version": "c"}, when=At(time_s=1.0))
+    fault = ExactFault(f="upgrade", targets=["n1"], value={"version": "c"}, when=At(time_s=1.0))
     wrong = Scenario(workload="set", system="etcd", nodes=3, faults=[fault])
 
     with pytest.raises(UserMistake, match="version 'c' is unknown"):

@@ -7,7 +7,7 @@ import pytest
 
 from reprise.commands.campaign.judge.run_record import CONTROL, CRASH_STATE, RunRecord
 from reprise.commands.campaign.search.waiting_states import WaitingStates
-from reprise.harness.checkers.run.waits_sat_out import WAITED_OUT, waits_sat_out
+from reprise.harness.checkers.run.expired_waits import WAITED_OUT, expired_waits
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.records.cluster_states import StateCounts
 from reprise.harness.run_result import Summary
@@ -48,7 +48,7 @@ HEALED = call(0, 1, "catch-up", "fault")
 )
 def test_only_a_wait_that_lasts_to_its_limit_is_named(history, waits):
     """Failures under load are no wait."""
-    assert waits_sat_out(history, 30 * SECOND, 60 * SECOND) == waits
+    assert expired_waits(history, 30 * SECOND, 60 * SECOND) == waits
 
 
 def test_a_search_names_the_waits_of_its_seeds_and_states_among_its_gaps():

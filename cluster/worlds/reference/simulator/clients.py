@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from reprise.cluster.reference.node.node import Node
+from reprise.cluster.reference.node.node import ReferenceNode
 from reprise.cluster.requests import Reply, Request, refused, unknown
 from reprise.cluster.worlds.reference.simulator.kernel import Future, Kernel
 from reprise.cluster.worlds.reference.simulator.network import SimNetwork
@@ -83,7 +83,7 @@ class SimClients:
             self.kernel.at(time_ns, future.resolve, reply)
 
 
-def _do_request(local_ns: int, node: Node, number: int, request: Request) -> None:
+def _do_request(local_ns: int, node: ReferenceNode, number: int, request: Request) -> None:
     node.request(number, request, local_ns)
     node.work(local_ns)
 

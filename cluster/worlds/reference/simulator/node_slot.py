@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import Any
 
 from reprise.cluster.reference.node.clock import NodeClock, WallClock
-from reprise.cluster.reference.node.node import Node
+from reprise.cluster.reference.node.node import ReferenceNode
 from reprise.cluster.reference.storage.sim_disk import SimDisk
 from reprise.cluster.requests import CrashOrder, Reply
 from reprise.cluster.worlds.reference.simulator.kernel import Future
@@ -51,7 +51,7 @@ class SimSlot:
         self.disk = disk
         self.clock = clock
         self.wall = wall
-        self.node: Node | None = None
+        self.node: ReferenceNode | None = None
         self.incarnation = 0
         self.changes: dict[str, Any] = {}
         """Configuration that differs from the other nodes', from the next start on."""

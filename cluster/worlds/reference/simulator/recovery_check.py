@@ -14,7 +14,7 @@ from reprise.cluster.reference.machine.components import Components
 from reprise.cluster.reference.node.config import NodeConfig
 from reprise.cluster.reference.node.fatal_errors import REFUSALS
 from reprise.cluster.reference.node.key_guards import KeySource
-from reprise.cluster.reference.node.node import Node
+from reprise.cluster.reference.node.node import ReferenceNode
 from reprise.cluster.reference.node.replica import NodeHalted
 from reprise.cluster.reference.raft.messages import Message
 from reprise.cluster.reference.storage.sim_disk import SimDisk
@@ -54,7 +54,7 @@ def check_recovery(
     cause of each.
     """
     try:
-        node = Node.open(
+        node = ReferenceNode.open(
             config,
             disk=disk,
             parts=parts,

@@ -1,7 +1,7 @@
 """Runs simulated nodes: when a node acts, how much time its disk takes, when it wakes, and how it
 ends.
 
-A node that is paused or busy with its disk gets messages later. A crash point raises `Crash`, which
+A node that is paused or busy with its disk gets messages later. A crash point raises `SimulatedCrash`, which
 unwinds to `act`: what the node had sent before is delivered, and nothing after it happens.
 """
 
@@ -13,9 +13,9 @@ from traceback import walk_tb
 from typing import Any
 
 from reprise.cluster.reference.node.fatal_errors import EXIT_MISTAKE, REFUSALS
-from reprise.cluster.reference.node.node import Node
+from reprise.cluster.reference.node.node import ReferenceNode
 from reprise.cluster.reference.node.replica import NodeHalted
-from reprise.cluster.reference.probe import Crash
+from reprise.cluster.reference.probe import SimulatedCrash
 from reprise.cluster.reference.raft.messages import Message
 from reprise.cluster.trace import Stopped
 from reprise.cluster.worlds.reference.simulator.kernel import Kernel
@@ -82,7 +82,7 @@ class NodeScheduler:
         disk.elapsed_ns = 0
         try:
             action(local_ns, *arguments)
-        except Crash as crash:
+        except SimulatedCrash as crash:
             self.end(slot, cause=crash.kind, exit_code=-9)
         except NodeHalted as halt:
             disk.kill()
@@ -168,7 +168,7 @@ class NodeScheduler:
         self.act(slot, _do_wake, node)
 
 
-def _do_wake(local_ns: int, node: Node) -> None:
+def _do_wake(local_ns: int, node: ReferenceNode) -> None:
     node.wake(local_ns)
 
 

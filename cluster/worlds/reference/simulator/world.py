@@ -19,12 +19,12 @@ from reprise.cluster.reference.node.clock import NodeClock, WallClock
 from reprise.cluster.reference.node.config import NodeConfig
 from reprise.cluster.reference.node.crash_points import check_order
 from reprise.cluster.reference.node.dump import dump_disk
-from reprise.cluster.reference.node.node import Node
+from reprise.cluster.reference.node.node import ReferenceNode
 from reprise.cluster.reference.node.replica import Outbox
-from reprise.cluster.reference.probe import Crash
+from reprise.cluster.reference.probe import SimulatedCrash
 from reprise.cluster.reference.raft.messages import Message
 from reprise.cluster.reference.storage.sim_disk import SimDisk
-from reprise.cluster.reference.storage.sim_faults import Rule
+from reprise.cluster.reference.storage.sim_faults import DiskFaultRule
 from reprise.cluster.requests import CrashOrder, Reply
 from reprise.cluster.trace import DRIFT_ENDED, Armed, Event, Fault
 from reprise.cluster.worlds.damage import Damager, require_stopped
@@ -140,7 +140,7 @@ class SimWorld:
         self.network = SimNetwork(options.link, tape)
         self.entry_writes: dict[tuple[str, int], EntryWrites] = {}
         """(node, incarnation) -> what its disk has seen."""
-        self._disk_faults: list[tuple[Fault, Rule]] = []
+        self._disk_faults: list[tuple[Fault, DiskFaultRule]] = []
         self._config = config
         self._parts = parts
         self._options = options
@@ -192,7 +192,7 @@ class SimWorld:
 
     def open_node(self, local_ns: int, slot: SimSlot, config: NodeConfig) -> None:
         """Open a node for its next incarnation."""
-        slot.node = Node.open(
+        slot.node = ReferenceNode.open(
             config,
             disk=slot.disk,
             parts=self._parts,
@@ -440,7 +440,7 @@ class SimWorld:
             self._cut_power(slot)
         else:
             slot.disk.kill()
-        raise Crash(order.point, order.action)
+        raise SimulatedCrash(order.point, order.action)
 
     # -- clients -----------------------------------------------------------------------------------
 

@@ -32,7 +32,7 @@ from reprise.commands.campaign.judge.verdict import judge
 from reprise.commands.campaign.reference.plan import make_plan
 from reprise.commands.campaign.reference.simulation import simulate, simulate_plan
 from reprise.harness.checkers.checker import Valid
-from reprise.harness.scenario import At, FaultEntry, Scenario
+from reprise.harness.scenario import At, ExactFault, Scenario
 
 NODES = 3
 ACTIONS = ("kill", "power")
@@ -188,12 +188,12 @@ def _schedules(
         yield from product(product(within[first], ACTIONS), product(within[second], ACTIONS))
 
 
-def _faults(crashes: tuple[tuple[Step, str], ...]) -> list[FaultEntry]:
+def _faults(crashes: tuple[tuple[Step, str], ...]) -> list[ExactFault]:
     """Return the faults of a schedule: both crash points are armed at once, and crashed nodes
     restarted until the load ends.
     """
     armed = [
-        FaultEntry(
+        ExactFault(
             f="arm",
             targets=[step.node],
             value={"point": step.point, "action": action, "nth": step.nth},
@@ -204,5 +204,5 @@ def _faults(crashes: tuple[tuple[Step, str], ...]) -> list[FaultEntry]:
     moments = [
         round(RESTART_EVERY_S * number, 3) for number in range(1, int(LOAD_S / RESTART_EVERY_S) + 1)
     ]
-    starts = [FaultEntry(f="start", targets=["down"], when=At(time_s=at_s)) for at_s in moments]
+    starts = [ExactFault(f="start", targets=["down"], when=At(time_s=at_s)) for at_s in moments]
     return [*armed, *starts]

@@ -9,7 +9,7 @@ from reprise.commands.campaign.systems.lives.life import Life
 from reprise.commands.campaign.systems.lives.losses import ZEROS, Way, ways_for
 from reprise.commands.campaign.systems.lives.moments import Moment, moments_by_kind
 from reprise.commands.campaign.systems.lives.states import Crash, crash_at
-from reprise.harness.records.cluster_states import SECOND_LIFE, UPGRADE_AFTER_CRASH
+from reprise.harness.records.cluster_states import CONTINUED_RUN, UPGRADE_AFTER_CRASH
 
 
 class CrashChoice:
@@ -56,7 +56,7 @@ class CrashChoice:
         the next version, which should meet all that the old one may store.
         """
         moments = self._kills[kind] or self.kinds[kind]
-        if way.name == SECOND_LIFE:
+        if way.name == CONTINUED_RUN:
             moment = self._in_stage(moments, -1)
         elif way.name == UPGRADE_AFTER_CRASH:
             moment = self._in_stage(self._before_an_upgrade(kind), -1)

@@ -32,8 +32,8 @@ from reprise.commands.campaign.systems.options import name_rule
 from reprise.harness.checkers.run.episode_facts import DOWNGRADED, INSTALLED, UPGRADED
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.scenario import Scenario
-from reprise.nemesis.episodes.course import STUCK
-from reprise.nemesis.episodes.life import CATCHING_UP, NEW_MEMBER, STAGE, UNDER_LOAD
+from reprise.nemesis.episodes.episode_state import STUCK
+from reprise.nemesis.episodes.recording_stages import CATCHING_UP, NEW_MEMBER, STAGE, UNDER_LOAD
 
 _EFFECTS: Final = ("maintenance ", "members removed", "writes without a node", UPGRADED, DOWNGRADED)
 """The counts of an episode that show that it has done its job."""

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from reprise.harness.records.cluster_states import SECOND_LIFE, UPGRADE_AFTER_CRASH, Loss
+from reprise.harness.records.cluster_states import CONTINUED_RUN, UPGRADE_AFTER_CRASH, Loss
 from reprise.harness.scenario import StateAim
 
 _AT: Final = " at "
@@ -27,7 +27,7 @@ POWER_LOSS: Final = Way("power loss", "power loss", slower=3)
 """Every seed ends with one too."""
 PARTIAL_LOSS: Final = Way("partial loss", "partial loss", is_dear=True)
 ZEROS: Final = Way("loss with zeros", "partial loss", is_dear=True)
-FURTHER_LIFE: Final = Way(SECOND_LIFE, "kill", cost=3.0, is_dear=True)
+FURTHER_LIFE: Final = Way(CONTINUED_RUN, "kill", cost=3.0, is_dear=True)
 NEXT_VERSION: Final = Way(UPGRADE_AFTER_CRASH, "kill", is_dear=True)
 WAYS: Final = (KILL, POWER_LOSS, PARTIAL_LOSS, ZEROS, FURTHER_LIFE, NEXT_VERSION)
 
@@ -44,7 +44,7 @@ def ways_for(
 
 def is_aimed_at(way: Way, aim: StateAim) -> bool:
     """Return whether a state of this `way` is like the one that has failed."""
-    further = {SECOND_LIFE: aim.second_life, UPGRADE_AFTER_CRASH: aim.upgrade}
+    further = {CONTINUED_RUN: aim.second_life, UPGRADE_AFTER_CRASH: aim.upgrade}
     if any(further.values()) or way.name in further:
         return further.get(way.name, False)
     return way.loss == aim.loss

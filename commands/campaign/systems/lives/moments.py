@@ -21,8 +21,8 @@ from reprise.cluster.trace import Started
 from reprise.cluster.worlds.disks.file_kinds import kind_of_path
 from reprise.cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN, FileOperation
 from reprise.commands.campaign.systems.lives.life import Life, Stage
-from reprise.nemesis.episodes.life import CATCHING_UP, SITUATIONS, UNDER_LOAD
 from reprise.nemesis.episodes.random_names import kinds_of_random_names
+from reprise.nemesis.episodes.recording_stages import CATCHING_UP, SITUATIONS, UNDER_LOAD
 
 _SLOT_NS: Final = 20_000_000
 _ROUTINE_SLOTS: Final = 8

@@ -24,7 +24,7 @@ from reprise.commands.campaign.systems.real_world import real_world
 from reprise.commands.campaign.systems.resolved_run import resolve
 from reprise.commands.campaign.systems.watching import FileWatch
 from reprise.harness.checkers.checker import Checker
-from reprise.harness.checkers.run.disk_differences import refusals_in_words
+from reprise.harness.checkers.run.disk_differences import describe_refusals
 from reprise.harness.run_result import RunResult
 from reprise.harness.scenario import Scenario
 from reprise.harness.store import RunFolder
@@ -101,7 +101,7 @@ def _life_of(scenario: Scenario, world: RecordedWorld, observed: Observed, nodes
         methods=sorted(observed.methods),
         program=observed.program,
         first_start_ns=observed.first_start_ns,
-        obstacle=refusals_in_words(refused) if refused else world.obstacle,
+        obstacle=describe_refusals(refused) if refused else world.obstacle,
         rounds=[(first - began_ns, end - began_ns) for first, end in world.writeback.rounds],
         versions_after_crashes=world.versions if world.system.upgrades_after_crash else (),
     )

@@ -49,12 +49,12 @@ from reprise.harness.generator import (
     on_threads,
     phases,
 )
-from reprise.harness.history.journal import Journal
+from reprise.harness.history.journal import HistoryJournal
 from reprise.harness.history.operation import COMPARE
 from reprise.harness.records.failure_cause import signatures_of
 from reprise.harness.scenario import Scenario
 from reprise.harness.store import RunFolder
-from reprise.harness.user_files import mistake_in_file, words_of
+from reprise.harness.user_files import describe_error, mistake_in_file
 from reprise.nemesis.package import Composed
 from reprise.nemesis.process import ProcessNemesis
 from reprise.nemesis.ready import ReadyNemesis
@@ -79,7 +79,7 @@ def tried_state(order: StateOrder) -> Iterator[tuple[RunRecord, Callable[[RunFol
         except Exception as error:  # noqa: BLE001 - a hook may need what only the recording had
             (scratch.path / ERROR_FILE).write_text(traceback.format_exc(), "utf-8", "replace")
             what = str(error) if isinstance(error, HarnessError) else mistake_in_file(error)
-            what = (what or words_of(error)).partition("\n")[0]
+            what = (what or describe_error(error)).partition("\n")[0]
             finished = without_verdict(order.scenario, scratch, error=what)
             record = RunRecord(0, "unknown", "", {}, 0.0, state=ERROR, kind=order.kind, what=what)
             keep = partial(_move, finished, scratch)
@@ -188,7 +188,7 @@ class _CrashStateTestbed(RealTimeTestbed):
 
 
 def _plan_of_recovery(
-    state: ClusterState, system: System, plan: SystemPlan, journal: Journal
+    state: ClusterState, system: System, plan: SystemPlan, journal: HistoryJournal
 ) -> SystemPlan:
     """Return the plan of what follows the crash, whose history is in `journal`."""
     test, workload, members = plan.test, plan.workload, state.cluster.members

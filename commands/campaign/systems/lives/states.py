@@ -30,7 +30,7 @@ from reprise.commands.campaign.systems.lives.losses import FURTHER_LIFE, ZEROS, 
 from reprise.commands.campaign.systems.lives.moments import Moment
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.records.cluster_states import (
-    SECOND_LIFE,
+    CONTINUED_RUN,
     UPGRADE_AFTER_CRASH,
     AroundCrash,
     ClusterCrash,
@@ -117,7 +117,9 @@ def crash_at(recording: Life, moment: Moment, kind: str, way: Way, draw: int = 0
     assert at_ns is not None
     crash = Crash(at_ns, moment.node, moment.stage, kind, way.loss, draw)
     upgrade = recording.version_after_crash(at_ns) if way.name == UPGRADE_AFTER_CRASH else ""
-    return crash._replace(zeros=way == ZEROS, second_life=way.name == SECOND_LIFE, upgrade=upgrade)
+    return crash._replace(
+        zeros=way == ZEROS, second_life=way.name == CONTINUED_RUN, upgrade=upgrade
+    )
 
 
 def build_states(recording: Life, crashes: Sequence[Crash]) -> list[ClusterState]:

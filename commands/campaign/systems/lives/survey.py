@@ -48,7 +48,7 @@ from reprise.commands.campaign.systems.lives.state_queue import (
 from reprise.commands.campaign.systems.lives.states import Crash, StateOrder
 from reprise.harness.records.cluster_states import ClusterCrash, StateCounts
 from reprise.harness.scenario import Scenario, StateAim
-from reprise.nemesis.episodes.life import CRASH_OF_ALL, STAGE
+from reprise.nemesis.episodes.recording_stages import CRASH_OF_ALL, STAGE
 
 _FURTHER_ROUNDS: Final = 2
 """Then a new recording is worth more, with its other workload and timing."""

@@ -43,7 +43,7 @@ from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.disk_faults import is_file_damage
 from reprise.harness.checkers.evidence import LastCrash, finding, prioritise_findings, untested
 from reprise.harness.checkers.invariant_names import writer_name
-from reprise.harness.checkers.memberships import Members, members_at
+from reprise.harness.checkers.memberships import TracedMembers, members_at
 from reprise.harness.checkers.reference.durability.disk_ledgers import LedgerChecker
 from reprise.harness.checkers.reference.durability.refused_disks import entries_gone
 from reprise.harness.checkers.reference.durability.survived_crashes import survived_crashes
@@ -275,7 +275,7 @@ class _TraceCheck:
             )
             self._violation("acknowledged-survives", what, event, index=shrinking.commit)
 
-    def _members(self, group: int, index: int) -> Members:
+    def _members(self, group: int, index: int) -> TracedMembers:
         return members_at(self._run.trace, group, index, self._run.nodes)
 
     def _applied(self, event: Applied) -> None:

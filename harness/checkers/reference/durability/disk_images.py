@@ -45,7 +45,7 @@ from reprise.harness.checkers.evidence import finding
 from reprise.harness.checkers.reference.registry.key_model import KeyVersion
 from reprise.harness.checkers.reference.registry.reference_model import (
     RowKey,
-    Version,
+    RowVersion,
     reference_registries,
     row_phrase,
 )
@@ -319,7 +319,7 @@ def _last_index(log: Mapping[str, Any]) -> int:
 
 
 def _row_problem(
-    key: RowKey, row: bytes, *, now: Version, ahead: Sequence[Version], floor: int
+    key: RowKey, row: bytes, *, now: RowVersion, ahead: Sequence[RowVersion], floor: int
 ) -> str:
     """Return the problem with one row, or ``""``; `now` is the row at the applied index."""
     matching = [version for version in (now, *ahead) if version.row == row]

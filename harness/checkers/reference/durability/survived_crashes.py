@@ -9,8 +9,8 @@ from typing import Final
 
 from reprise.cluster.trace import Started, Stopped
 from reprise.harness.checkers.checker import Run
-from reprise.harness.checkers.memberships import Members, members_at
-from reprise.harness.checkers.run.struck_faults import CRASHES
+from reprise.harness.checkers.memberships import TracedMembers, members_at
+from reprise.harness.checkers.run.fired_faults import CRASHES
 from reprise.harness.checkers.trace_views import rare_events
 
 BEFORE_CRASH: Final = "acked_before_crash"
@@ -38,7 +38,7 @@ def survived_crashes(run: Run, acknowledged_ns: Sequence[int]) -> dict[str, int]
     }
 
 
-def _majority_loss_ns(down: Sequence[Stopped], members: Members) -> int:
+def _majority_loss_ns(down: Sequence[Stopped], members: TracedMembers) -> int:
     """Return the last moment from which on a majority lost power. `down` is in order of time."""
     without_power: list[str] = []
     for crash in reversed(down):

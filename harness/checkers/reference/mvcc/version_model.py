@@ -19,7 +19,7 @@ from reprise.harness.checkers.reference.raft.committed_log import (
 _COUNTER_BITS: Final = 16
 
 
-class Version(msgspec.Struct, frozen=True, gc=False):
+class KeyValueVersion(msgspec.Struct, frozen=True, gc=False):
     """The value that entry `index` gave a key at `commit_ts`; None: it was deleted.
 
     `expires_at` is the first timestamp at which it is gone, or 0.
@@ -49,7 +49,7 @@ class VersionModel:
         self.errors: list[TimestampError] = []
         self.timestamps: dict[tuple[str, int], int] = {}
         """(client, sequence) -> commit timestamp of the entry that executed this request."""
-        self._versions: dict[str, list[Version]] = {}
+        self._versions: dict[str, list[KeyValueVersion]] = {}
         ceilings = clock_ceilings(log)
         ceiling_ms, covered, latest = 0, 0, 0
         answered: dict[str, int] = {}
@@ -67,12 +67,14 @@ class VersionModel:
             self.timestamps[request.client, request.sequence] = commit_ts
             expires_at = commit_ts + (request.ttl_ms << _COUNTER_BITS) if request.ttl_ms else 0
             for key, value in _writes(request):
-                version = Version(commit_ts, index, value, 0 if value is None else expires_at)
+                version = KeyValueVersion(
+                    commit_ts, index, value, 0 if value is None else expires_at
+                )
                 self._versions.setdefault(key, []).append(version)
         for versions in self._versions.values():
             versions.sort(key=lambda version: version.commit_ts)
 
-    def at(self, key: str, timestamp: int) -> Version | None:
+    def at(self, key: str, timestamp: int) -> KeyValueVersion | None:
         """Return the newest version of `key` that is not later than `timestamp`, or None.
 
         Of two with one timestamp, which a correct cluster does not have, it is the later entry's.

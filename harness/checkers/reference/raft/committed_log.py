@@ -74,7 +74,7 @@ class Conflict(msgspec.Struct, frozen=True, gc=False):
     known_term: int
 
 
-class Peer:
+class TracedLog:
     """The log of one node as far as the trace reports it: `terms` by index, and the
     `last` index.
     """
@@ -122,7 +122,7 @@ class GroupLog:
     )
 
     def __init__(self) -> None:
-        self.peers: dict[str, Peer] = {}
+        self.peers: dict[str, TracedLog] = {}
         self.shrinkings: list[LostLogTail] = []
         self.entries: dict[tuple[int, int], tuple[bytes, int]] = {}
         """(index, term) -> (data, term of the previous entry or UNKNOWN)."""
@@ -136,7 +136,7 @@ class GroupLog:
         self.unreadable: list[int] = []
         """Committed entries after the cutover that no data key decrypts."""
 
-    def append(self, peer: Peer, entries: Sequence[tuple[int, int, bytes]]) -> Conflict | None:
+    def append(self, peer: TracedLog, entries: Sequence[tuple[int, int, bytes]]) -> Conflict | None:
         """Append `entries` to the log of `peer`, replacing what was there and after it; return the
         first conflict.
         """
@@ -184,7 +184,7 @@ class GroupLog:
         self.commit = index
         return conflict
 
-    def restart(self, peer: Peer, last_index: int) -> None:
+    def restart(self, peer: TracedLog, last_index: int) -> None:
         """Record that a node restarted with a log that ends at `last_index`.
 
         The node may have crashed after writing entries and before reporting them, so its reported
@@ -207,7 +207,7 @@ class GroupLog:
         ]
         self.shrinkings.append(LostLogTail(event, self.commit, tuple(holders)))
 
-    def tip(self, peer: Peer, index: int, term: int) -> None:
+    def tip(self, peer: TracedLog, index: int, term: int) -> None:
         """Record the end of a log as its node reports it (candidates do). This confirms the whole
         path to that entry.
         """
@@ -217,7 +217,7 @@ class GroupLog:
                     return
                 peer.terms[position] = term_there
 
-    def install(self, peer: Peer, index: int) -> None:
+    def install(self, peer: TracedLog, index: int) -> None:
         """Replace the log of a node by a snapshot at `index`."""
         peer.terms = {index: self.committed.get(index, UNKNOWN)}
         peer.last = index
@@ -296,7 +296,7 @@ def committed_logs(trace: Sequence[Event]) -> dict[int, GroupLog]:
             log = logs[event.group] = GroupLog()
         peer = log.peers.get(event.node)
         if peer is None:
-            peer = log.peers[event.node] = Peer()
+            peer = log.peers[event.node] = TracedLog()
         if isinstance(event, Appended):
             log.append(peer, event.entries)
         elif isinstance(event, Committed):

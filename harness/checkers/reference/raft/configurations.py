@@ -14,7 +14,7 @@ import msgspec
 
 from reprise.cluster.decoding import prepared
 from reprise.cluster.trace import Appended, Event, SnapshotTaken
-from reprise.harness.checkers.memberships import Members
+from reprise.harness.checkers.memberships import TracedMembers
 from reprise.harness.checkers.reference.raft.committed_log import UNKNOWN, GroupLog
 from reprise.harness.checkers.reference.raft.decisions import Report
 
@@ -29,12 +29,12 @@ class ConfigurationRules:
 
     def __init__(self, log: GroupLog, report: Report) -> None:
         self._log, self._report = log, report
-        self._after: dict[tuple[int, int], Members] = {}
+        self._after: dict[tuple[int, int], TracedMembers] = {}
         """(index, term) -> the configuration that follows from the log up to this entry."""
-        self.first: Members | None = None
+        self.first: TracedMembers | None = None
         """The configuration before the first entry."""
 
-    def appended(self, event: Appended, in_force: Members) -> None:
+    def appended(self, event: Appended, in_force: TracedMembers) -> None:
         """Check the configuration of a node whose log ends with these entries."""
         index, term, _ = event.entries[-1]
         wanted = self._following(index, term)
@@ -46,7 +46,7 @@ class ConfigurationRules:
         wanted = self._following(event.index, self._log.committed.get(event.index, UNKNOWN))
         if wanted and event.members:
             voters, outgoing, learners = event.members
-            stored = Members(wanted.index, voters, outgoing, learners)
+            stored = TracedMembers(wanted.index, voters, outgoing, learners)
             if wanted != stored and (wanted.index or voters):
                 self._differs(
                     f"the snapshot of {event.node} has", stored, event.index, wanted, event
@@ -71,7 +71,7 @@ class ConfigurationRules:
                 )
                 self._report("one change at a time", what, event)
 
-    def _following(self, index: int, term: int) -> Members | None:
+    def _following(self, index: int, term: int) -> TracedMembers | None:
         """Return the configuration after an entry; None if the trace lacks a part of the log."""
         found = None
         for entry_id in self._log.path(index, term):
@@ -80,14 +80,16 @@ class ConfigurationRules:
             if found or entry is None:
                 break
             if entry[0][:1] == _TAG:
-                found = Members(entry_id[0], *_names(entry[0][1:]))
+                found = TracedMembers(entry_id[0], *_names(entry[0][1:]))
                 break
             found = self.first if entry_id[0] == 1 else None
         if found:
             self._after[index, term] = found
         return found
 
-    def _differs(self, who: str, has: Members, index: int, wanted: Members, event: Event) -> None:
+    def _differs(
+        self, who: str, has: TracedMembers, index: int, wanted: TracedMembers, event: Event
+    ) -> None:
         source = f"those of entry {wanted.index}" if wanted.index else "the first ones"
         what = (
             f"{who} the members {has.words}, but its log up to {index} has {source}: {wanted.words}"

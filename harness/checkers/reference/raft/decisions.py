@@ -23,7 +23,7 @@ from reprise.cluster.trace import (
     RoleChanged,
     VoteDecided,
 )
-from reprise.harness.checkers.memberships import Members
+from reprise.harness.checkers.memberships import TracedMembers
 
 Report = Callable[[str, str, Event], None]
 """Takes the rule, what was wrong, and the event."""
@@ -61,7 +61,7 @@ class DecisionRules:
             )
             self._report("vote for a newer log", what, event)
 
-    def elected(self, event: RoleChanged, configuration: Members) -> None:
+    def elected(self, event: RoleChanged, configuration: TracedMembers) -> None:
         """Check the votes of a new leader."""
         votes = self._votes.get(event.term)
         if votes is None:
@@ -74,7 +74,7 @@ class DecisionRules:
             )
             self._report("election by quorum", what, event)
 
-    def counted(self, event: Committed, configurations: Sequence[Members]) -> None:
+    def counted(self, event: Committed, configurations: Sequence[TracedMembers]) -> None:
         """Check a commit index that a leader found by counting copies."""
         term = event.counted_term
         if event.term != term:

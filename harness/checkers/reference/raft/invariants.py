@@ -46,9 +46,14 @@ from reprise.cluster.trace import (
 from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.disk_faults import is_file_damage
 from reprise.harness.checkers.evidence import LastCrash, capped, finding
-from reprise.harness.checkers.memberships import Members, members_of
+from reprise.harness.checkers.memberships import TracedMembers, members_of
 from reprise.harness.checkers.reference.raft.apply_order import ApplyOrder
-from reprise.harness.checkers.reference.raft.committed_log import UNKNOWN, Conflict, GroupLog, Peer
+from reprise.harness.checkers.reference.raft.committed_log import (
+    UNKNOWN,
+    Conflict,
+    GroupLog,
+    TracedLog,
+)
 from reprise.harness.checkers.reference.raft.configurations import ConfigurationRules
 from reprise.harness.checkers.reference.raft.decisions import DecisionRules, Report
 from reprise.harness.checkers.traits import Traits
@@ -56,7 +61,7 @@ from reprise.harness.checkers.traits import Traits
 _CONFLICTS = {"data": "log matching", "history": "log matching", "commit": "state machine safety"}
 
 
-class _Member(Peer):
+class _Member(TracedLog):
     """One replica: its log, and the state that it must not lose."""
 
     __slots__ = ("commit", "configurations", "durable_last", "durable_term", "role", "term")
@@ -66,7 +71,7 @@ class _Member(Peer):
         self.role = "follower"
         self.term = 0
         self.commit = 0
-        self.configurations: list[Members] = []
+        self.configurations: list[TracedMembers] = []
         """By index; the last one is in force."""
         self.durable_last = 0
         self.durable_term = 0

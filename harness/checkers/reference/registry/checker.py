@@ -54,7 +54,7 @@ from reprise.harness.checkers.reference.registry.reference_model import (
     HALT_KINDS,
     Expectation,
     ReferenceRegistry,
-    Version,
+    RowVersion,
     reference_registries,
     row_phrase,
 )
@@ -358,7 +358,7 @@ class _RunCheck:
 
     def _row_before(
         self, event: Applied, replica: ReplicaState, model: ReferenceRegistry, expected: Expectation
-    ) -> Version | None:
+    ) -> RowVersion | None:
         """Return the version of the row that the node had; report it and return None if it must not
         have it.
         """

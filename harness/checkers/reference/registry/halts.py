@@ -7,7 +7,7 @@ process exits. A crash in between leaves a replica that has not halted, and may 
 from collections.abc import Sequence
 
 from reprise.cluster.trace import Event, Halted, HitPoint, Stopped
-from reprise.harness.checkers.run.struck_faults import CRASHES
+from reprise.harness.checkers.run.fired_faults import CRASHES
 from reprise.harness.checkers.trace_views import rare_events
 
 

@@ -51,7 +51,7 @@ HALT_KINDS = {
 """Error class of a deterministic halt -> its name in the option ``expect_halt``."""
 
 
-class Version(msgspec.Struct, frozen=True, gc=False):
+class RowVersion(msgspec.Struct, frozen=True, gc=False):
     """A row from log index `index` on: the stored bytes, and their last epoch (-1: no row)."""
 
     index: int
@@ -59,7 +59,7 @@ class Version(msgspec.Struct, frozen=True, gc=False):
     last_epoch: int
 
 
-NO_ROW = Version(0, b"", -1)
+NO_ROW = RowVersion(0, b"", -1)
 
 _index_of = attrgetter("index")
 
@@ -77,8 +77,8 @@ class Expectation(msgspec.Struct, frozen=True):
     error_class: str = ""
     key: RowKey = (0, 0)
     registration: Registration | None = None
-    before: Version = NO_ROW
-    after: Version = NO_ROW
+    before: RowVersion = NO_ROW
+    after: RowVersion = NO_ROW
 
 
 class ReferenceRegistry:
@@ -86,7 +86,7 @@ class ReferenceRegistry:
 
     def __init__(self, entries: Sequence[EncryptionEntry], group: int = 0, groups: int = 1) -> None:
         self.expectations: dict[int, Expectation] = {}
-        self.versions: dict[RowKey, list[Version]] = {}
+        self.versions: dict[RowKey, list[RowVersion]] = {}
         self._made_by: dict[tuple[RowKey, bytes], int] = {}
         """(row, its bytes) -> the first entry that produced these bytes."""
         self.keys = KeyModel(group, groups)
@@ -103,7 +103,7 @@ class ReferenceRegistry:
                 self.halt = expected
                 return
 
-    def row_at(self, key: RowKey, index: int) -> Version:
+    def row_at(self, key: RowKey, index: int) -> RowVersion:
         """Return the row after all entries up to `index`; `NO_ROW` if there is none."""
         versions = self.versions.get(key)
         if not versions:
@@ -111,7 +111,7 @@ class ReferenceRegistry:
         position = bisect_right(versions, index, key=_index_of)
         return versions[position - 1] if position else NO_ROW
 
-    def rows_at(self, index: int) -> dict[RowKey, Version]:
+    def rows_at(self, index: int) -> dict[RowKey, RowVersion]:
         """Return all rows after all entries up to `index`."""
         found = {}
         for key in self.versions:
@@ -120,7 +120,7 @@ class ReferenceRegistry:
                 found[key] = version
         return found
 
-    def ahead(self, key: RowKey, index: int, horizon: int) -> list[Version]:
+    def ahead(self, key: RowKey, index: int, horizon: int) -> list[RowVersion]:
         """Return the versions of a row written from `index` up to `horizon`, as in a store that is
         ahead of the log.
         """
@@ -155,7 +155,7 @@ class ReferenceRegistry:
         row = rows.get(key)
         epoch = registration.local_epoch
 
-        def expect(decision: str, error_class: str = "", after: Version = before) -> Expectation:
+        def expect(decision: str, error_class: str = "", after: RowVersion = before) -> Expectation:
             return Expectation(entry.index, decision, error_class, key, registration, before, after)
 
         if row is not None and row.full_node_id != registration.full_node_id:
@@ -192,11 +192,11 @@ class ReferenceRegistry:
 
     def _write_row(
         self, index: int, key: RowKey, writer: Registration, rows: dict[RowKey, RegistryRow]
-    ) -> Version:
+    ) -> RowVersion:
         row, epoch = rows.get(key), writer.local_epoch
         first = epoch if row is None else row.first_seen_epoch
         rows[key] = RegistryRow(writer.full_node_id, first, epoch)
-        after = Version(index, encode_row(rows[key]), epoch)
+        after = RowVersion(index, encode_row(rows[key]), epoch)
         self.versions.setdefault(key, []).append(after)
         self._made_by.setdefault((key, after.row), index)
         return after

@@ -11,7 +11,7 @@ from reprise.cluster.requests import EXPECTED_REFUSAL, LOCK_IS_HELD, MISMATCH, T
 from reprise.harness.history.operation import Operation
 
 
-class Kind(msgspec.Struct, frozen=True):
+class OperationKind(msgspec.Struct, frozen=True):
     """The operations with one `name` in the history."""
 
     name: str

@@ -22,7 +22,7 @@ from reprise.cluster.systems.dependency import Dependency
 from reprise.cluster.systems.services import is_worker, kind_of, tells_leader
 from reprise.cluster.worlds.disks.file_kinds import kind_of_path
 from reprise.cluster.worlds.world import DiskOperation, Programs
-from reprise.harness.list_entries import (
+from reprise.harness.planned_fault_names import (
     BUSY,
     CATCHING_UP,
     CHILDREN_MAX,
@@ -32,9 +32,9 @@ from reprise.harness.list_entries import (
     STARTING,
     STARTING_CLEANLY,
     TOP_FOLDER,
-    ChildPlace,
-    FilePlace,
-    Place,
+    ChildSite,
+    CrashSite,
+    FileSite,
     target_name,
 )
 from reprise.nemesis.episodes.faults import Faults
@@ -52,7 +52,7 @@ class _Stretch(NamedTuple):
     position: int
 
 
-class PlaceWatch:
+class CrashSiteWatch:
     """Does nothing until it has begun, so other episodes than planned faults do not pay for it."""
 
     def __init__(self, faults: Faults) -> None:
@@ -62,7 +62,7 @@ class PlaceWatch:
         self._stretches: dict[str, _Stretch] = {}
         self._stopped: Sequence[str] = ()
         """The nodes that were stopped cleanly since all have served."""
-        self._seen: defaultdict[str, Counter[Place]] = defaultdict(Counter)
+        self._seen: defaultdict[str, Counter[CrashSite]] = defaultdict(Counter)
 
     async def begin(self) -> None:
         """Begin to watch, unless the service is a dependency."""
@@ -123,7 +123,7 @@ class PlaceWatch:
         """Note that the starts are over."""
         self._enter(self.starting_servers(), "")
 
-    def add(self, node: str, counts: Counter[FilePlace]) -> None:
+    def add(self, node: str, counts: Counter[FileSite]) -> None:
         """Note how often `node` has come to these crash sites."""
         for site, count in with_random_names_joined(counts, _RANDOM_NAMES_MIN).items():
             if self._is_on:
@@ -156,13 +156,13 @@ class PlaceWatch:
 
     def _count_operations(self, node: str, stretch: _Stretch) -> None:
         records = self._world.disk_records(node, stretch.position)
-        self.add(node, file_places(records, stretch.phase))
+        self.add(node, file_sites(records, stretch.phase))
 
     def _count_children(self) -> None:
         if self._is_on and "process-kills" in self._faults.world.capabilities:
             for node in self._faults.serving():
                 numbers = [child.number for child in self._world.children(node)]
-                sites = [ChildPlace(number, BUSY) for number in numbers if number <= CHILDREN_MAX]
+                sites = [ChildSite(number, BUSY) for number in numbers if number <= CHILDREN_MAX]
                 self._seen[self._target(node)].update(sites)
 
     def _target(self, node: str) -> str:
@@ -170,13 +170,13 @@ class PlaceWatch:
         return target_name(service_of(node), role if self._has_roles else "")
 
 
-def file_places(records: Sequence[LedgerRecord], phase: str) -> Counter[FilePlace]:
+def file_sites(records: Sequence[LedgerRecord], phase: str) -> Counter[FileSite]:
     """Return how often `records` come to each crash site."""
-    counts: Counter[FilePlace] = Counter()
+    counts: Counter[FileSite] = Counter()
     for (operation, path), count in Counter((r.operation, r.path) for r in records).items():
         # A file that has lost its name is gone after any crash.
         if operation in _OPERATIONS and (path or operation == "fsync_dir"):
-            counts[FilePlace(operation, kind_of_path(path) or TOP_FOLDER, phase)] += count
+            counts[FileSite(operation, kind_of_path(path) or TOP_FOLDER, phase)] += count
     writes = [record for record in records if record.operation == "write"]
     growing = dict.fromkeys(record.path for record in writes if not record.in_place)
     growing_kinds = set(map(kind_of_path, growing))

@@ -25,7 +25,7 @@ _EXITS: Final = ("errors: no-unexpected-failure (", "rejoin: cluster-recovers ("
 _LOGGED: Final = "log: no-unexpected-failure ("
 
 
-class Entry(NamedTuple):
+class AcceptEntry(NamedTuple):
     """Accepts the findings with this `signature` that came after all these kinds of `faults`."""
 
     signature: str
@@ -34,7 +34,7 @@ class Entry(NamedTuple):
     def __str__(self) -> str:
         return self.signature + (_AFTER + ", ".join(sorted(self.faults)) if self.faults else "")
 
-    def covers(self, other: Entry) -> bool:
+    def covers(self, other: AcceptEntry) -> bool:
         """Return whether this entry accepts all that `other` does."""
         if self.signature == EVERY_CAUSE:
             return True
@@ -54,11 +54,11 @@ class Entry(NamedTuple):
         return [self.signature]
 
 
-def parse_entry(text: str) -> Entry:
+def parse_entry(text: str) -> AcceptEntry:
     """Return the entry that `text` spells."""
     if match := _WITH_FAULTS.fullmatch(text):
-        return Entry(match[1], frozenset(fault.strip() for fault in match[2].split(",")))
-    return Entry(text)
+        return AcceptEntry(match[1], frozenset(fault.strip() for fault in match[2].split(",")))
+    return AcceptEntry(text)
 
 
 def mistake_in(text: str) -> str:

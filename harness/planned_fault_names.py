@@ -32,7 +32,7 @@ OVERWRITE: Final = "overwrite"
 """In place of an operation: the writes to these files were seen to need no new blocks."""
 
 
-class FilePlace(NamedTuple):
+class FileSite(NamedTuple):
     """An `operation` on the `files` that match a shell pattern, in one `phase` of a node."""
 
     operation: str
@@ -43,7 +43,7 @@ class FilePlace(NamedTuple):
         return f"at {self.operation} of {self.files} while {self.phase}"
 
 
-class ChildPlace(NamedTuple):
+class ChildSite(NamedTuple):
     """The child process with this `number`, while its node is `BUSY` or `IDLE`."""
 
     number: int
@@ -53,7 +53,7 @@ class ChildPlace(NamedTuple):
         return f"of child {self.number} while {self.moment}"
 
 
-class MaintenancePlace(NamedTuple):
+class MaintenanceSite(NamedTuple):
     """The time just after the maintenance operation with this `name`."""
 
     name: str
@@ -62,28 +62,28 @@ class MaintenancePlace(NamedTuple):
         return f"after the operation {self.name}"
 
 
-Place = FilePlace | ChildPlace | MaintenancePlace
+CrashSite = FileSite | ChildSite | MaintenanceSite
 
 
-def fault_and_place(text: str) -> tuple[str, Place | None]:
+def fault_and_site(text: str) -> tuple[str, CrashSite | None]:
     """Return the parts of what follows the colon in the name of a planned fault."""
     if found := _AT_FILES.fullmatch(text):
-        return found[1], FilePlace(found[2], found[3], found[4])
+        return found[1], FileSite(found[2], found[3], found[4])
     if found := _OF_CHILD.fullmatch(text):
-        return found[1], ChildPlace(int(found[2]), found[3])
+        return found[1], ChildSite(int(found[2]), found[3])
     if found := _AFTER_MAINTENANCE.fullmatch(text):
-        return found[1], MaintenancePlace(found[2])
+        return found[1], MaintenanceSite(found[2])
     return text, None
 
 
-def place_from(text: str) -> Place | None:
+def site_from(text: str) -> CrashSite | None:
     """Return the crash site that is written as `text`."""
-    return fault_and_place(f"fault {text}")[1]
+    return fault_and_site(f"fault {text}")[1]
 
 
-def is_in_install(site: Place | None) -> bool:
+def is_in_install(site: CrashSite | None) -> bool:
     """Return whether `site` is a step in the install of a snapshot."""
-    return isinstance(site, FilePlace) and site.phase == INSTALLING
+    return isinstance(site, FileSite) and site.phase == INSTALLING
 
 
 def target_name(service: str, role: str = "") -> str:
@@ -91,7 +91,7 @@ def target_name(service: str, role: str = "") -> str:
     return f"{service} {role}".strip()
 
 
-def entry_name(target: str, fault: str, site: Place | None = None) -> str:
+def planned_fault_name(target: str, fault: str, site: CrashSite | None = None) -> str:
     """Return the name of a planned fault."""
     return f"{target}: {fault} {site}" if site else f"{target}: {fault}"
 

@@ -21,7 +21,7 @@ _KEYS: Final = re.compile(r"(?:option )?([\w.\[\]-]+)(?: '[^']*')?(?:: |(?<=\]) 
 _QUOTED: Final = re.compile(r"""(?<!\w)'[^']*'|"[^"]*"|\{\w+\}""")
 
 
-class Place(NamedTuple):
+class TomlLocation(NamedTuple):
     """A key or an element of a list, with its value if that is `text`."""
 
     keys: _Keys
@@ -31,7 +31,7 @@ class Place(NamedTuple):
 
 def located(message: str, path: Path | str, text: str) -> str:
     """Return `message` about the file `path`, which holds `text`, with the file and the line."""
-    location = place_of(message, text)
+    location = location_of(message, text)
     if location is None:
         return f"{path}: {message}"
     if invisible := invisible_in(location.keys[-1] + location.text):
@@ -39,7 +39,7 @@ def located(message: str, path: Path | str, text: str) -> str:
     return f"{path}: line {location.line}: {message}"
 
 
-def place_of(message: str, text: str) -> Place | None:
+def location_of(message: str, text: str) -> TomlLocation | None:
     """Return the innermost key in `text` that `message` names; for a missing key, its table."""
     try:
         parse_toml(text)
@@ -69,14 +69,14 @@ def place_of(message: str, text: str) -> Place | None:
     return found
 
 
-def _inside(outer: Place | None, locations: list[Place]) -> list[Place]:
+def _inside(outer: TomlLocation | None, locations: list[TomlLocation]) -> list[TomlLocation]:
     keys = outer.keys if outer else ()
     return [
         location for location in locations if location.keys[: len(keys)] == keys != location.keys
     ]
 
 
-def _has(location: Place, quoted: str) -> bool:
+def _has(location: TomlLocation, quoted: str) -> bool:
     if quoted.startswith("{"):  # a placeholder
         return quoted in location.text
     words = (location.keys[-1], location.text, shown_step(location.text))
@@ -94,12 +94,12 @@ class _Scanner:
         self._lengths: Counter[_Keys] = Counter()
         """How many tables each ``[[list]]`` has had so far."""
 
-    def locations(self) -> Iterator[Place]:
+    def locations(self) -> Iterator[TomlLocation]:
         table: _Keys = ()
         while self._skip("\n"):
             if self._next == "[":
                 table = self._header()
-                yield from (Place(table[: end + 1], self._line) for end in range(len(table)))
+                yield from (TomlLocation(table[: end + 1], self._line) for end in range(len(table)))
             else:
                 yield from self._pair(table)
 
@@ -136,14 +136,16 @@ class _Scanner:
                 keys += (str(length - 1),)
         return keys
 
-    def _pair(self, table: _Keys) -> Iterator[Place]:
+    def _pair(self, table: _Keys) -> Iterator[TomlLocation]:
         keys = table + self._key()
-        yield from (Place(keys[:end], self._line) for end in range(len(table) + 1, len(keys)))
+        yield from (
+            TomlLocation(keys[:end], self._line) for end in range(len(table) + 1, len(keys))
+        )
         self._take()
         yield from self._value(keys)
 
-    def _value(self, keys: _Keys) -> Iterator[Place]:
-        yield Place(keys, self._line, _text_of(self._next))
+    def _value(self, keys: _Keys) -> Iterator[TomlLocation]:
+        yield TomlLocation(keys, self._line, _text_of(self._next))
         first = self._take()
         if first not in ("[", "{"):
             while self._next not in (",", "]", "}", "\n", ""):  # the rest of a number or a date

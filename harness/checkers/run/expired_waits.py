@@ -18,7 +18,7 @@ WAITED_OUT: Final = "waited_out"
 _SECOND_NS: Final = 1_000_000_000
 
 
-def waits_sat_out(history: Sequence[Operation], limit_ns: int, final_ns: int) -> list[str]:
+def expired_waits(history: Sequence[Operation], limit_ns: int, final_ns: int) -> list[str]:
     """Return a description of each wait of the recovery timeout `limit_ns`, and for each last
     operation that has failed after its whole timeout `final_ns`.
     """

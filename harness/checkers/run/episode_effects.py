@@ -14,20 +14,20 @@ from typing import Any, Literal, get_args
 
 from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.run import episode_facts as names
-from reprise.harness.checkers.run.episode_facts import COUNTS, ENTRY, INSTALLS, PLACES
-from reprise.harness.checkers.run.missed_faults import begun_faults, has_each_step_struck
-from reprise.harness.checkers.run.struck_faults import StruckFault, struck_faults
+from reprise.harness.checkers.run.episode_facts import COUNTS, INSTALLS, PLANNED_FAULT, SITES_SEEN
+from reprise.harness.checkers.run.fired_faults import FiredFault, fired_faults
+from reprise.harness.checkers.run.missed_faults import begun_faults, has_each_step_fired
 from reprise.harness.checkers.traits import Traits
 from reprise.harness.history.operation import NEMESIS
-from reprise.harness.list_entries import (
+from reprise.harness.planned_fault_names import (
     IDLE,
-    ChildPlace,
-    fault_and_place,
+    ChildSite,
+    fault_and_site,
     is_in_install,
     target_and_fault,
 )
 
-Struck = Literal[
+FiredName = Literal[
     "kill",
     "power",
     "clean-stop",
@@ -42,30 +42,30 @@ Struck = Literal[
     "disk-full",
     "disk-eio",
 ]
-"""Names in the record of `harness.checkers.run.struck_faults`."""
-Sign = Callable[[Mapping[str, Any]], bool]
+"""Names in the record of `harness.checkers.run.fired_faults`."""
+EvidenceTest = Callable[[Mapping[str, Any]], bool]
 """Looks at the completion of an episode."""
 
 
 @dataclass(frozen=True)
-class Effect:
+class ExpectedEffect:
     """This `fault` has fired during the episode, whose completion has the `evidence`."""
 
-    fault: Struck | None = None
-    evidence: Sign | None = None
+    fault: FiredName | None = None
+    evidence: EvidenceTest | None = None
     may_find_nothing: bool = False
     """Whether an episode without its evidence had no target, so that another would not help."""
     needs_each_step: bool = False
     """Whether it is a sequence of faults, of which none may be missing."""
 
     def __post_init__(self) -> None:
-        if self.fault not in get_args(Struck) and (self.fault or not self.evidence):
+        if self.fault not in get_args(FiredName) and (self.fault or not self.evidence):
             raise ValueError(
-                f"an effect needs evidence, or one of {get_args(Struck)}: {self.fault!r}"
+                f"an effect needs evidence, or one of {get_args(FiredName)}: {self.fault!r}"
             )
 
 
-def counted(name: str) -> Sign:
+def counted(name: str) -> EvidenceTest:
     """Return a test for whether an episode has counted this. Raises ValueError for an unknown
     count.
     """
@@ -74,12 +74,12 @@ def counted(name: str) -> Sign:
     return lambda done: name in done["counts"]
 
 
-def installed(least_bytes: int = 0) -> Sign:
+def installed(least_bytes: int = 0) -> EvidenceTest:
     """Return a test for whether a node has installed a snapshot of this size."""
     return lambda done: any(install["bytes"] >= least_bytes for install in done.get(INSTALLS, ()))
 
 
-def crashed_at_its_place(done: Mapping[str, Any]) -> bool:
+def crashed_at_its_site(done: Mapping[str, Any]) -> bool:
     """Other crashes of the episode only lead up to the one that was armed."""
     return bool(done.get("struck"))
 
@@ -101,7 +101,7 @@ class EpisodeFacts:
     name = "episodes"
     traits = Traits(promise="none", judges_part=True)
 
-    def __init__(self, effect_of: Callable[[str], Effect | None]) -> None:
+    def __init__(self, effect_of: Callable[[str], ExpectedEffect | None]) -> None:
         """`effect_of` gets the name of a planned fault."""
         self._effect_of = effect_of
 
@@ -123,43 +123,45 @@ class EpisodeFacts:
             began_ns = operation.time_ns
         facts = {"episodes": dict(sorted(counts.items())), names.LAST_EPISODE: last_began_ns}
         facts |= sorted(steps.items())
-        return Verdict(valid=True, facts=facts | _of_entries(run, self._effect_of))
+        return Verdict(valid=True, facts=facts | _of_planned_faults(run, self._effect_of))
 
 
-def _of_entries(run: Run, effect_of: Callable[[str], Effect | None]) -> dict[str, Any]:
+def _of_planned_faults(
+    run: Run, effect_of: Callable[[str], ExpectedEffect | None]
+) -> dict[str, Any]:
     facts: defaultdict[str, dict[str, Any]] = defaultdict(dict)
     if not any(
-        operation.process == NEMESIS and ENTRY in (operation.value or ())
+        operation.process == NEMESIS and PLANNED_FAULT in (operation.value or ())
         for operation in run.history
     ):
         return facts
-    for begun in begun_faults(run.history, struck_faults(run)):
+    for begun in begun_faults(run.history, fired_faults(run)):
         value = (begun.completion and begun.completion.value) or {}
-        for target, sites in value.get(PLACES, {}).items():
-            facts[PLACES].setdefault(target, Counter()).update(sites)
-        if ENTRY not in value or "counts" not in value:
+        for target, sites in value.get(SITES_SEEN, {}).items():
+            facts[SITES_SEEN].setdefault(target, Counter()).update(sites)
+        if PLANNED_FAULT not in value or "counts" not in value:
             continue
         if value.get("messages"):
-            tried = facts[names.MESSAGES_TRIED].setdefault(value[ENTRY], {})
+            tried = facts[names.MESSAGES_TRIED].setdefault(value[PLANNED_FAULT], {})
             tried.update(dict.fromkeys(value["messages"], 1))
-        for fact in _facts_of_entry(value, effect_of(value[ENTRY]), begun.fired):
-            facts[fact][value[ENTRY]] = 1
-    for target, sites in facts.get(PLACES, {}).items():
-        facts[PLACES][target] = dict(sites)
+        for fact in _facts_of_planned_fault(value, effect_of(value[PLANNED_FAULT]), begun.fired):
+            facts[fact][value[PLANNED_FAULT]] = 1
+    for target, sites in facts.get(SITES_SEEN, {}).items():
+        facts[SITES_SEEN][target] = dict(sites)
     return facts
 
 
-def _facts_of_entry(
-    done: Mapping[str, Any], effect: Effect | None, fired: Sequence[StruckFault]
+def _facts_of_planned_fault(
+    done: Mapping[str, Any], effect: ExpectedEffect | None, fired: Sequence[FiredFault]
 ) -> list[str]:
     """Return the facts that count a planned fault, during which these faults have `fired`."""
     if effect is None:  # no fault of the list has this name
         return []
-    site = fault_and_place(target_and_fault(done[ENTRY])[1])[1]
+    site = fault_and_site(target_and_fault(done[PLANNED_FAULT])[1])[1]
     has_evidence = effect.evidence is None or effect.evidence(done)
     is_at_site = not is_in_install(site) or installed()(done)
     has_fault = effect.fault is None or any(fault.fault == effect.fault for fault in fired)
-    is_whole = not effect.needs_each_step or has_each_step_struck(done, fired)
+    is_whole = not effect.needs_each_step or has_each_step_fired(done, fired)
     has_fired = has_evidence and is_at_site and has_fault and is_whole
     facts = [names.ENTRIES_BEGUN, *[names.ENTRIES_STRUCK] * has_fired]
     if done.get("is_cut_short") or done.get("messages_left"):
@@ -170,6 +172,6 @@ def _facts_of_entry(
     if done.get("messages"):  # its last kinds did not recur, and no kind gets a second turn
         return [*void, names.ENTRIES_MISSED]
     # A crash site was seen, so it is there. Only a child may live for no longer than its job.
-    may_be_void = not site or (isinstance(site, ChildPlace) and site.moment == IDLE)
+    may_be_void = not site or (isinstance(site, ChildSite) and site.moment == IDLE)
     is_void = (effect.may_find_nothing and not has_evidence) or not done["nodes"]
     return void if may_be_void and is_void else [*facts, names.ENTRIES_MISSED]

@@ -18,7 +18,7 @@ STUCK: Final = ("not_ready", "refused", "is_overdue")
 """The fields of an episode after which the system was not well."""
 
 
-class Course:
+class EpisodeState:
     """Shared by all parts of a runner."""
 
     def __init__(self, world: World) -> None:

@@ -36,6 +36,6 @@ def has_answer(value: dict[str, Any]) -> bool:
     return RESULT in value and (value[RESULT] is not None or _READ in value)
 
 
-def call_words(f: str, value: dict[str, Any]) -> str:
+def describe_call(f: str, value: dict[str, Any]) -> str:
     """Return an invocation as Python spells it."""
     return f"{f}({', '.join(map(brief, value[ARGS]))})"

@@ -14,7 +14,7 @@ from reprise.harness.checkers.traits import Promise
 from reprise.harness.run_result import RunResult
 
 
-class Sign(msgspec.Struct, frozen=True, omit_defaults=True):
+class FindingSummary(msgspec.Struct, frozen=True, omit_defaults=True):
     """The first finding with one signature in a run."""
 
     signature: Cause
@@ -39,11 +39,11 @@ class Sign(msgspec.Struct, frozen=True, omit_defaults=True):
         return self.follows or self.signature.stored
 
 
-def signs_of(run: RunResult) -> tuple[Sign, ...]:
+def finding_summaries(run: RunResult) -> tuple[FindingSummary, ...]:
     """Return the causes of a run, then those that are accepted or follow from another."""
     failed = {name: checker for name, checker in run.checkers.items() if checker.valid is False}
     return tuple(
-        Sign(
+        FindingSummary(
             signature=cause_in(found).signature,
             follows=found.follows,
             places=frozenset() if run.system else _places(found),

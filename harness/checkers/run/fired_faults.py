@@ -17,7 +17,7 @@ from reprise.harness.checkers.run.fault_effects import idle_faults
 from reprise.harness.checkers.run.paired_faults import is_fault
 from reprise.harness.checkers.trace_views import rare_events
 
-STRUCK: Final = "faults_struck"
+FIRED: Final = "faults_struck"
 """The field of the results with the record, and the fact that counts it by kind."""
 AT_POINTS: Final = "crashes_at_points"
 """The fact that says how many of the kills and power losses happened at a crash point."""
@@ -28,7 +28,7 @@ AT_POINT_ONLY: Final = {"stall": "point-stall", "error": "store-error"}
 """Action of a crash point that ends no process -> the name of its fault."""
 
 
-class StruckFault(msgspec.Struct, frozen=True, omit_defaults=True):
+class FiredFault(msgspec.Struct, frozen=True, omit_defaults=True):
     """One fault. `fault` is the action of a `Fault` of the trace, or one of the names above."""
 
     fault: str
@@ -39,30 +39,30 @@ class StruckFault(msgspec.Struct, frozen=True, omit_defaults=True):
     """The crash point of the reference cluster at which it fired."""
 
 
-def struck_faults(run: Run) -> list[StruckFault]:
+def fired_faults(run: Run) -> list[FiredFault]:
     """Return the record of `run`, in the order of time."""
     events = rare_events(run.trace)
     # Equal events may differ in their effect, so each idle one takes away only one.
     idle = Counter([*idle_faults(run), *failed_stops(events)])
     points: dict[tuple[str, int], str] = {}
-    changes: dict[tuple[int, int], StruckFault] = {}  # every replica reports each of them
+    changes: dict[tuple[int, int], FiredFault] = {}  # every replica reports each of them
     record = []
     for event in events:
         if type(event) is Fault and idle[event]:
             idle[event] -= 1
         elif type(event) is Fault and is_fault(event.action) and event.target:
             # Without a target it is a cut of no links, which is how a world ends one.
-            record.append(StruckFault(event.action, event.at_ns, event.target))
+            record.append(FiredFault(event.action, event.at_ns, event.target))
         elif type(event) is HitPoint and event.action in CRASHES:
             points[event.node, event.incarnation] = event.point
         elif type(event) is HitPoint:
             fault = AT_POINT_ONLY[event.action]
-            record.append(StruckFault(fault, event.at_ns, event.node, event.point))
+            record.append(FiredFault(fault, event.at_ns, event.node, event.point))
         elif type(event) is Stopped and event.cause in CRASHES:
             point = points.get((event.node, event.incarnation), "")
-            record.append(StruckFault(event.cause, event.at_ns, event.node, point))
+            record.append(FiredFault(event.cause, event.at_ns, event.node, point))
         elif type(event) is Reconfigured and event.applied and not event.outgoing:
-            change = StruckFault(MEMBERSHIP_CHANGE, event.at_ns)
+            change = FiredFault(MEMBERSHIP_CHANGE, event.at_ns)
             if changes.setdefault((event.group, event.index), change) is change:
                 record.append(change)
     return record
@@ -80,6 +80,6 @@ def failed_stops(trace: Iterable[Event]) -> Iterator[Fault]:
                 yield request
 
 
-def struck_counts(facts: Mapping[str, Any]) -> Counter[str]:
+def fired_counts(facts: Mapping[str, Any]) -> Counter[str]:
     """Return how many faults of each kind a run or a search with these `facts` has had."""
-    return Counter(facts.get(STRUCK, {}))
+    return Counter(facts.get(FIRED, {}))

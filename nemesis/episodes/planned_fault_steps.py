@@ -18,19 +18,19 @@ from math import ceil
 from typing import Any, Final
 
 from reprise.cluster.worlds.disks.file_kinds import ONLY
-from reprise.harness.checkers.run.episode_facts import ENTRY
+from reprise.harness.checkers.run.episode_facts import PLANNED_FAULT
 from reprise.harness.generator import Context, Generatorish, RandomSource, nemesis, once
-from reprise.harness.list_entries import (
+from reprise.harness.planned_fault_names import (
     BUSY,
     CATCHING_UP,
     RUNNING,
     STARTING_CLEANLY,
     TOP_FOLDER,
-    ChildPlace,
-    FilePlace,
+    ChildSite,
+    FileSite,
 )
-from reprise.nemesis.episodes.everyday import Entry
 from reprise.nemesis.episodes.message_turns import KINDS_MAX
+from reprise.nemesis.episodes.planned_faults import PlannedFault
 from reprise.nemesis.episodes.program_schedule import (
     LINK_DELAY_MS,
     MAINTENANCE_MAX,
@@ -54,7 +54,7 @@ IDLE_MS: Final = 500
 WORKER_START_MS: Final = 3000
 """A worker has no port that would show the end of its start."""
 POWER_OFF_MS: Final = 500
-PLACE_MS: Final = 5000
+SITE_MS: Final = 5000
 """How long a planned fault waits for a node to come to its crash site."""
 READY_MS, CATCH_UP_MS = 300, 2000
 """The same once a server is ready after its start, and after a partition. Later it only serves."""
@@ -65,7 +65,7 @@ MISSED_OPERATIONS: Final = 600
 CLOCK_AHEAD_MS, CLOCK_NOTICED_MS = 3_600_000, 1500
 
 
-class EntryAuthor(ProgramAuthor):
+class PlannedFaultAuthor(ProgramAuthor):
     """Writes the episode of one planned fault. Its fault hits the target's role, or else `node`.
 
     A planned fault that `is_repeat` has been tried before, so it varies what it otherwise does one
@@ -73,7 +73,13 @@ class EntryAuthor(ProgramAuthor):
     """
 
     def __init__(
-        self, planned: Entry, node: str, rate_hz: float, random: RandomSource, *, is_repeat: bool
+        self,
+        planned: PlannedFault,
+        node: str,
+        rate_hz: float,
+        random: RandomSource,
+        *,
+        is_repeat: bool,
     ) -> None:
         super().__init__(planned.target.scope, random)
         self.planned, self.is_repeat = planned, is_repeat
@@ -85,8 +91,8 @@ class EntryAuthor(ProgramAuthor):
         )
 
     @property
-    def _site(self) -> FilePlace:
-        assert isinstance(self.planned.site, FilePlace)
+    def _site(self) -> FileSite:
+        assert isinstance(self.planned.site, FileSite)
         return self.planned.site
 
     def at_messages(self) -> Steps:
@@ -101,7 +107,7 @@ class EntryAuthor(ProgramAuthor):
         """The fault `verb` fires while the service is at work, or has none."""
         planned = self.planned
         fault = [f"{verb} {self.victim}"]
-        if isinstance(planned.site, ChildPlace):
+        if isinstance(planned.site, ChildSite):
             fault = [f"{verb} {self.victim} {planned.site.number}"]
         elif verb == "kill-process":
             fault = [f"{verb} {planned.target.role or 'all'} {self.seed()}"]
@@ -111,7 +117,7 @@ class EntryAuthor(ProgramAuthor):
         is_in_burst = planned.target.has_clients and self.pick(True, False)
         busy = [f"burst {self.operations}", *([] if is_in_burst else ["await-busy"])]
         idle = ["hold-writes", f"sleep {IDLE_MS}"]
-        if isinstance(planned.site, ChildPlace):
+        if isinstance(planned.site, ChildSite):
             moments = [busy] * planned.fault.turns if planned.site.moment == BUSY else [idle]
         else:
             # Own services lose the work that they hold. Users of a dependency get stuck while they
@@ -195,7 +201,7 @@ class EntryAuthor(ProgramAuthor):
         turns = [[f"remove {node}", *self.failover(), *restart] for node in self.scope.nodes]
         return [step for turn in turns for step in (*turn, "await-calm")][:-1]
 
-    def _absence(self, site: FilePlace, how: str) -> Steps:
+    def _absence(self, site: FileSite, how: str) -> Steps:
         """Take the node out, so that it comes to `site` on its way back. It is ``touched``
         afterwards. While it starts no client writes, as when that crash site was seen.
         """
@@ -207,17 +213,17 @@ class EntryAuthor(ProgramAuthor):
         held = [] if self.planned.target.is_worker else ["hold-writes"]
         return [f"burst {BACKLOG}", f"{how} {self.victim}", *held]
 
-    def _wait_ms(self, site: FilePlace) -> int:
+    def _wait_ms(self, site: FileSite) -> int:
         if self.planned.is_in_install:
-            return PLACE_MS
+            return SITE_MS
         if site.phase == CATCHING_UP:
             return CATCH_UP_MS
         if site.phase.startswith(RUNNING):  # the operation is over by then
             return 0
         is_server_start = self.planned.needs_absence and not self.planned.target.is_worker
-        return READY_MS if is_server_start else PLACE_MS
+        return READY_MS if is_server_start else SITE_MS
 
-    def _under_load(self, site: FilePlace, fault: str) -> Steps:
+    def _under_load(self, site: FileSite, fault: str) -> Steps:
         """Bring the node to a crash site at which it serves, with `fault` in force. A bare majority
         or a backlog leaves it with data that nobody else can restore.
         """
@@ -275,21 +281,28 @@ def maintenance_steps(role: str, names: Sequence[str]) -> Steps:
     return [step for name in names for step in (f"maintain {role} {name}", "await-maintenance")]
 
 
-def _pattern(site: FilePlace) -> str:
+def _pattern(site: FileSite) -> str:
     return shlex.quote(ONLY + ("" if site.files == TOP_FOLDER else site.files))
 
 
-def draw_entry(
-    planned: Entry, node: str, rate_hz: float, random: RandomSource, *, is_repeat: bool = False
+def draw_planned_fault(
+    planned: PlannedFault,
+    node: str,
+    rate_hz: float,
+    random: RandomSource,
+    *,
+    is_repeat: bool = False,
 ) -> Steps:
     """Return the steps of `planned`. A fault of an own service hits `node`, and its peers go on."""
-    steps = planned.fault.steps(EntryAuthor(planned, node, rate_hz, random, is_repeat=is_repeat))
+    steps = planned.fault.steps(
+        PlannedFaultAuthor(planned, node, rate_hz, random, is_repeat=is_repeat)
+    )
     steps = steps if steps[-1] == "await-work" else [*steps, "await-work"]
     return [with_writes_max(step, planned.target.scope.writes_max) for step in steps]
 
 
-def everyday_episodes(
-    planned_faults: Sequence[Entry],
+def planned_episodes(
+    planned_faults: Sequence[PlannedFault],
     rate_hz: float,
     *,
     is_repeat: bool,
@@ -300,17 +313,17 @@ def everyday_episodes(
     ending.
     """
 
-    def rounds(planned: Entry) -> int:
+    def rounds(planned: PlannedFault) -> int:
         if planned.name not in tried:
             return 1
         return max(1, ceil((KINDS_MAX - len(tried[planned.name])) / MESSAGE_CRASHES))
 
-    def draw(planned: Entry, context: Context) -> dict[str, Any]:
+    def draw(planned: PlannedFault, context: Context) -> dict[str, Any]:
         order = shuffled(context, planned.target.scope.nodes)
-        steps = draw_entry(planned, order[0], rate_hz, context.random, is_repeat=is_repeat)
+        steps = draw_planned_fault(planned, order[0], rate_hz, context.random, is_repeat=is_repeat)
         # This step is never skipped, or another power loss would take the files unannounced.
         end_ns = 0 if steps[0].startswith(FIRST_POWER) else planned.target.scope.end_ns
-        value = {ENTRY: planned.name, "steps": steps, "order": order, "end_ns": end_ns}
+        value = {PLANNED_FAULT: planned.name, "steps": steps, "order": order, "end_ns": end_ns}
         return {"f": EPISODE, "value": value}
 
     return nemesis(

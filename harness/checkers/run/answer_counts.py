@@ -12,12 +12,12 @@ from typing import Any, Final, NamedTuple
 
 from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.evidence import finding, obstructed, untested
-from reprise.harness.checkers.run.kinds import Kind, is_answer
 from reprise.harness.checkers.run.missing_reads import missing_for_a_while
+from reprise.harness.checkers.run.operation_kinds import OperationKind, is_answer
 from reprise.harness.checkers.run.read_back import all_can_serve, end_of_faults
 from reprise.harness.checkers.traits import Traits
 from reprise.harness.history.operation import NEMESIS, WRITE_AGAIN, Operation
-from reprise.harness.history.promised import ARGS, RESULT, is_call, is_read
+from reprise.harness.history.promise_calls import ARGS, RESULT, is_call, is_read
 from reprise.harness.history.shown import brief
 from reprise.harness.history.values import frozen
 
@@ -40,7 +40,7 @@ _ADVICE: Final = (
 class _Account:
     """The events of one kind of operation."""
 
-    def __init__(self, kind: Kind) -> None:
+    def __init__(self, kind: OperationKind) -> None:
         self.kind = kind
         self.under_load: list[Operation] = []
         self.final: list[Operation] = []
@@ -106,7 +106,7 @@ def _by_argument(calls: Iterable[Operation], position: int) -> dict[Any, Operati
     return {frozen(call.value[ARGS][position]): call for call in calls if is_call(call.value)}
 
 
-def _accounts(kinds: Sequence[Kind], history: Sequence[Operation]) -> dict[str, _Account]:
+def _accounts(kinds: Sequence[OperationKind], history: Sequence[Operation]) -> dict[str, _Account]:
     accounts = {kind.name: _Account(kind) for kind in kinds}
     end = end_of_faults(history)
     # A promise has no ``write-again``, but in a joint run it sees that of the other workloads.
@@ -137,13 +137,13 @@ def _with_further_kinds(ending: Sequence[Operation]) -> Iterator[Operation]:
                 )
 
 
-class Accounts:
+class AnswerCounts:
     """Counts the answers of each kind; returns unknown if acknowledged data was missing."""
 
     name = "accounts"
     traits = Traits(promise="none")
 
-    def __init__(self, workload: str, kinds: Sequence[Kind]) -> None:
+    def __init__(self, workload: str, kinds: Sequence[OperationKind]) -> None:
         self._prefix, self._kinds = re.sub(r"\W", "_", workload), kinds
 
     def check(self, run: Run) -> Verdict:
@@ -220,7 +220,7 @@ class WorksAgain:
     name = "writes"
     traits = Traits(promise="progress")
 
-    def __init__(self, kinds: Sequence[Kind], limit_ns: int) -> None:
+    def __init__(self, kinds: Sequence[OperationKind], limit_ns: int) -> None:
         self._kinds, self._limit_ns = [kind for kind in kinds if kind.is_tried_again], limit_ns
 
     def check(self, run: Run) -> Verdict:

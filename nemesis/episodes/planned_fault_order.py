@@ -13,7 +13,7 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from typing import Any, Final
 
-from reprise.harness.list_entries import (
+from reprise.harness.planned_fault_names import (
     BUSY,
     IDLE,
     OVERWRITE,
@@ -21,14 +21,19 @@ from reprise.harness.list_entries import (
     SERVING,
     STARTING,
     STARTING_CLEANLY,
-    ChildPlace,
-    FilePlace,
-    MaintenancePlace,
-    Place,
-    place_from,
+    ChildSite,
+    CrashSite,
+    FileSite,
+    MaintenanceSite,
+    site_from,
 )
 from reprise.nemesis.episodes import listed_faults as listed
-from reprise.nemesis.episodes.everyday import Entry, Fault, Seen, Target
+from reprise.nemesis.episodes.planned_faults import (
+    FaultTarget,
+    FaultTemplate,
+    PlannedFault,
+    SeenSites,
+)
 from reprise.nemesis.episodes.random_names import with_random_names_joined
 
 ROLES: Final = ("follower", "leader")
@@ -64,7 +69,9 @@ _FIRST: Final = (
 """What a replicated store must survive, and a random episode hardly ever brings about."""
 
 
-def entries_of(service: Target, settle_s: float, seen: Seen) -> Iterator[Entry]:
+def planned_faults_of(
+    service: FaultTarget, settle_s: float, seen: SeenSites
+) -> Iterator[PlannedFault]:
     """Yield the planned faults of a service, with those for the crash sites that were `seen`."""
     scope = service.scope
     has_roles = scope.tells_leader and len(scope.nodes) > 1 and not service.is_dependency
@@ -73,32 +80,34 @@ def entries_of(service: Target, settle_s: float, seen: Seen) -> Iterator[Entry]:
             continue
         roles = [role for role in ROLES if has_roles and fault.roles in ("each", role)]
         for target in [service._replace(role=role) for role in roles] or [service]:
-            for site in _places_of(fault, target, seen):
-                planned = Entry(target, fault, 0.0 if site else settle_s, site)
+            for site in _sites_of(fault, target, seen):
+                planned = PlannedFault(target, fault, 0.0 if site else settle_s, site)
                 # Where each start is awaited, one that fails with its disk would hold up all.
                 fails_at_start = planned.needs_absence and "arm-error" in fault.needs
                 if scope.starts_in_parts or not fails_at_start:
                     yield planned
 
 
-def _places_of(fault: Fault[Any], target: Target, seen: Seen) -> Sequence[Place | None]:
+def _sites_of(
+    fault: FaultTemplate[Any], target: FaultTarget, seen: SeenSites
+) -> Sequence[CrashSite | None]:
     if fault.at_maintenance:
-        return [*map(MaintenancePlace, target.scope.maintenance)]
+        return [*map(MaintenanceSite, target.scope.maintenance)]
     if not (fault.at_files or fault.at_children):
         return [None]
-    counts = {place_from(words): count for words, count in seen.get(target.name, {}).items()}
+    counts = {site_from(words): count for words, count in seen.get(target.name, {}).items()}
     if fault.at_files:
-        files = {site: count for site, count in counts.items() if isinstance(site, FilePlace)}
+        files = {site: count for site, count in counts.items() if isinstance(site, FileSite)}
         joined = with_random_names_joined(files, _RANDOM_NAMES_MIN)
         sites = [site for site in _rare_first(joined) if site.operation != OVERWRITE]
         if fault is listed.FULL_DISK:  # which refuses only new blocks
             sites = [site for site in sites if not joined[site._replace(operation=OVERWRITE)]]
         return fault.at_files(sites)
-    numbers = sorted({site.number for site in counts if isinstance(site, ChildPlace)})
-    return [ChildPlace(number, moment) for number in numbers for moment in (BUSY, IDLE)]
+    numbers = sorted({site.number for site in counts if isinstance(site, ChildSite)})
+    return [ChildSite(number, moment) for number in numbers for moment in (BUSY, IDLE)]
 
 
-def _rare_first(counts: Counter[FilePlace]) -> list[FilePlace]:
+def _rare_first(counts: Counter[FileSite]) -> list[FileSite]:
     """Return the crash sites that are worth a turn of their own. Logs are cut and snapshots are
     made at the rare ones.
     """
@@ -108,28 +117,28 @@ def _rare_first(counts: Counter[FilePlace]) -> list[FilePlace]:
 
     most = max((count for site, count in counts.items() if site.phase == SERVING), default=0)
 
-    def is_own(site: FilePlace) -> bool:
+    def is_own(site: FileSite) -> bool:
         if site.phase.startswith(RUNNING):
             return _OF_THE_LOAD * counts[site._replace(phase=SERVING)] <= most
         return site.phase != STARTING_CLEANLY or not counts[site._replace(phase=STARTING)]
 
-    def rank(site: FilePlace) -> tuple[int, int, FilePlace]:
+    def rank(site: FileSite) -> tuple[int, int, FileSite]:
         change = (*_CHANGES_FIRST, site.operation).index(site.operation)
         return totals[site.operation, site.files].bit_length(), change, site
 
     return sorted(filter(is_own, counts), key=rank)
 
 
-def beside_crash_states(planned_faults: Sequence[Entry]) -> list[Entry]:
+def beside_crash_states(planned_faults: Sequence[PlannedFault]) -> list[PlannedFault]:
     """Return those of `planned_faults` that no crash of all nodes stands for.
 
     Each kind of file keeps the errors of its disk, one crash with a bare majority, and one crash of
     a follower that creates it while the leader sends a snapshot.
     """
-    kept: dict[object, Entry] = {}
+    kept: dict[object, PlannedFault] = {}
     for planned in planned_faults:
         fault, site = planned.fault, planned.site
-        if not isinstance(site, FilePlace) or fault in (listed.CUT_TRANSFER, listed.LARGE_STATE):
+        if not isinstance(site, FileSite) or fault in (listed.CUT_TRANSFER, listed.LARGE_STATE):
             kept[planned.name] = planned
         elif fault not in (listed.KILL_AT_FILES, listed.POWER_LOSS_AT_FILES):
             kept.setdefault((fault, site.files), planned)
@@ -138,18 +147,18 @@ def beside_crash_states(planned_faults: Sequence[Entry]) -> list[Entry]:
     return [*kept.values()]
 
 
-def cheapest_first(planned_faults: Collection[Entry]) -> list[Entry]:
+def cheapest_first(planned_faults: Collection[PlannedFault]) -> list[PlannedFault]:
     """Return `planned_faults` in the order in which a search tries them.
 
     Each further crash site of a fault waits longer than the one before, so that a program with many
     files still gets its other faults soon.
     """
     with_files = {
-        planned.target.name for planned in planned_faults if isinstance(planned.site, FilePlace)
+        planned.target.name for planned in planned_faults if isinstance(planned.site, FileSite)
     }
-    turns: Counter[tuple[str, Fault[Any], bool, bool]] = Counter()
+    turns: Counter[tuple[str, FaultTemplate[Any], bool, bool]] = Counter()
 
-    def weight(planned: Entry) -> float:
+    def weight(planned: PlannedFault) -> float:
         target, fault = planned.target, planned.fault
         if fault == listed.FIRST_POWER_LOSS and target.scope.among_services:  # most keep no files
             return listed.POWER_LOSS.cost_s * LATER

@@ -10,11 +10,15 @@ from __future__ import annotations
 
 from typing import Final
 
-from reprise.nemesis.episodes.entry_steps import IDLE_MS, MISSED_OPERATIONS, maintenance_steps
+from reprise.nemesis.episodes.planned_fault_steps import (
+    IDLE_MS,
+    MISSED_OPERATIONS,
+    maintenance_steps,
+)
 from reprise.nemesis.episodes.program_schedule import upgrade_steps
 from reprise.nemesis.episodes.schedule import Scope, Steps
 
-LIFE: Final = "life"
+RECORDING_RUN: Final = "life"
 """The kind of run."""
 STAGE: Final = "stage"
 """The field that names an episode of it."""

@@ -5,7 +5,7 @@ of steps, and how its effect is recognised. A `FaultTarget` is a service of the 
 leader or followers. A `PlannedFault` is one template at one target, perhaps at a *crash site* that
 earlier runs have seen, such as the rename of one kind of file.
 
-`nemesis.episodes.listed_faults` has the templates, and `nemesis.episodes.entry_order` their order.
+`nemesis.episodes.listed_faults` has the templates, and `nemesis.episodes.planned_fault_order` their order.
 """
 
 from __future__ import annotations
@@ -15,21 +15,21 @@ from dataclasses import dataclass
 from typing import Any, Final, Generic, Literal, NamedTuple, TypeVar
 
 from reprise.cluster.node_names import OWN, service_of
-from reprise.harness.checkers.run.entry_effects import Effect
-from reprise.harness.list_entries import (
+from reprise.harness.checkers.run.episode_effects import ExpectedEffect
+from reprise.harness.planned_fault_names import (
     CATCHING_UP,
     STARTING,
     STARTING_CLEANLY,
-    FilePlace,
-    Place,
-    entry_name,
+    CrashSite,
+    FileSite,
     is_in_install,
+    planned_fault_name,
     target_name,
 )
 from reprise.nemesis.episodes.schedule import Scope, Steps
 from reprise.nemesis.episodes.steps import VERBS
 
-EVERYDAY: Final = "everyday faults"
+PLANNED_FAULTS: Final = "everyday faults"
 """The kind of run whose episodes are planned faults."""
 
 ABSENCE_S, FAILOVER_S = 1.5, 1.5
@@ -38,13 +38,13 @@ TRANSFER_S: Final = 7.0
 """What it costs to make a node need a snapshot."""
 
 Author = TypeVar("Author")
-"""What writes the steps of a planned fault: `nemesis.episodes.entry_steps.EntryAuthor`."""
+"""What writes the steps of a planned fault: `nemesis.episodes.planned_fault_steps.PlannedFaultAuthor`."""
 
-Seen = Mapping[str, Mapping[str, int]]
+SeenSites = Mapping[str, Mapping[str, int]]
 """Target -> crash site -> how often it came there."""
 
 
-class Target(NamedTuple):
+class FaultTarget(NamedTuple):
     """A service or one `role` in it, with what episodes may do to it and what its system says."""
 
     scope: Scope
@@ -73,20 +73,20 @@ class Target(NamedTuple):
 
 
 @dataclass(frozen=True, kw_only=True, eq=False)
-class Fault(Generic[Author]):
+class FaultTemplate(Generic[Author]):
     """One fault of the list. Its `name` is stored in scenarios and results."""
 
     name: str
-    applies: Callable[[Target], object]
+    applies: Callable[[FaultTarget], object]
     needs: tuple[str, ...]
     """The verbs that its target must allow as well."""
     steps: Callable[[Author], Steps]
-    effect: Effect
+    effect: ExpectedEffect
     cost_s: float
     """About how long it takes, apart from its outages."""
     roles: Literal["each", "follower", "leader", "none"] = "each"
     """Which roles get a planned fault, if its service has a leader."""
-    at_files: Callable[[Sequence[FilePlace]], Sequence[FilePlace]] | None = None
+    at_files: Callable[[Sequence[FileSite]], Sequence[FileSite]] | None = None
     """It has a planned fault for each crash site that this takes from those seen, the rare ones
     first.
     """
@@ -102,18 +102,18 @@ class Fault(Generic[Author]):
             raise ValueError(f"the fault {self.name!r} needs {min(unknown)!r}, which is no verb")
 
 
-class Entry(NamedTuple):
+class PlannedFault(NamedTuple):
     """One `fault` at one target, in a system whose leases end within `settle_s`."""
 
-    target: Target
-    fault: Fault[Any]
+    target: FaultTarget
+    fault: FaultTemplate[Any]
     settle_s: float = 0.0
-    site: Place | None = None
+    site: CrashSite | None = None
 
     @property
     def name(self) -> str:
         """Its name in scenarios and results."""
-        return entry_name(self.target.name, self.fault.name, self.site)
+        return planned_fault_name(self.target.name, self.fault.name, self.site)
 
     @property
     def outage_s(self) -> float:
@@ -123,7 +123,7 @@ class Entry(NamedTuple):
     @property
     def needs_absence(self) -> bool:
         """Whether its node must be away before it can come to the crash site."""
-        phase = self.site.phase if isinstance(self.site, FilePlace) else ""
+        phase = self.site.phase if isinstance(self.site, FileSite) else ""
         return phase in (STARTING, STARTING_CLEANLY, CATCHING_UP) or self.is_in_install
 
     @property
