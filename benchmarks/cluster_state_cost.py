@@ -34,10 +34,10 @@ from reprise.cluster.worlds.linux import entering  # noqa: E402
 from reprise.cluster.worlds.system.calls import CallThread, call  # noqa: E402
 from reprise.commands.campaign.run.executor import Processes  # noqa: E402
 from reprise.commands.campaign.subjects.catalogue import subject_of  # noqa: E402
-from reprise.commands.campaign.systems.lives.recorded_run import RecordedRun  # noqa: E402
-from reprise.commands.campaign.systems.lives.resumed_run import tried_state  # noqa: E402
-from reprise.commands.campaign.systems.lives.states import StateOrder  # noqa: E402
-from reprise.commands.campaign.systems.lives.survey import Survey  # noqa: E402
+from reprise.commands.campaign.systems.crash_states.recorded_run import RecordedRun  # noqa: E402
+from reprise.commands.campaign.systems.crash_states.resumed_run import tried_state  # noqa: E402
+from reprise.commands.campaign.systems.crash_states.states import StateOrder  # noqa: E402
+from reprise.commands.campaign.systems.crash_states.survey import Survey  # noqa: E402
 from reprise.commands.campaign.systems.resolved_run import resolve  # noqa: E402
 from reprise.commands.campaign.systems.testbed import OF_REAL_RUNS  # noqa: E402
 from reprise.harness.scenario import Scenario  # noqa: E402

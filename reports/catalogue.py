@@ -12,7 +12,7 @@ from reprise.harness.run_result import RunResult
 from reprise.reports.replica_lanes import PlannedHalt
 
 if TYPE_CHECKING:
-    from reprise.reports.reference.window_picture import Window
+    from reprise.reports.reference.window_picture import WindowPicture
 
 
 def bug_with_title(bug: str) -> str:
@@ -22,7 +22,7 @@ def bug_with_title(bug: str) -> str:
     return f"{bug} ({CATALOGUE[bug].title})" if bug in CATALOGUE else bug
 
 
-def window_of(parts: Sequence[RunResult]) -> Window | None:
+def window_of(parts: Sequence[RunResult]) -> WindowPicture | None:
     """Return the picture of the crashes between apply and snapshot, if these `parts` had any."""
     if not any(part.facts.get("crashes_by_point") for part in parts):
         return None

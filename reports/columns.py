@@ -41,7 +41,7 @@ _INTEGERS: Final = "bBhHiI"
 """The codes of arrays of integers, small ones first; ``d`` holds larger numbers."""
 
 
-class Row(msgspec.Struct, frozen=True, kw_only=True):
+class OperationRow(msgspec.Struct, frozen=True, kw_only=True):
     """An invocation and its completion. Without a completion it is ``info`` and lasts until the end
     of the run.
     """
@@ -56,7 +56,7 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
     keys: tuple[str, ...] = ()
 
 
-def rows(history: Iterable[Operation], end_ns: int) -> list[Row]:
+def rows(history: Iterable[Operation], end_ns: int) -> list[OperationRow]:
     """Return the paired operations in order of invocation, including those of the nemesis.
 
     In a large history, operations that ended ``ok`` have no text.
@@ -83,7 +83,7 @@ def rows(history: Iterable[Operation], end_ns: int) -> list[Row]:
     ]
 
 
-def columns(all_rows: Sequence[Row], around_us: int = 0) -> dict[str, Any]:
+def columns(all_rows: Sequence[OperationRow], around_us: int = 0) -> dict[str, Any]:
     """Return the data for the page: names, columns, texts, and how many of all operations are
     included. If the keys of all do not fit, those near `around_us` are kept.
     """
@@ -120,7 +120,7 @@ def columns(all_rows: Sequence[Row], around_us: int = 0) -> dict[str, Any]:
     return data
 
 
-def _keys(shown: Sequence[Row], around_us: int) -> dict[str, Any]:
+def _keys(shown: Sequence[OperationRow], around_us: int) -> dict[str, Any]:
     """Return the keys of the rows from `first` on.
 
     `counts` says how many each row has, and `numbers` are their positions in `names`, row by row.
@@ -143,9 +143,11 @@ def _keys(shown: Sequence[Row], around_us: int) -> dict[str, Any]:
         count //= 2
 
 
-def _row(invoked: Operation, completed: Operation | None, end_ns: int, text: str | None) -> Row:
+def _row(
+    invoked: Operation, completed: Operation | None, end_ns: int, text: str | None
+) -> OperationRow:
     end_us = (completed.time_ns if completed is not None else max(end_ns, invoked.time_ns)) // 1000
-    return Row(
+    return OperationRow(
         start_us=invoked.time_ns // 1000,
         end_us=end_us,
         process=invoked.process,
@@ -174,7 +176,7 @@ def _text(invoked: Operation, completed: Operation | None) -> str:
     return text.strip()
 
 
-def _thinned(all_rows: Sequence[Row]) -> Sequence[Row]:
+def _thinned(all_rows: Sequence[OperationRow]) -> Sequence[OperationRow]:
     if len(all_rows) <= ROWS_MAX:
         return all_rows
     step = -(-len(all_rows) // ROWS_MAX)

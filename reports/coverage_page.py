@@ -25,14 +25,14 @@ _SPANS: Final = 20
 _SITUATIONS_MAX: Final = 60
 
 
-class Column(msgspec.Struct, frozen=True):
+class CoverageColumn(msgspec.Struct, frozen=True):
     """A role and phase in which a node may crash."""
 
     role: str
     phase: str
 
 
-class Mark(msgspec.Struct, frozen=True):
+class CoverageCell(msgspec.Struct, frozen=True):
     """A cell of the table: in how many runs it was reached, and by which faults at which log
     entries.
     """
@@ -41,15 +41,15 @@ class Mark(msgspec.Struct, frozen=True):
     words: str
 
 
-class Row(msgspec.Struct, frozen=True):
+class CoverageRow(msgspec.Struct, frozen=True):
     """A crash point: its name, its description, and a cell for each column."""
 
     point: str
     words: str
-    marks: list[Mark]
+    marks: list[CoverageCell]
 
 
-class Span(msgspec.Struct, frozen=True):
+class GrowthSpan(msgspec.Struct, frozen=True):
     """A number of consecutive runs: the last run, how many new cells they reached,
     and the total.
     """
@@ -71,7 +71,7 @@ def write_coverage_page(folder: RunFolder) -> None:
 
 def render_coverage_page(coverage: Coverage, *, of_system: bool = False) -> str:
     """Return the HTML page. A system has no named crash points, and so no table of them."""
-    columns = [Column(role, phase) for role in ROLES for phase in PHASES]
+    columns = [CoverageColumn(role, phase) for role in ROLES for phase in PHASES]
     rows = [] if of_system else matrix(coverage.cells, columns)
     raft = [(cell, runs) for cell, runs in coverage.cells if cell[0] == RAFT]
     happened = Counter(str(cell[1]) for cell, _ in raft)
@@ -91,13 +91,15 @@ def render_coverage_page(coverage: Coverage, *, of_system: bool = False) -> str:
     )
 
 
-def matrix(cells: Sequence[tuple[Cell, int]], columns: Sequence[Column]) -> list[Row]:
+def matrix(
+    cells: Sequence[tuple[Cell, int]], columns: Sequence[CoverageColumn]
+) -> list[CoverageRow]:
     """Return a row for every crash point of the catalogue, reached or not."""
-    found: dict[tuple[str, Column], list[tuple[str, int]]] = {}
+    found: dict[tuple[str, CoverageColumn], list[tuple[str, int]]] = {}
     for cell, runs in cells:
         if cell[0] == CRASH:
             _, point, action, role, phase, opcode = cell
-            cell_key = (str(point), Column(str(role).removeprefix("pre_"), str(phase)))
+            cell_key = (str(point), CoverageColumn(str(role).removeprefix("pre_"), str(phase)))
             entry = f"entry with opcode {opcode}" if int(opcode) >= 0 else "no entry"
             found.setdefault(cell_key, []).append(
                 (f"{action}, {entry}: {counted(runs, 'run')}", runs)
@@ -106,22 +108,22 @@ def matrix(cells: Sequence[tuple[Cell, int]], columns: Sequence[Column]) -> list
     for point, description in CATALOGUE.items():
         cells_of_point = [found.get((point, column), []) for column in columns]
         marks = [
-            Mark(
+            CoverageCell(
                 max((runs for _, runs in reached), default=0),
                 "\n".join(text for text, _ in reached),
             )
             for reached in cells_of_point
         ]
-        rows.append(Row(point, description, marks))
+        rows.append(CoverageRow(point, description, marks))
     return rows
 
 
-def growth(coverage: Coverage) -> list[Span]:
+def growth(coverage: Coverage) -> list[GrowthSpan]:
     """Return the number of new cells for each group of consecutive runs, and the total after it."""
     length = max(1, -(-coverage.runs // _SPANS))
     spans, total = [], 0
     for start in range(0, coverage.runs, length):
         opened = sum(coverage.opened[start : start + length])
         total += opened
-        spans.append(Span(min(start + length, coverage.runs), opened, total))
+        spans.append(GrowthSpan(min(start + length, coverage.runs), opened, total))
     return spans

@@ -22,7 +22,7 @@ from reprise.reports.wording import counted
 if TYPE_CHECKING:
     from reprise.reports.findings import Card
 
-PLACES_MAX: Final = 3
+CRASH_SITES_MAX: Final = 3
 _FRAMES_MAX: Final = 3
 
 
@@ -75,8 +75,8 @@ def _places(run: RunFolder, only_at_us: Collection[int] | None) -> tuple[list[st
     if only_at_us is not None:
         stacks = [stack for stack in stacks if stack.time_ns // 1000 in only_at_us]
     sites = [*dict.fromkeys(map(_place, reversed(stacks)))]
-    lines = [f"  crashed:   {site}" for site in reversed(sites[:PLACES_MAX])]
-    if more := len(sites[PLACES_MAX:]):
+    lines = [f"  crashed:   {site}" for site in reversed(sites[:CRASH_SITES_MAX])]
+    if more := len(sites[CRASH_SITES_MAX:]):
         lines.append(f"             and {counted(more, 'more place')} in {EXPLANATION_FILE}")
     if not (stacks and stacks[-1].frames):
         return lines, ""

@@ -35,7 +35,7 @@ class Single(msgspec.Struct, frozen=True, kw_only=True):
     nothing: bool
 
 
-class Table(msgspec.Struct, frozen=True, kw_only=True):
+class FactTable(msgspec.Struct, frozen=True, kw_only=True):
     """A fact that is a table: the headings of all columns but the first, and the cells."""
 
     title: str
@@ -58,7 +58,7 @@ def single_facts(facts: Mapping[str, Any], without: Iterable[str] = ()) -> list[
     ]
 
 
-def tables(facts: Mapping[str, Any], without: Collection[str] = ()) -> list[Table]:
+def tables(facts: Mapping[str, Any], without: Collection[str] = ()) -> list[FactTable]:
     """Return every fact that is a table and not empty."""
     return [
         _table(name, value)
@@ -67,13 +67,13 @@ def tables(facts: Mapping[str, Any], without: Collection[str] = ()) -> list[Tabl
     ]
 
 
-def _table(name: str, fact: Mapping[str, Any]) -> Table:
+def _table(name: str, fact: Mapping[str, Any]) -> FactTable:
     wide = {key: _flat(value) for key, value in fact.items() if isinstance(value, Mapping)}
     if not wide:
         rows = [[point_phrase(str(key)), fact_amount(name, value)] for key, value in fact.items()]
-        return Table(title=fact_name(name), heads=[], rows=rows)
+        return FactTable(title=fact_name(name), heads=[], rows=rows)
     columns = list(dict.fromkeys(column for values in wide.values() for column in values))
-    return Table(
+    return FactTable(
         title=fact_name(name),
         heads=[head for head, _ in columns],
         rows=[

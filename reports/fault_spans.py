@@ -31,7 +31,7 @@ from reprise.harness.checkers.run.paired_faults import (
     kind_of,
 )
 from reprise.harness.history.operation import NEMESIS, Operation
-from reprise.reports.wording import compact, links_phrase, strike_phrase
+from reprise.reports.wording import compact, crash_point_phrase, links_phrase
 
 __all__ = [
     "KINDS",
@@ -91,7 +91,7 @@ def collect_fault_spans(
 
 def crash_point_labels(trace: Sequence[Event]) -> dict[str, str]:
     """Return the words for the label of each span that is a crash point."""
-    return {_label(hit): strike_phrase(hit) for hit in trace if type(hit) is HitPoint}
+    return {_label(hit): crash_point_phrase(hit) for hit in trace if type(hit) is HitPoint}
 
 
 def _label(hit: HitPoint) -> str:

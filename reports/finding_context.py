@@ -12,7 +12,7 @@ from reprise.reports.node_log import NodeLog
 from reprise.reports.replica_lanes import PlannedHalt
 
 
-class Context(msgspec.Struct, frozen=True, kw_only=True):
+class FindingContext(msgspec.Struct, frozen=True, kw_only=True):
     """What the run has stored, and whether it tested a `system`."""
 
     history: Sequence[Operation]

@@ -19,7 +19,7 @@ from reprise.cluster.trace import (
 )
 from reprise.harness.checkers.run.paired_faults import PairedFault, paired_faults
 from reprise.harness.checkers.trace_views import once_per_trace
-from reprise.reports.finding_operations import Named
+from reprise.reports.finding_operations import NamedOperation
 from reprise.reports.wording import duration_phrase, event_phrase, fault_phrase
 
 FAULTS_MAX: Final = 12
@@ -31,7 +31,7 @@ _faults = once_per_trace(paired_faults)
 
 
 def faults_in_time(
-    named: Sequence[Named], node: str, known_ns: int, at_ns: int, trace: Sequence[Event]
+    named: Sequence[NamedOperation], node: str, known_ns: int, at_ns: int, trace: Sequence[Event]
 ) -> list[PairedFault]:
     """Return the faults from the first invocation to the finding, first those since `known_ns`.
 

@@ -17,17 +17,17 @@ from reprise.reports.wording import ROLES, compact, counted, injection_phrase
 OPERATIONS_MAX: Final = 12
 """Maximum number of operations on a card."""
 SOURCE: Final = "; the wrong answer has this value"
-"""How the line of a `Source` ends."""
+"""How the line of a `SourceWrite` ends."""
 
 
-class Named(NamedTuple):
+class NamedOperation(NamedTuple):
     """An operation; both ends are the same if only one is known."""
 
     invoked: Operation
     ended: Operation
 
 
-class Source(Named):
+class SourceWrite(NamedOperation):
     """The operation that wrote the value of a wrong answer."""
 
     __slots__ = ()
@@ -42,7 +42,9 @@ def completion_of(position: int, history: Sequence[Operation]) -> Operation:
     )
 
 
-def named_operations(found: Mapping[str, Any], history: Sequence[Operation]) -> list[Named]:
+def named_operations(
+    found: Mapping[str, Any], history: Sequence[Operation]
+) -> list[NamedOperation]:
     """Return the operations of a finding, in its order.
 
     It names them by an index, a dict from results.json, or a transaction with indexes.
@@ -51,21 +53,25 @@ def named_operations(found: Mapping[str, Any], history: Sequence[Operation]) -> 
     return [operation for name in names if (operation := _named(name, history))]
 
 
-def compared_operations(found: Mapping[str, Any], named: Sequence[Named]) -> list[Named]:
+def compared_operations(
+    found: Mapping[str, Any], named: Sequence[NamedOperation]
+) -> list[NamedOperation]:
     """Return the two operations that the headline names; none if the finding has none."""
     spans_ns = [(operation.invoked.time_ns, operation.ended.time_ns) for operation in named]
     return [named[position] for position in compared(found, spans_ns)] if named else []
 
 
-def shown_operations(found: Mapping[str, Any], named: Sequence[Named]) -> list[Named]:
+def shown_operations(
+    found: Mapping[str, Any], named: Sequence[NamedOperation]
+) -> list[NamedOperation]:
     """Return those that a card has room for: the two of the headline, and the first others."""
     kept = [*dict.fromkeys(map(id, (*compared_operations(found, named), *named)))][:OPERATIONS_MAX]
     return [operation for operation in named if id(operation) in kept]
 
 
-def _named(name: Any, history: Sequence[Operation]) -> Named | None:
+def _named(name: Any, history: Sequence[Operation]) -> NamedOperation | None:
     if isinstance(name, Operation):
-        return Named(name, name)
+        return NamedOperation(name, name)
     if isinstance(name, Mapping) and "f" in name:
         return _described(name, history)
     positions = (
@@ -83,10 +89,10 @@ def _named(name: Any, history: Sequence[Operation]) -> Named | None:
         for operation in earlier
         if (operation.process, operation.type) == (ended.process, "invoke")
     )
-    return Named(next(invocations, ended), ended)
+    return NamedOperation(next(invocations, ended), ended)
 
 
-def _described(name: Mapping[str, Any], history: Sequence[Operation]) -> Named:
+def _described(name: Mapping[str, Any], history: Sequence[Operation]) -> NamedOperation:
     times = (name.get("completed_ns"), name.get("time_ns"), name.get("invoked_ns"), 0)
     time_ns = next(time for time in times if time is not None and time >= 0)
     ended = msgspec.convert({**name, "time_ns": time_ns}, prepared(Operation))
@@ -99,15 +105,15 @@ def _described(name: Mapping[str, Any], history: Sequence[Operation]) -> Named:
         if ended.type == "info":  # a finding has only the invocation, without node and error
             last = completion_of(position, history)
             ended = replace(ended, time_ns=last.time_ns, node=last.node, error=last.error)
-        return Named(history[position], ended)
+        return NamedOperation(history[position], ended)
     invoked_ns = int(name.get("invoked_ns") or time_ns)
     if invoked_ns == time_ns:
-        return Named(ended, ended)
+        return NamedOperation(ended, ended)
     invoked = replace(ended, type="invoke", time_ns=invoked_ns, value=None, error="")
-    return Named(invoked, ended)
+    return NamedOperation(invoked, ended)
 
 
-def invocation_phrase(operation: Named) -> str:
+def invocation_phrase(operation: NamedOperation) -> str:
     """Return ``invoke write 5 at n1``; a history has the node only in the completion."""
     return _operation_phrase(replace(operation.invoked, node=operation.ended.node))
 
@@ -123,7 +129,9 @@ def _operation_phrase(operation: Operation) -> str:
     return text + (f" at {operation.node}" if operation.node else "")
 
 
-def completion_phrase(found: Mapping[str, Any], operation: Named, trace: Sequence[Event]) -> str:
+def completion_phrase(
+    found: Mapping[str, Any], operation: NamedOperation, trace: Sequence[Event]
+) -> str:
     """Return how an operation ended, with what the trace knows of it."""
     ended, invoked_ns = operation.ended, operation.invoked.time_ns
     text = _read_phrase(found, ended) or _operation_phrase(ended)
@@ -132,7 +140,7 @@ def completion_phrase(found: Mapping[str, Any], operation: Named, trace: Sequenc
         text += f"; answered as {role} of term {answer.term:,} at applied index {answer.applied:,}"
     elif entries := entries_phrase(ended, invoked_ns, trace):
         text += f"; {entries}"
-    return text + SOURCE if isinstance(operation, Source) else text
+    return text + SOURCE if isinstance(operation, SourceWrite) else text
 
 
 def _read_phrase(found: Mapping[str, Any], operation: Operation) -> str:

@@ -35,14 +35,14 @@ from reprise.harness.checkers.run.fired_faults import CRASHES
 from reprise.harness.history.operation import NEMESIS
 from reprise.harness.records.explanation import Excerpt
 from reprise.harness.records.stuck_nodes import WAITS
-from reprise.reports.code_places import CALLS_SHOWN, frames_of_events, place_phrase
-from reprise.reports.element.crashes import Stack, code_of, crash_stacks, shown_stack
+from reprise.reports.code_locations import CALLS_SHOWN, frames_of_events, location_phrase
+from reprise.reports.element.crashes import ShownStack, code_of, crash_stacks, shown_stack
+from reprise.reports.element.element_story import ElementStory, element_story
 from reprise.reports.element.in_history import answer_phrase
-from reprise.reports.element.steps import STUCK, Step
-from reprise.reports.element.subject import Subject
-from reprise.reports.element.telling import ElementStory, element_story
+from reprise.reports.element.steps import STUCK, StoryStep
+from reprise.reports.element.subject import FollowedValue
 from reprise.reports.element.wrong_value import with_source
-from reprise.reports.finding_context import Context
+from reprise.reports.finding_context import FindingContext
 from reprise.reports.finding_faults import (
     FAULTS_MAX,
     faults_in_time,
@@ -52,7 +52,7 @@ from reprise.reports.finding_faults import (
     with_both_ends,
 )
 from reprise.reports.finding_operations import (
-    Named,
+    NamedOperation,
     compared_operations,
     completion_phrase,
     invocation_phrase,
@@ -80,7 +80,7 @@ from reprise.reports.wording import (
 )
 from reprise.workloads.recognisable import FOLLOWED
 
-__all__ = ["FINDINGS_MAX", "Card", "Context", "DifferingRow", "Line", "Occurrence", "cards"]
+__all__ = ["FINDINGS_MAX", "Card", "Context", "DifferingRow", "CardLine", "Occurrence", "cards"]
 
 FINDINGS_MAX: Final = 25
 """Maximum number of cards on a page; results.json has all findings."""
@@ -147,7 +147,7 @@ _ABOUT_EPOCHS: Final = ("replay-changes-nothing", "rollback-halts", "no-unexpect
 """The rules for which a card compares the epochs of entry and row."""
 
 
-class Line(msgspec.Struct, frozen=True, kw_only=True):
+class CardLine(msgspec.Struct, frozen=True, kw_only=True):
     """One event near a finding. `sign` is the kind of event; `here` marks the event of the finding
     itself.
     """
@@ -162,7 +162,7 @@ class Line(msgspec.Struct, frozen=True, kw_only=True):
     """The code with which a node of the reference cluster took this step."""
     code: dict[str, Excerpt] = {}
     """The source of the calls in `place`."""
-    stack: Stack | None = None
+    stack: ShownStack | None = None
     is_nearest_fault: bool = False
     """Whether no other fault came as soon after a node had handled the element."""
 
@@ -210,7 +210,7 @@ class Card(msgspec.Struct, frozen=True, kw_only=True):
     """How often the checker saw exactly this; it keeps one piece of evidence for all."""
     more: list[tuple[str, str]]
     others: list[Occurrence]
-    lines: list[Line]
+    lines: list[CardLine]
     """In order of time, but those about stuck nodes come first."""
     meaning: str = ""
     """See `Finding.meaning`."""
@@ -234,7 +234,7 @@ class Card(msgspec.Struct, frozen=True, kw_only=True):
     past: NodePast = NodePast()
 
 
-def cards(evidence: Sequence[Mapping[str, Any]], context: Context) -> list[Card]:
+def cards(evidence: Sequence[Mapping[str, Any]], context: FindingContext) -> list[Card]:
     """Return at most `FINDINGS_MAX` cards in the order of `evidence`, one for each kind
     of finding.
     """
@@ -242,7 +242,7 @@ def cards(evidence: Sequence[Mapping[str, Any]], context: Context) -> list[Card]
     return [_card(number, kind, context) for number, kind in enumerate(kinds, 1)]
 
 
-def _card(number: int, kind: FindingKind, context: Context) -> Card:
+def _card(number: int, kind: FindingKind, context: FindingContext) -> Card:
     found = kind.first
     named = named_operations(found, context.history)
     at_ns = _time(found, named)
@@ -329,7 +329,7 @@ def _lost_files(
     found: Finding,
     crashes: Sequence[Event],
     element: ElementStory,
-    lines: Sequence[Line],
+    lines: Sequence[CardLine],
     trace: Sequence[Event],
 ) -> tuple[list[str], list[str]]:
     """Return the files of the nodes in the story that lost changes, and those with zeros."""
@@ -356,8 +356,8 @@ def _of_nodes(paths: Sequence[str], nodes: set[str], trace: Sequence[Event]) -> 
     return [path for path in paths if path not in owners or owners[path] & nodes]
 
 
-def _step_line(step: Step, at_ns: int) -> Line:
-    return Line(
+def _step_line(step: StoryStep, at_ns: int) -> CardLine:
+    return CardLine(
         at_us=step.at_ns // 1000,
         offset=offset_phrase(step.at_ns - at_ns),
         who=step.node,
@@ -384,7 +384,7 @@ def _further(found: Mapping[str, Any]) -> list[tuple[str, str]]:
 
 
 def _answered(
-    found: Mapping[str, Any], named: Sequence[Named], trace: Sequence[Event]
+    found: Mapping[str, Any], named: Sequence[NamedOperation], trace: Sequence[Event]
 ) -> list[tuple[str, str]]:
     """Return how the node stood when it answered the read that contradicts the other operations."""
     index = found.get("contradicts", len(named) - 1)
@@ -431,7 +431,7 @@ def _other(found: Mapping[str, Any]) -> Occurrence:
     )
 
 
-def _time(found: Mapping[str, Any], operations: Sequence[Named]) -> int:
+def _time(found: Mapping[str, Any], operations: Sequence[NamedOperation]) -> int:
     at_ns = found.get("time_ns")
     if isinstance(at_ns, int):
         return at_ns
@@ -440,11 +440,11 @@ def _time(found: Mapping[str, Any], operations: Sequence[Named]) -> int:
 
 def _operation_lines(
     found: Mapping[str, Any],
-    operation: Named,
+    operation: NamedOperation,
     at_ns: int,
     trace: Sequence[Event],
-    subject: Subject | None,
-) -> list[Line]:
+    subject: FollowedValue | None,
+) -> list[CardLine]:
     """Return the lines of an invocation and its completion."""
     ends = (
         [(operation.invoked, invocation_phrase(operation))]
@@ -454,7 +454,7 @@ def _operation_lines(
     cut = answer_phrase(operation.ended, subject) if subject else ""
     ends.append((operation.ended, cut or completion_phrase(found, operation, trace)))
     return [
-        Line(
+        CardLine(
             at_us=end.time_ns // 1000,
             offset=offset_phrase(end.time_ns - at_ns),
             who=INJECTOR if end.process == NEMESIS else f"client {end.process}",
@@ -468,13 +468,13 @@ def _operation_lines(
 
 def _story(
     found: Mapping[str, Any],
-    named: Sequence[Named],
+    named: Sequence[NamedOperation],
     at_ns: int,
     crashes: Sequence[Event],
-    context: Context,
+    context: FindingContext,
     *,
     element: ElementStory,
-) -> tuple[list[Line], int]:
+) -> tuple[list[CardLine], int]:
     """Return the lines of the events that explain a finding, `crashes` among them, and how many
     faults are left out. A finding without a node is about the one that answered its last operation.
     """
@@ -506,7 +506,7 @@ def _story(
     shown = {id(event) for event in (*events, *crashes)}
     stacks = crash_stacks(context.stacks, trace)
     code = frames_of_events(context.places, trace, shown | phrases.keys())
-    lines: list[Line] = []
+    lines: list[CardLine] = []
     for event in (event for event in trace if id(event) in shown or id(event) in phrases):
         line = _event_line(
             event, phrases.get(id(event)) or event_phrase(event), found, at_ns, trace
@@ -516,7 +516,7 @@ def _story(
         stack = shown_stack(frames) if line.here and frames else stacks.get(id(event))
         if frames and lines and stack == lines[-1].stack:  # two events of one step
             stack = None
-        line = replace(line, place=place_phrase(frames), code=code_of(frames[:CALLS_SHOWN]))
+        line = replace(line, place=location_phrase(frames), code=code_of(frames[:CALLS_SHOWN]))
         if isinstance(event, Halted) and any(halt.caused(event) for halt in context.planned):
             line = replace(line, sign="planned", text=f"{line.text} (as planned)")
         lines.append(replace(line, stack=stack, is_nearest_fault=is_nearest))
@@ -534,14 +534,14 @@ def _is_routine(event: Event) -> bool:
 
 def _event_line(
     event: Event, text: str, found: Mapping[str, Any], at_ns: int, trace: Sequence[Event]
-) -> Line:
+) -> CardLine:
     index, sign = found.get("index"), str(type(event).__struct_config__.tag)
     if isinstance(event, Stopped) and event.cause not in CRASHES:
         sign = _SIGNS_OF_ENDS.get(event.cause, "exited")
     if found.get("checker") == "agreement" and isinstance(event, Applied):
         others = applied_together(event, trace) - 1
         text += f", in one batch with {counted(others, 'other')}" if others > 0 else ""
-    return Line(
+    return CardLine(
         at_us=effective_ns(event) // 1000,
         offset=offset_phrase(effective_ns(event) - at_ns),
         who=event.node,

@@ -8,8 +8,13 @@ from collections.abc import Callable, Sequence
 
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.run_result import Guarantee, RunResult, Summary
+from reprise.reports.guarantee_status import (
+    GuaranteeBreach,
+    GuaranteeStatus,
+    standing_of,
+    violations_in,
+)
 from reprise.reports.guarantees import guarantees
-from reprise.reports.standing import Breach, Standing, standing_of, violations_in
 from reprise.reports.wording import counted
 
 
@@ -22,13 +27,13 @@ def job_guarantees(summaries: Sequence[Summary], world_labels: Sequence[str]) ->
 
 def job_standing(
     summaries: Sequence[Summary], world_labels: Sequence[str], link: Callable[[str], str]
-) -> Standing:
+) -> GuaranteeStatus:
     """Return those of a job that has not passed. `link` gets the folder of a run."""
     breaches = []
     for summary, world_label in zip(summaries, world_labels, strict=False):
         found = [*violations_in(summary), *map(Finding.of, summary.violations)]
         breaches += [
-            Breach(finding, link(finding.get("run") or summary.run), f"with {world_label}")
+            GuaranteeBreach(finding, link(finding.get("run") or summary.run), f"with {world_label}")
             for finding in found
         ]
     return standing_of(summaries, breaches)

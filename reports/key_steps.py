@@ -10,7 +10,7 @@ from typing import Any, Final
 import msgspec
 
 from reprise.reports.element.steps import LOG, MESSAGE, WRITE
-from reprise.reports.findings import Card, Line, cards
+from reprise.reports.findings import Card, CardLine, cards
 from reprise.reports.page import ReportData
 from reprise.reports.replica_lanes import Lane, lanes
 
@@ -37,7 +37,7 @@ class KeySteps(msgspec.Struct, frozen=True):
     """
 
     card: Card
-    steps: list[Line]
+    steps: list[CardLine]
     states: dict[str, list[str]]
 
 
@@ -55,7 +55,7 @@ def key_steps(found: Mapping[str, Any], data: ReportData) -> KeySteps:
     if not any(line.here and (line.sign != "ok" or _is_read(line)) for line in lines[-1:]):
         at_us, who = max(card.at_us, 0), card.node or "checker"
         text = card.what.removeprefix(f"{who} ")  # the step names its node
-        lines.append(Line(at_us=at_us, offset="", who=who, sign="", text=text, here=True))
+        lines.append(CardLine(at_us=at_us, offset="", who=who, sign="", text=text, here=True))
     while len(lines) > STEPS_MAX:
         lines.remove(max(lines[:-1], key=_routine))
     replicas = lanes(
@@ -73,15 +73,15 @@ def key_steps(found: Mapping[str, Any], data: ReportData) -> KeySteps:
     return KeySteps(card, lines, states | others)
 
 
-def _is_read(line: Line) -> bool:
+def _is_read(line: CardLine) -> bool:
     return line.text.startswith("ok read") or " returned " in line.text
 
 
-def _routine(line: Line) -> int:
+def _routine(line: CardLine) -> int:
     return _ROUTINE.index(line.sign) if line.sign in _ROUTINE and not line.here else -1
 
 
-def _state(lane: Lane, line: Line) -> str:
+def _state(lane: Lane, line: CardLine) -> str:
     """Return the state of a node at a step. One that it took may share its instant with its end."""
     before = [span.state for span in lane.spans if span.start_us <= line.at_us][-2:] or ["down"]
     if line.who == lane.node and line.sign in _ROUTINE:

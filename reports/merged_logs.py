@@ -32,14 +32,14 @@ class LogRow(msgspec.Struct, frozen=True):
     text: str
 
 
-class Logs(msgspec.Struct, frozen=True):
+class PageLogs(msgspec.Struct, frozen=True):
     """The `merged` logs, and by node those whose times were not recorded."""
 
     merged: list[LogRow]
     unmerged: dict[str, list[LogRow]]
 
 
-class Logged(NamedTuple):
+class LogPosition(NamedTuple):
     """Where the line of a finding stands."""
 
     log: NodeLog
@@ -48,9 +48,9 @@ class Logged(NamedTuple):
 
 def logged_lines(
     evidence: Sequence[Mapping[str, Any]], logs: Sequence[NodeLog]
-) -> dict[str, Logged]:
+) -> dict[str, LogPosition]:
     """Return the places of the lines that findings quote, by the words of these findings."""
-    positions: dict[str, Logged] = {}
+    positions: dict[str, LogPosition] = {}
     for log in logs:
         prefix = f"{log.node} logged: "
         whats = {
@@ -60,12 +60,12 @@ def logged_lines(
         }
         if log.times is not None:
             found = log.find([*whats]).items()
-            positions |= {named_finding(whats[line]): Logged(log, at) for line, at in found}
+            positions |= {named_finding(whats[line]): LogPosition(log, at) for line, at in found}
     return positions
 
 
 def with_time_of_line(
-    found: Mapping[str, Any], positions: Mapping[str, Logged]
+    found: Mapping[str, Any], positions: Mapping[str, LogPosition]
 ) -> Mapping[str, Any]:
     """Give a finding about a line the time of that line: its checker knows only when the process
     has ended.
@@ -80,8 +80,8 @@ def merged_logs(
     logs: Sequence[NodeLog],
     cards: Sequence[Card],
     trace: Sequence[Event],
-    positions: Mapping[str, Logged],
-) -> Logs:
+    positions: Mapping[str, LogPosition],
+) -> PageLogs:
     """Return the rows of `logs`; `positions` are those of `logged_lines`."""
     room = ROOM.part(max(1, len(logs)) * (1 if cards else 4))
     timed = [log for log in logs if log.times is not None]
@@ -101,7 +101,7 @@ def merged_logs(
         if card.at_us >= 0 and card.what not in positions
     ]
     others = [*_events(cards, trace), *findings] if rows else []
-    return Logs(
+    return PageLogs(
         merged=sorted([*rows, *others], key=lambda row: row.at_us),
         unmerged={
             log.node: [*_rows(log, _pieces(log, [], room), {})] for log in logs if not log.times

@@ -56,12 +56,12 @@ from reprise.harness.records.night_plan import NightPlan, PlanEntry
 from reprise.harness.records.project import read_project
 from reprise.harness.records.shrunk import TEST_FILE, shrunk_for
 from reprise.harness.store import RunFolder
-from reprise.reports.findings import Line
-from reprise.reports.guilt import cure_lines, without_commit
+from reprise.reports.bisection_text import cure_lines, without_commit
+from reprise.reports.findings import CardLine
 from reprise.reports.key_steps import key_steps
 from reprise.reports.loading import read_run, write_report
 from reprise.reports.night_cards import CardFacts, first_of_cards
-from reprise.reports.own_words import explained
+from reprise.reports.term_explanations import explained
 from reprise.reports.verdicts import planted_bug, portable_command, shrink_command
 from reprise.reports.wording import counted, start_phrase
 
@@ -73,7 +73,7 @@ class Story(msgspec.Struct, frozen=True):
     """The `faults` of a reproducer, and its timeline as in `reports.key_steps.KeySteps`."""
 
     faults: list[str] = []
-    steps: list[Line] = []
+    steps: list[CardLine] = []
     states: dict[str, list[str]] = {}
 
 

@@ -27,11 +27,12 @@ from reprise.harness.records.night_plan import NightPlan
 from reprise.harness.records.night_progress import RunLine
 from reprise.harness.run_result import Guarantee, RunResult
 from reprise.harness.version import FORMAT
+from reprise.reports.guarantee_status import GuaranteeStatus
 from reprise.reports.guarantees import guarantee_table, guarantees
 from reprise.reports.night_cause_rows import cause_lines, cause_rows, causes_phrase
 from reprise.reports.night_details import details, shrunk_page
+from reprise.reports.night_guarantees import further_evidence, night_standing
 from reprise.reports.night_junit import render_junit
-from reprise.reports.night_standing import further_evidence, night_standing
 from reprise.reports.night_summary import (
     PAST_SHOWN,
     NightRow,
@@ -44,7 +45,6 @@ from reprise.reports.night_summary import (
     verdict_of,
 )
 from reprise.reports.page import render_template
-from reprise.reports.standing import Standing
 from reprise.reports.verdicts import badge_of, portable_command, shrink_command
 from reprise.reports.wording import start_phrase
 
@@ -101,7 +101,9 @@ def render_night(view: NightView, folder: Path) -> str:
         time=_time,
         code=code_version.environment()["code"],
         proved=_proved(view, *view.rows) if has_passed else [],
-        standing=Standing() if has_passed else night_standing(view, partial(_link, folder=folder)),
+        standing=GuaranteeStatus()
+        if has_passed
+        else night_standing(view, partial(_link, folder=folder)),
         guarantees=partial(_proved, view),
         verdict_of=verdict_of,
         unexpected=_unexpected,

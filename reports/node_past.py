@@ -16,7 +16,7 @@ from reprise.harness.checkers.trace_views import once_per_trace, rare_events
 from reprise.harness.fault_names import fault_name
 from reprise.harness.log_gist import gist
 from reprise.reports.fault_counts import FAULT_NAMES
-from reprise.reports.finding_context import Context
+from reprise.reports.finding_context import FindingContext
 from reprise.reports.node_log import NodeLog, Room
 from reprise.reports.wording import duration_phrase, links_phrase
 
@@ -41,7 +41,7 @@ class _Said(NamedTuple):
     line: str
 
 
-def past_of(found: Finding, at_ns: int, context: Context) -> NodePast:
+def past_of(found: Finding, at_ns: int, context: FindingContext) -> NodePast:
     """Return it for the node of a finding. If the whole system does not serve, any may be slow."""
     advice = "" if is_about_recovery(found) else found.advice
     if at_ns < 0 or not (found.node or is_about_recovery(found)):
@@ -107,7 +107,7 @@ def _deed(event: Event, *, with_node: bool) -> str:
     return f"{noun}{whose} at {_seconds(event.at_ns)}"
 
 
-def _life_ns(node: str, at_ns: int, context: Context) -> tuple[int, int]:
+def _life_ns(node: str, at_ns: int, context: FindingContext) -> tuple[int, int]:
     """Return when the process of a node began, and when something ended it after `at_ns`."""
     own = [event for event in rare_events(context.trace) if event.node == node]
     starts = [event.at_ns for event in own if isinstance(event, Started) and event.at_ns <= at_ns]

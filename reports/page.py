@@ -35,14 +35,22 @@ from reprise.harness.records.night_evidence import Commit
 from reprise.harness.run_result import RunResult
 from reprise.harness.verdict import STIMULI
 from reprise.reports.accounts import group_phrase, happened_phrase, runs_phrase
+from reprise.reports.bisection_text import cure_sentence
 from reprise.reports.catalogue import halts_on_purpose, window_of
 from reprise.reports.chart_data import SCRIPTS, chart_data
 from reprise.reports.cluster_crash import failed_node, state_phrase
 from reprise.reports.facts import idle_facts_of_raft, single_facts, tables
 from reprise.reports.fault_counts import faults_phrase
 from reprise.reports.findings import Card, Context, cards
+from reprise.reports.guarantee_status import (
+    GuaranteeBreach,
+    GuaranteeStatus,
+    breaches_of_search,
+    link_to_run,
+    standing_of,
+    violations_in,
+)
 from reprise.reports.guarantees import guarantees, of_all_seeds
-from reprise.reports.guilt import cure_sentence
 from reprise.reports.incidents import (
     Incident,
     accepted_phrase,
@@ -52,19 +60,11 @@ from reprise.reports.incidents import (
 )
 from reprise.reports.merged_logs import logged_lines, merged_logs, with_time_of_line
 from reprise.reports.node_log import NodeLog
-from reprise.reports.own_words import explained
 from reprise.reports.sequence_diagram import DIAGRAMS_MAX, Diagram, diagram
 from reprise.reports.services import limit_phrases, services_phrase, slowdown_phrase
 from reprise.reports.short_stories import ShortStory
-from reprise.reports.standing import (
-    Breach,
-    Standing,
-    breaches_of_search,
-    link_to_run,
-    standing_of,
-    violations_in,
-)
 from reprise.reports.story_chart import story_chart
+from reprise.reports.term_explanations import explained
 from reprise.reports.tested import states_phrase, table_of
 from reprise.reports.totals import CAPPED, is_capped, shown_kinds, totals
 from reprise.reports.verdicts import (
@@ -194,17 +194,17 @@ def render(data: ReportData) -> str:
     )
 
 
-def _standing(results: RunResult, shown: Sequence[Incident]) -> Standing:
+def _standing(results: RunResult, shown: Sequence[Incident]) -> GuaranteeStatus:
     """Return the guarantees of a run that has not passed, and of its search."""
     if results.valid is True:
-        return Standing()
+        return GuaranteeStatus()
     anchors = {}
     for number, incident in reversed([*enumerate(shown, 1)]):
         for kind in (*incident.consequences, incident.cause):
             part = "finding" if kind is incident.cause else "consequences"
             anchors[kind.first.checker, kind.first.invariant] = f"#{part}-{number}"
     breaches = [
-        Breach(found, anchors.get((found.checker, found.invariant), "#checkers"))
+        GuaranteeBreach(found, anchors.get((found.checker, found.invariant), "#checkers"))
         for found in violations_in(results)
     ]
     if search := results.search:

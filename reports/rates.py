@@ -11,7 +11,7 @@ from typing import Any, Final
 import msgspec
 
 from reprise.harness.history.operation import NEMESIS
-from reprise.reports.columns import TYPES, Row
+from reprise.reports.columns import TYPES, OperationRow
 
 WINDOWS_MAX: Final = 120
 SERIES_MAX: Final = 6
@@ -29,7 +29,7 @@ class RateSeries(msgspec.Struct, frozen=True, kw_only=True):
     p99_us: list[int]
 
 
-def rate_series(rows: Iterable[Row], end_us: int) -> dict[str, Any]:
+def rate_series(rows: Iterable[OperationRow], end_us: int) -> dict[str, Any]:
     """Return the window length in microseconds, and the series by ``operation`` and ``outcome``."""
     completed = [
         row

@@ -28,7 +28,7 @@ from reprise.cluster.trace import (
     effective_ns,
 )
 from reprise.harness.checkers.invariant_names import DURABLE_WRITES
-from reprise.reports.wording import STRIKES, event_phrase
+from reprise.reports.wording import CRASH_POINT_ACTIONS, event_phrase
 
 APPLIED_POINTS_MAX: Final = 4_000
 """Maximum points of an applied line. Longer lines are thinned, but keep the first and last point of
@@ -51,7 +51,7 @@ _MARKED: Final = {
 _HALTED: Final = ("halted", "planned")
 
 
-class Span(msgspec.Struct, frozen=True, array_like=True):
+class LaneSpan(msgspec.Struct, frozen=True, array_like=True):
     """A period in one state; `term` is 0 if unknown."""
 
     start_us: int
@@ -60,7 +60,7 @@ class Span(msgspec.Struct, frozen=True, array_like=True):
     term: int
 
 
-class Mark(msgspec.Struct, frozen=True, array_like=True):
+class LaneMark(msgspec.Struct, frozen=True, array_like=True):
     """An event. `label` is short enough to be drawn, `text` is a sentence."""
 
     at_us: int
@@ -92,8 +92,8 @@ class Lane(msgspec.Struct, frozen=True, kw_only=True):
 
     node: str
     group: int
-    spans: list[Span]
-    marks: list[Mark]
+    spans: list[LaneSpan]
+    marks: list[LaneMark]
     applied: list[int]
 
 
@@ -163,8 +163,8 @@ class _Builder:
         self._role = first
         self._term = 0
         self._since_us = 0
-        self._spans: list[Span] = []
-        self._marks: list[Mark] = []
+        self._spans: list[LaneSpan] = []
+        self._marks: list[LaneMark] = []
         self._applied: list[int] = []
 
     def take(self, event: Event) -> None:
@@ -226,7 +226,7 @@ class _Builder:
         if (state, term) == (self._state, self._term):
             return
         if at_us > self._since_us:
-            self._spans.append(Span(self._since_us, at_us, self._state, self._term))
+            self._spans.append(LaneSpan(self._since_us, at_us, self._state, self._term))
         self._state, self._term, self._since_us = state, term, at_us
 
     def _mark(self, event: Event) -> None:
@@ -235,7 +235,7 @@ class _Builder:
             sign = "planned"
         label = ""
         if isinstance(event, HitPoint):
-            label = STRIKES[event.action]
+            label = CRASH_POINT_ACTIONS[event.action]
         elif isinstance(event, Halted):
             label = f"halt at {event.index}"
         elif isinstance(event, FalseClaim):
@@ -244,7 +244,7 @@ class _Builder:
             label = event.version
         elif isinstance(event, Stopped) and event.cause not in {"halt", "stop"}:
             label = event.cause
-        self._marks.append(Mark(event.at_ns // 1000, sign, label, event_phrase(event)))
+        self._marks.append(LaneMark(event.at_ns // 1000, sign, label, event_phrase(event)))
 
 
 _HANDLERS: Final[dict[type, Callable[[_Builder, Any], None]]] = {

@@ -48,7 +48,7 @@ _CALLS: Final = {
 }
 
 
-class Row(msgspec.Struct, frozen=True, kw_only=True):
+class DiagramRow(msgspec.Struct, frozen=True, kw_only=True):
     """A row at the lifeline `who`, or at none; a message goes to the lifeline `to`.
 
     `kind`: message, lost, write, sync, name, gap, or the sign of a line of the card.
@@ -69,7 +69,7 @@ class Diagram(msgspec.Struct, frozen=True, kw_only=True):
 
     number: int
     lifelines: list[str]
-    rows: list[Row]
+    rows: list[DiagramRow]
     note: str
 
 
@@ -88,16 +88,16 @@ def diagram(card: Card, activity: Activity, nodes: Sequence[str]) -> Diagram:
         if since_us <= line.at_us <= card.at_us and line.sign not in (LOG, MESSAGE, WRITE):
             who = CLIENTS if line.who.startswith("client ") else line.who
             text = f"{line.who}: {line.text}" if line.who else line.text
-            rows[line.at_us, _LAST + index] = Row(
+            rows[line.at_us, _LAST + index] = DiagramRow(
                 at_us=line.at_us, kind=line.sign, who=who, text=text, of_card=True
             )
-    rows[card.at_us, 2 * _LAST] = Row(at_us=card.at_us, kind="finding", text=card.what)
+    rows[card.at_us, 2 * _LAST] = DiagramRow(at_us=card.at_us, kind="finding", text=card.what)
     keys = sorted(rows)
     gaps = _gaps(keys, records_of(card, activity))
     ordered = []
     for index, key in enumerate(keys):
         if index in gaps:
-            ordered.append(Row(at_us=key[0], kind="gap", text=gaps[index]))
+            ordered.append(DiagramRow(at_us=key[0], kind="gap", text=gaps[index]))
         ordered.append(rows[key])
         ordered[-2:] = _joined(ordered[-2:])
     dropped_ns = activity.dropped_ns - activity.began_ns if activity.dropped_ns else -1
@@ -110,7 +110,7 @@ def diagram(card: Card, activity: Activity, nodes: Sequence[str]) -> Diagram:
     )
 
 
-def _joined(rows: list[Row]) -> list[Row]:
+def _joined(rows: list[DiagramRow]) -> list[DiagramRow]:
     """Return one row for the beginning and the end of a sync; other `rows` as they are."""
     begin, end = rows[0], rows[-1]
     node, begins, path = begin.text.partition(" begins to sync ")
@@ -123,12 +123,12 @@ def _joined(rows: list[Row]) -> list[Row]:
     return [msgspec.structs.replace(begin, text=f"{text}, takes {duration}")]
 
 
-def _message(message: MessageRecord) -> Row:
+def _message(message: MessageRecord) -> DiagramRow:
     arrives = message.delay_ns >= 0
     # The port of the side that has connected is a chance number.
     port = f":{message.port}" if message.port < 1 << 15 and message.node != CLIENTS else ""
     text = f"{message.node} → {message.receiver}{port}, {counted(message.size, 'byte')}"
-    return Row(
+    return DiagramRow(
         at_us=message.at_ns // 1000,
         kind="message" if arrives else "lost",
         who=message.node,
@@ -139,7 +139,7 @@ def _message(message: MessageRecord) -> Row:
     )
 
 
-def _disk_call(call: DiskCall, lost_us: int | None) -> Row:
+def _disk_call(call: DiskCall, lost_us: int | None) -> DiagramRow:
     path, source = _path(call.path), _path(call.source)
     if call.operation == "write":
         kind, text = "write", f"writes {counted(call.size, 'byte')} to {path} at {call.offset:,}"
@@ -148,7 +148,7 @@ def _disk_call(call: DiskCall, lost_us: int | None) -> Row:
         template = _CALLS.get(call.operation, call.operation.replace("_", " ") + " of {path}")
         text = template.format(path=path, source=source)
     warning = f"not synced before the power loss at {time_phrase((lost_us or 0) * 1000)}"
-    return Row(
+    return DiagramRow(
         at_us=call.at_ns // 1000,
         kind=kind,
         who=call.node,

@@ -5,7 +5,7 @@ from typing import Final
 
 import msgspec
 
-from reprise.reports.findings import Card, Line
+from reprise.reports.findings import Card, CardLine
 from reprise.reports.wording import INJECTOR
 
 _MARGIN: Final = 0.08
@@ -60,7 +60,7 @@ def story_chart(card: Card) -> StoryChart | None:
     return StoryChart(card.number, card.at_us, first_us - margin_us, last_us + margin_us, events)
 
 
-def _before_a_long_wait(lines: Sequence[Line], at_us: int) -> list[int]:
+def _before_a_long_wait(lines: Sequence[CardLine], at_us: int) -> list[int]:
     """Return the times up to the last event at a node, if a client saw the result much later."""
     at_nodes = [line for line in lines if line.sign not in _OF_CLIENTS and line.who != INJECTOR]
     last_us = max((line.at_us for line in at_nodes), default=-1)

@@ -25,7 +25,7 @@ _HEADINGS: Final = {
 """The states of entries as results store them, the best first -> the words that are shown."""
 
 
-class Row(NamedTuple):
+class TestedRow(NamedTuple):
     """The faults of one `target` at one `place`, by the heading of their state."""
 
     target: str
@@ -33,17 +33,17 @@ class Row(NamedTuple):
     faults: Mapping[str, list[str]]
 
 
-class Table(NamedTuple):
+class TestedTable(NamedTuple):
     """The `rows` of the list under their `headings`, and sentences for the `gaps` beyond it."""
 
     headings: list[str]
-    rows: list[Row]
+    rows: list[TestedRow]
     gaps: list[str]
 
 
-def table_of(search: Summary, results: RunResult) -> Table:
+def table_of(search: Summary, results: RunResult) -> TestedTable:
     """Return the table of a `search`. The `results` of any of its runs name the system."""
-    rows: list[Row] = []
+    rows: list[TestedRow] = []
     for target, states in search.everyday.items():
         sites: dict[str, defaultdict[str, list[str]]] = {}
         for fault_name, state in sorted(states.items(), key=lambda pair: _by_place(pair[0])):
@@ -52,13 +52,13 @@ def table_of(search: Summary, results: RunResult) -> Table:
             sites.setdefault(where, defaultdict(list))[_HEADINGS[state]].append(fault)
         service, space, role = target.partition(" ")
         name = service_name(results, service) + space + role
-        rows += [Row(name, where, faults) for where, faults in sites.items()]
+        rows += [TestedRow(name, where, faults) for where, faults in sites.items()]
     headings = [
         heading for heading in _HEADINGS.values() if any(heading in row.faults for row in rows)
     ]
     # A single run has no gaps.
     gaps = in_vain(search.facts) if search.gaps is None else search.gaps
-    return Table(headings, rows, [*_first_gaps(search), *gaps])
+    return TestedTable(headings, rows, [*_first_gaps(search), *gaps])
 
 
 def _first_gaps(search: Summary) -> list[str]:
@@ -133,7 +133,7 @@ def gap_phrases(search: Summary) -> list[str]:
     return [*dict.fromkeys(filter(None, [*_first_gaps(search), *of_list, *table.gaps]))]
 
 
-def _phrase_of(table: Table, *headings: str) -> str:
+def _phrase_of(table: TestedTable, *headings: str) -> str:
     """Return ``not yet: worker (kill, 3 at files or children), db (restart)``."""
     plain: defaultdict[str, list[str]] = defaultdict(list)
     at_places: defaultdict[str, list[str]] = defaultdict(list)

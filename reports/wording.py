@@ -390,7 +390,7 @@ def _read(event: ReadAnswered) -> str:
     )
 
 
-STRIKES: Final = {
+CRASH_POINT_ACTIONS: Final = {
     "kill": "kill",
     "power": "power loss",
     "stall": "pause",
@@ -398,14 +398,14 @@ STRIKES: Final = {
 }
 
 
-def strike_phrase(event: HitPoint) -> str:
+def crash_point_phrase(event: HitPoint) -> str:
     """Return ``kill at the point where a local snapshot is due (snap.trigger)``."""
-    return f"{STRIKES[event.action]} at {point_phrase(event.point)}"
+    return f"{CRASH_POINT_ACTIONS[event.action]} at {point_phrase(event.point)}"
 
 
 def _hit(event: HitPoint) -> str:
     entry = f", with entry {event.index:,}" if event.index else ""
-    return strike_phrase(event) + entry
+    return crash_point_phrase(event) + entry
 
 
 def _work_lost(event: WorkLost) -> str:
@@ -532,7 +532,9 @@ _PHRASES: Final[dict[type, Callable[[Any], str]]] = {
     Installed: lambda event: (
         f"installed the snapshot of {event.sender or 'the leader'} at {event.index:,}"
     ),
-    Armed: lambda event: f"armed for a {STRIKES[event.action]} at {point_phrase(event.point)}",
+    Armed: lambda event: (
+        f"armed for a {CRASH_POINT_ACTIONS[event.action]} at {point_phrase(event.point)}"
+    ),
     HitPoint: _hit,
     Passed: lambda event: (
         f"passed {point_phrase(event.point)} as {ROLES.get(event.role, event.role)}"

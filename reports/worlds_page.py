@@ -16,17 +16,17 @@ from reprise.harness.records.night_evidence import Commit
 from reprise.harness.run_result import Guarantee, Summary
 from reprise.reports.catalogue import keys_and_gaps, window_of
 from reprise.reports.fault_counts import faults_phrase
+from reprise.reports.guarantee_status import GuaranteeStatus, link_to_run
 from reprise.reports.guarantees import guarantees
 from reprise.reports.job_lines import job_standing, rollbacks_phrase
-from reprise.reports.own_words import explained
 from reprise.reports.page import render_template
 from reprise.reports.services import slowdown_phrase
-from reprise.reports.standing import Standing, link_to_run
+from reprise.reports.term_explanations import explained
 from reprise.reports.verdicts import planted_bug, reproduce_command, shrink_command
 from reprise.reports.wording import start_phrase
 
 
-class Part(NamedTuple):
+class WorldPart(NamedTuple):
     """What ran in one world. `reason` says why it did not pass; `link` is empty without a run."""
 
     place: str
@@ -71,7 +71,7 @@ def _render(summaries: Sequence[Summary], world_labels: Sequence[str], folder: P
         subject=main.workload,
         headline=passed if job.valid is True else f"With {worst.place}: {worst.reason}.",
         proved=guarantees(summaries) if job.valid is True else [],
-        standing=Standing()
+        standing=GuaranteeStatus()
         if job.valid is True
         else job_standing(all_parts, world_labels, link_to_run),
         faults=faults_phrase(summaries),
@@ -91,9 +91,9 @@ def _render(summaries: Sequence[Summary], world_labels: Sequence[str], folder: P
     )
 
 
-def _part(summary: Summary, part: JobPart, folder: Path) -> Part:
+def _part(summary: Summary, part: JobPart, folder: Path) -> WorldPart:
     latest = folder.parent.parent / "latest"
-    return Part(
+    return WorldPart(
         place=part.place,
         verdict=verdict_word(part.valid),
         reason=part.reason,

@@ -83,8 +83,8 @@ def command(run: Path, budget_s: float | None, json: bool, quiet: bool, **values
     """  # noqa: D301 - click needs the backspace itself
     import msgspec
 
-    from reprise.commands.campaign.bisect.job import Order, bisect_run
-    from reprise.commands.campaign.run.places import ignore
+    from reprise.commands.campaign.bisect.job import BisectionOrder, bisect_run
+    from reprise.commands.campaign.run.real_worlds import ignore
     from reprise.commands.campaign.run.replay import failure_of
     from reprise.commands.campaign.subjects.catalogue import subject_of_run
     from reprise.commands.cli.output import print_json
@@ -92,7 +92,7 @@ def command(run: Path, budget_s: float | None, json: bool, quiet: bool, **values
 
     folder = open_run(run)
     cause = failure_of(folder, "bisect", UserMistake, values["cause"] or "")
-    order = Order(
+    order = BisectionOrder(
         run=folder,
         cause=cause,
         revisions=(values["good"], values["bad"]),
@@ -117,7 +117,7 @@ def command(run: Path, budget_s: float | None, json: bool, quiet: bool, **values
 
 
 def _lines(result: Bisection, headlines: dict[str, str]) -> list[str]:
-    from reprise.reports.guilt import cure_lines, runs_phrase
+    from reprise.reports.bisection_text import cure_lines, runs_phrase
 
     lines = [f"  {step.mark:4} {step.commit[:12]}  {runs_phrase(step)}" for step in result.tested]
     lines.append(headlines[result.end])

@@ -17,10 +17,10 @@ from reprise.commands.campaign.doctor.examination import (
 from reprise.commands.cli.exit_codes import Exit
 from reprise.commands.cli.help_page import Command
 
-Rows = dict[str, dict[str, str]]
+DoctorRows = dict[str, dict[str, str]]
 
 
-def examine() -> Rows:
+def examine() -> DoctorRows:
     """Return the result of every probe: name -> ``state`` (works, missing), ``detail``,
     ``install``.
     """
@@ -53,7 +53,7 @@ def command(tests: bool, json: bool) -> int:
     return Exit.VALID if rows[MAIN_JOB]["state"] == "works" else Exit.MISTAKE
 
 
-def _print_table(rows: Rows, titles: Mapping[str, str], failed: str) -> None:
+def _print_table(rows: DoctorRows, titles: Mapping[str, str], failed: str) -> None:
     """Print the rows that have `titles`; `failed` is the word for one that does not work."""
     width = max(map(len, titles.values()))
     for name, title in titles.items():

@@ -21,7 +21,7 @@ import click
 from reprise.cluster.command_name import IN_CONTROL_CONTAINER
 from reprise.cluster.python_path import IN_CHECKOUT
 from reprise.commands.cli.exit_codes import MEANINGS, Exit
-from reprise.commands.cli.help_page import Group
+from reprise.commands.cli.help_page import CommandGroup
 from reprise.commands.cli.parameter_types import unknown_name
 from reprise.commands.cli.terminal import guarded_streams
 from reprise.harness.errors import RunFailed, UserMistake
@@ -75,7 +75,7 @@ def load_command(name: str) -> click.Command:
     return command
 
 
-class _Commands(Group):
+class _Commands(CommandGroup):
     """The group of all commands; a command's module is imported on demand."""
 
     def list_commands(self, ctx: click.Context) -> list[str]:

@@ -12,7 +12,7 @@ from typing import Any, Final
 import click
 
 from reprise.commands.cli.exit_codes import Exit
-from reprise.commands.cli.help_page import Group
+from reprise.commands.cli.help_page import CommandGroup
 from reprise.commands.cli.options import (
     key_value_option,
     no_zeros_option,
@@ -36,7 +36,7 @@ OF_A_PROGRAM: Final = (
     commands=[images, crashes],
     invoke_without_command=True,
     no_args_is_help=True,
-    cls=Group,
+    cls=CommandGroup,
     example="explore --run './db load {data}' --check './db verify {data} {output}'",
     common="--run --check --prepare --system --phase --power --budget",
 )

@@ -20,7 +20,7 @@ from reprise.commands.campaign.search.job import run_seeds
 from reprise.commands.campaign.search.planner import SearchMode
 from reprise.commands.campaign.search.state_turns import OnlyStates
 from reprise.commands.campaign.subjects.catalogue import subject_of
-from reprise.commands.campaign.systems.supported_workloads import Probe
+from reprise.commands.campaign.systems.supported_workloads import ClientProbe
 from reprise.commands.campaign.systems.validation import found_system
 from reprise.commands.cli.exit_codes import exit_for
 from reprise.commands.cli.explore_system import explorable_cluster
@@ -61,7 +61,9 @@ def explore_life(
     check_store(store)
     if subject.needs_namespaces(world):
         ensure_isolation()
-    probe = Probe(prepare=prepare_worlds, store=Store(store), start_time=start_time, until=inf)
+    probe = ClientProbe(
+        prepare=prepare_worlds, store=Store(store), start_time=start_time, until=inf
+    )
     workloads = subject.searching.workloads(scenario, probe)
     scenario = replace(scenario, workload=workloads[0])
     subject.check(scenario)

@@ -30,13 +30,13 @@ from reprise.commands.campaign.explore.single_node import WRITES
 from reprise.commands.campaign.project.systems import load_system, name_of, with_options
 from reprise.commands.campaign.run.evidence import keeping_evidence
 from reprise.commands.campaign.run.isolation import ensure_isolation
-from reprise.commands.campaign.run.progress import Progress
+from reprise.commands.campaign.run.progress import ProgressReporter
 from reprise.commands.campaign.run.store_check import check_store
 from reprise.commands.campaign.run.timestamps import start_time_now
 from reprise.commands.campaign.run.world_errors import world_errors
 from reprise.commands.campaign.search.file_crashes import FileCrashes
 from reprise.commands.campaign.search.many_seeds import search
-from reprise.commands.campaign.search.runner import Runner
+from reprise.commands.campaign.search.runner import AttemptRunner
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.systems.known_client import client_class
 from reprise.commands.campaign.systems.options import NAME_RULE
@@ -172,7 +172,7 @@ def explore_running_cluster(
     ensure_isolation()
     budget_s = budget_s or CLUSTER_BUDGET_S
     planner = FileCrashes(scenario, budget_s, restart=restart, power=power, most=crashes_max)
-    runner = Runner(Store(store), start_time_now())
+    runner = AttemptRunner(Store(store), start_time_now())
     with progress("crashing", 0, quiet=quiet, unit="run") as bar, ticking(bar, budget_s) as count:
         searched = search(
             planner.scenario,
@@ -255,7 +255,7 @@ def _crash(at: str, *, power: bool) -> DiskCrash:
     )
 
 
-def _counting(bar: Progress) -> Callable[[int, int, int], None]:
+def _counting(bar: ProgressReporter) -> Callable[[int, int, int], None]:
     """Return the function that shows the crashes done, all crashes and the findings."""
     return lambda done, of, wrong: bar.at(
         done, f"of {of} crashes" + (f", {counted(wrong, 'finding')}" if wrong else "")

@@ -85,7 +85,7 @@ class Command(click.Command):
             )
 
 
-class Group(Command, click.Group):
+class CommandGroup(Command, click.Group):
     """A command with subcommands."""
 
     command_class = Command

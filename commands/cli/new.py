@@ -13,7 +13,7 @@ import click
 
 from reprise.cluster.command_name import CALLED
 from reprise.cluster.python_path import ROOT
-from reprise.commands.cli.help_page import Group
+from reprise.commands.cli.help_page import CommandGroup
 from reprise.harness.errors import UserMistake
 from reprise.harness.manual import with_installed_pages
 
@@ -22,7 +22,7 @@ EXAMPLES = ROOT / "examples"
 _SYSTEM = re.compile(r"^(class \w+\((reprise\.)?System\)|\[system\]|x-reprise:)", re.MULTILINE)
 
 
-@click.group(name="new", cls=Group, example="new system mydb")
+@click.group(name="new", cls=CommandGroup, example="new system mydb")
 def command() -> None:
     """Write a working file to start from."""
 

@@ -52,7 +52,7 @@ def command(
     """
     from reprise.commands.campaign.nightly.loading import build_and_load
     from reprise.commands.campaign.nightly.night import NightOutput, run_night
-    from reprise.commands.campaign.run.places import ignore
+    from reprise.commands.campaign.run.real_worlds import ignore
     from reprise.commands.cli.nightly_entry import ENTRY_OUTPUT
 
     check_store(store)

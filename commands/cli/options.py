@@ -1,4 +1,4 @@
-"""Options that describe a scenario, shared by `run`, `search` and `explore`, and the `Request` made
+"""Options that describe a scenario, shared by `run`, `search` and `explore`, and the `CommandRequest` made
 from them.
 
 Add an option here when several commands need it. The catalogues of workloads, faults and bugs are
@@ -33,7 +33,7 @@ if TYPE_CHECKING:
 Command = TypeVar("Command", bound=Callable[..., Any])
 
 
-class Request(msgspec.Struct, frozen=True, kw_only=True):
+class CommandRequest(msgspec.Struct, frozen=True, kw_only=True):
     """The options of a command, with every name checked.
 
     `workload` and `seed` are None and `worlds` is empty where neither an option nor a scenario file
@@ -110,7 +110,7 @@ def _scenario_in(path: Path, names: Known, system: str | None) -> Scenario:
         raise UserMistake(located(str(error), path, text)) from None
 
 
-def request_from(values: Mapping[str, Any]) -> Request:
+def request_from(values: Mapping[str, Any]) -> CommandRequest:
     """Return the parsed options as a checked request. Raise UserMistake for an unknown name."""
     from reprise.commands.campaign.project.extensions import register
     from reprise.harness.scenario import Scenario, check_names, parse_concurrency
@@ -137,7 +137,7 @@ def request_from(values: Mapping[str, Any]) -> Request:
     if file is not None:
         workload = file.workload
         seed = file.seed if seed is None else seed
-    request = Request(
+    request = CommandRequest(
         workload=workload,
         seed=seed,
         worlds=values["worlds"] or ((file.world,) if file else ()),

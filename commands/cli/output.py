@@ -69,12 +69,12 @@ from reprise.reports.fault_counts import faults_phrase
 from reprise.reports.guarantees import guarantee_table, guarantees
 from reprise.reports.incidents import accepted_phrase
 from reprise.reports.job_lines import job_guarantees, rollbacks_phrase
-from reprise.reports.own_words import explained
 from reprise.reports.services import (
     cluster_phrase,
     limit_phrases,
     services_phrase,
 )
+from reprise.reports.term_explanations import explained
 from reprise.reports.tested import progress_phrase, states_phrase
 from reprise.reports.totals import totals
 from reprise.reports.wording import (

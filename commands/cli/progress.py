@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Final, TextIO
 
-from reprise.commands.campaign.run.progress import Progress, Silent
+from reprise.commands.campaign.run.progress import ProgressReporter, Silent
 from reprise.commands.campaign.run.sign_of_life import PROGRESS_THREAD, shown_otherwise
 from reprise.commands.cli.terminal import guarded_streams, unguarded
 from reprise.harness.history.shown import printable
@@ -71,7 +71,7 @@ class PlainProgress:
 
 
 @contextmanager
-def progress(what: str, total: int, *, quiet: bool, unit: str = "") -> Iterator[Progress]:
+def progress(what: str, total: int, *, quiet: bool, unit: str = "") -> Iterator[ProgressReporter]:
     """Show progress for `total` steps of `what` (``"searching"``) until the block ends.
 
     A `total` of 0 means unknown. `unit` says what is counted, unless `what` or the notes do.
@@ -86,8 +86,8 @@ def progress(what: str, total: int, *, quiet: bool, unit: str = "") -> Iterator[
 
 
 @contextmanager
-def ticking(bar: Progress, budget_s: float | None) -> Iterator[Callable[[int, str], None]]:
-    """Yield a function like `Progress.at`; between its calls `bar` shows that time passes."""
+def ticking(bar: ProgressReporter, budget_s: float | None) -> Iterator[Callable[[int, str], None]]:
+    """Yield a function like `ProgressReporter.at`; between its calls `bar` shows that time passes."""
     began_s, over, turn = time.monotonic(), threading.Event(), threading.Lock()
     last = (0, "")
 
@@ -115,10 +115,10 @@ def ticking(bar: Progress, budget_s: float | None) -> Iterator[Callable[[int, st
 
 
 @contextmanager
-def _rich(what: str, total: int, unit: str) -> Iterator[Progress]:
+def _rich(what: str, total: int, unit: str) -> Iterator[ProgressReporter]:
     from rich.console import Console
     from rich.progress import BarColumn, MofNCompleteColumn, TextColumn, TimeElapsedColumn
-    from rich.progress import Progress as Bar
+    from rich.progress import ProgressReporter as Bar
     from rich.table import Column
 
     def words(text: str, style: str = "none") -> TextColumn:

@@ -95,7 +95,7 @@ def command(
             raise UserMistake(f"{run} is a crash state, which is only checked: give no options")
         return replay_cause(folder, json=json, quiet=quiet)
     from reprise.commands.campaign.cross_world.replay import failure_for_world, reproduce_failure
-    from reprise.commands.campaign.repeating.interface import Look
+    from reprise.commands.campaign.repeating.interface import ReplayInspection
     from reprise.commands.campaign.subjects.catalogue import subject_of_run
     from reprise.commands.cli.output import print_notice
     from reprise.commands.cli.stored_run import carry_out, conclude_reproduction, job_for
@@ -103,8 +103,10 @@ def command(
 
     job = job_for(open_run(run), values, quiet=quiet)
     subject = subject_of_run(job.run)
-    look = Look(until_s=values["until_s"], calls_of=values["calls_of"], debugged=values["debugged"])
-    if look != Look():
+    look = ReplayInspection(
+        until_s=values["until_s"], calls_of=values["calls_of"], debugged=values["debugged"]
+    )
+    if look != ReplayInspection():
         if world is not None or times is not None:
             raise UserMistake(
                 "--until, --calls and --debug replay once in simulation: "

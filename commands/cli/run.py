@@ -19,14 +19,14 @@ from click.core import ParameterSource
 
 from reprise.cluster.systems.missing_library import install_command
 from reprise.commands.campaign.extras import has_cipher
-from reprise.commands.campaign.run.progress import Progress
-from reprise.commands.campaign.run.stages import Stage, listening
+from reprise.commands.campaign.run.progress import ProgressReporter
+from reprise.commands.campaign.run.stages import RunStage, listening
 from reprise.commands.campaign.run.timestamps import start_time_now
 from reprise.commands.cli.accepting import write_accepted
 from reprise.commands.cli.exit_codes import Exit, exit_for
 from reprise.commands.cli.isolation import prepare_worlds, seek_mounted_disks
 from reprise.commands.cli.options import (
-    Request,
+    CommandRequest,
     accept_options,
     host_options,
     output_options,
@@ -106,12 +106,12 @@ def command(**values: Any) -> int:
     return _run(request)
 
 
-def _first_workload(request: Request) -> str:
+def _first_workload(request: CommandRequest) -> str:
     """Return the first workload that a search of the system would run, and name the others.
 
     Workloads may share data, which only a search tries out before it runs them together.
     """
-    from reprise.commands.campaign.systems.supported_workloads import Probe
+    from reprise.commands.campaign.systems.supported_workloads import ClientProbe
     from reprise.commands.cli.scenarios import supported_scenarios
 
     def prepare(scenario: Scenario) -> None:
@@ -122,7 +122,7 @@ def _first_workload(request: Request) -> str:
         prepare_worlds(scenario)
 
     world = request.worlds[0] if request.worlds else request.subject.default_world
-    probe = Probe(
+    probe = ClientProbe(
         prepare=prepare, store=Store(request.store, request.path), start_time=start_time_now()
     )
     first, *others = (scenario.workload for scenario in supported_scenarios(request, world, probe))
@@ -134,7 +134,7 @@ def _first_workload(request: Request) -> str:
     return first
 
 
-def _run(request: Request) -> int:
+def _run(request: CommandRequest) -> int:
     from reprise.commands.cli.world_comparison import compare
 
     scenarios = _scenarios(request)
@@ -160,7 +160,7 @@ def _run(request: Request) -> int:
     return exit_for(valid, interrupted=any(summary.interrupted for summary in summaries))
 
 
-def _scenarios(request: Request) -> list[Scenario]:
+def _scenarios(request: CommandRequest) -> list[Scenario]:
     """Return the scenario of each world. The main job begins in simulation, whatever its world."""
     from reprise.cluster.worlds.platforms import CONTROL_INSTEAD, linux_obstacle
     from reprise.commands.campaign.run.world_errors import UnsupportedByWorld
@@ -185,7 +185,7 @@ def _scenarios(request: Request) -> list[Scenario]:
     return scenarios
 
 
-def _in_each_world(scenarios: list[Scenario], request: Request) -> list[Summary]:
+def _in_each_world(scenarios: list[Scenario], request: CommandRequest) -> list[Summary]:
     """Run the scenarios and print what they came to; after Ctrl-C, those that have ended."""
     store, start_time = Store(request.store, request.path), start_time_now()
     summaries: list[Summary] = []
@@ -237,7 +237,9 @@ def _store_job(store: Store, summaries: list[Summary], world_labels: list[str]) 
     return write_worlds_page(summaries, world_labels)
 
 
-def _report(summaries: list[Summary], world_labels: list[str], page: str, request: Request) -> None:
+def _report(
+    summaries: list[Summary], world_labels: list[str], page: str, request: CommandRequest
+) -> None:
     """Write the report of each run, and print the verdict. Only a job has a `page`."""
     from reprise.commands.cli.world_comparison import compare, print_comparison
 
@@ -257,7 +259,7 @@ def _report(summaries: list[Summary], world_labels: list[str], page: str, reques
 
 def _in_one_world(
     scenario: Scenario,
-    request: Request,
+    request: CommandRequest,
     store: Store,
     start_time: str,
     on_begin: Callable[[], None],
@@ -292,9 +294,9 @@ def _in_one_world(
 def _showing_stages(what: str, after_s: float, *, quiet: bool) -> Iterator[None]:
     """Show the stages of one run, from `after_s` seconds on."""
     from_s = time.monotonic() + after_s
-    bars: list[Progress] = []
+    bars: list[ProgressReporter] = []
 
-    def show(stage: Stage) -> None:
+    def show(stage: RunStage) -> None:
         if not bars and time.monotonic() >= from_s:
             bars.append(stack.enter_context(progress(what, 1, quiet=quiet)))
         for bar in bars:

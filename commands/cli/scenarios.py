@@ -14,17 +14,17 @@ from reprise.commands.campaign.project.extensions import is_file
 from reprise.commands.campaign.run.options import UnknownOption
 from reprise.commands.campaign.run.refusals import offering_another_world
 from reprise.commands.cli.accepting import with_accepted
-from reprise.commands.cli.options import Request, read_text
+from reprise.commands.cli.options import CommandRequest, read_text
 from reprise.harness.errors import UserMistake
 from reprise.harness.scenario import Scenario, check_values, parse_concurrency, workloads_in
 from reprise.harness.toml_locations import located, location_of
 
 if TYPE_CHECKING:
-    from reprise.commands.campaign.systems.supported_workloads import Probe
+    from reprise.commands.campaign.systems.supported_workloads import ClientProbe
 
 
 def scenarios_from(
-    request: Request, *, workload: str | None, worlds: Sequence[str]
+    request: CommandRequest, *, workload: str | None, worlds: Sequence[str]
 ) -> list[Scenario]:
     """Return one scenario per world.
 
@@ -57,7 +57,7 @@ def scenarios_from(
     return scenarios
 
 
-def supported_scenarios(request: Request, world: str, probe: Probe) -> list[Scenario]:
+def supported_scenarios(request: CommandRequest, world: str, probe: ClientProbe) -> list[Scenario]:
     """Return a scenario in `world` for each workload that fits the client and the options."""
     subject = request.subject
     unnamed = request.scenario("", world, 0)
@@ -79,7 +79,7 @@ def supported_scenarios(request: Request, world: str, probe: Probe) -> list[Scen
 
 
 @contextmanager
-def _naming_the_line(request: Request, scenario: Scenario) -> Iterator[None]:
+def _naming_the_line(request: CommandRequest, scenario: Scenario) -> Iterator[None]:
     """Add file and line to a mistake that is about a value of the system or of the scenario."""
     try:
         yield
@@ -89,7 +89,7 @@ def _naming_the_line(request: Request, scenario: Scenario) -> Iterator[None]:
         raise
 
 
-def _with_line(message: str, request: Request, system: Path) -> str:
+def _with_line(message: str, request: CommandRequest, system: Path) -> str:
     if re.search(r": line \d+", message):
         return message
     if message.startswith((f"{system}: ", "faults of the system:")):

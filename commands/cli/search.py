@@ -19,7 +19,7 @@ from reprise.commands.cli.accepting import write_accepted
 from reprise.commands.cli.exit_codes import exit_for
 from reprise.commands.cli.isolation import prepare_first_start, prepare_worlds
 from reprise.commands.cli.options import (
-    Request,
+    CommandRequest,
     accept_options,
     jobs_option,
     output_options,
@@ -40,7 +40,7 @@ from reprise.harness.store import Store, open_run
 
 if TYPE_CHECKING:
     from reprise.commands.campaign.search.choices import SearchWishes
-    from reprise.commands.campaign.systems.supported_workloads import Probe
+    from reprise.commands.campaign.systems.supported_workloads import ClientProbe
 
 
 class _World(click.Choice[str]):
@@ -165,15 +165,15 @@ def command(
 
 
 def _search(
-    request: Request,
+    request: CommandRequest,
     scenarios: list[Scenario],
     wishes: SearchWishes,
-    probe: Probe,
+    probe: ClientProbe,
     began_s: float,
     **how: Any,
 ) -> Summary:
     """Search and show the progress. `how` are further arguments of `run_seeds`."""
-    from reprise.commands.campaign.run.places import ignore
+    from reprise.commands.campaign.run.real_worlds import ignore
     from reprise.commands.campaign.search.choices import choose_search, is_quick
     from reprise.commands.campaign.search.job import run_seeds
     from reprise.commands.campaign.search.many_seeds import SearchState
@@ -203,11 +203,11 @@ def _search(
         )
 
 
-def _probe(request: Request, budget_s: float | None, scheduler: str) -> Probe:
+def _probe(request: CommandRequest, budget_s: float | None, scheduler: str) -> ClientProbe:
     from reprise.commands.campaign.search.budget import budget_from
-    from reprise.commands.campaign.systems.supported_workloads import Probe
+    from reprise.commands.campaign.systems.supported_workloads import ClientProbe
 
-    return Probe(
+    return ClientProbe(
         prepare=partial(prepare_first_start, scheduler),
         store=Store(request.store, request.path),
         start_time=start_time_now(),
@@ -219,7 +219,7 @@ def _is_given(option: str) -> bool:
     return click.get_current_context().get_parameter_source(option) is not ParameterSource.DEFAULT
 
 
-def _conclude(summary: Summary, request: Request) -> int:
+def _conclude(summary: Summary, request: CommandRequest) -> int:
     from reprise.commands.campaign.run.interrupts import deferring_interrupts
 
     if summary.run:
@@ -237,7 +237,7 @@ def _conclude(summary: Summary, request: Request) -> int:
 
 
 @contextmanager
-def _accounting_for_a_failed_start(request: Request) -> Iterator[None]:
+def _accounting_for_a_failed_start(request: CommandRequest) -> Iterator[None]:
     """Print what a search has come to before the error that its nodes did not start."""
     from reprise.commands.campaign.search.job import DidNotStart
 
@@ -248,7 +248,9 @@ def _accounting_for_a_failed_start(request: Request) -> Iterator[None]:
         raise
 
 
-def _scenarios(request: Request, probe: Probe, *, wide: bool, mixed: bool) -> list[Scenario]:
+def _scenarios(
+    request: CommandRequest, probe: ClientProbe, *, wide: bool, mixed: bool
+) -> list[Scenario]:
     """Return the scenario to search, or one for each workload if the request names none. Raise
     UserMistake if the options exclude each other.
     """
@@ -271,7 +273,7 @@ def _scenarios(request: Request, probe: Probe, *, wide: bool, mixed: bool) -> li
 
 
 def _search_like(
-    run: Path, request: Request, *, seeds: int | None, budget_s: float | None, altered: bool
+    run: Path, request: CommandRequest, *, seeds: int | None, budget_s: float | None, altered: bool
 ) -> int:
     """Search for the failure of `run`, whatever its world. Return 0 if it was found, else 2.
 

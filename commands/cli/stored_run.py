@@ -14,8 +14,8 @@ import click
 from reprise.commands.campaign.extras import require_encryption
 from reprise.commands.campaign.project.copies import ProgramCopy, choose_copy, listed
 from reprise.commands.campaign.repeating.changed_files import Replacer, saving_changed_files
-from reprise.commands.campaign.repeating.interface import Conclusion, Job
-from reprise.commands.campaign.run.places import ignore
+from reprise.commands.campaign.repeating.interface import Conclusion, RepeatJob
+from reprise.commands.campaign.run.real_worlds import ignore
 from reprise.commands.campaign.run.replay import other_release
 from reprise.commands.campaign.shrink.descent import CannotShrink
 from reprise.commands.campaign.subjects.known_names import known_in
@@ -45,12 +45,12 @@ _EXITS: Final = {
 }
 
 
-def job_for(run: RunFolder, values: Mapping[str, Any], *, quiet: bool) -> Job:
+def job_for(run: RunFolder, values: Mapping[str, Any], *, quiet: bool) -> RepeatJob:
     """Return the job for `run`; `values` are the options for hosts, system and cause."""
     reach, copy = reach_from(values), choose_copy(run, values.get("system"))
     known = known_in(run, copy)
     require_encryption(load_scenario(run.read_scenario(), known))
-    return Job(
+    return RepeatJob(
         run=run,
         known=known,
         copy=copy,
@@ -63,7 +63,7 @@ def job_for(run: RunFolder, values: Mapping[str, Any], *, quiet: bool) -> Job:
 
 
 def carry_out(
-    job: Job, command: Replacer, work: Callable[[], Conclusion], *, json: bool, quiet: bool
+    job: RepeatJob, command: Replacer, work: Callable[[], Conclusion], *, json: bool, quiet: bool
 ) -> int:
     """Do the `work` of `job`, and `conclude` it with the copy of the program that has run."""
     with saving_changed_files(job.run.path, command, print_notice):
@@ -75,7 +75,7 @@ def carry_out(
     return code
 
 
-def _conclusion_of(job: Job, work: Callable[[], Conclusion]) -> Conclusion:
+def _conclusion_of(job: RepeatJob, work: Callable[[], Conclusion]) -> Conclusion:
     try:
         conclusion = work()
     except HarnessError as error:

@@ -13,7 +13,7 @@ _LIBRARY_FRAMES: Final = 2
 """Shown after the user's own frames."""
 
 
-class Stack(msgspec.Struct, frozen=True):
+class ShownStack(msgspec.Struct, frozen=True):
     """The frames that a page shows, as text; `remark` counts the rest, or says why it has none."""
 
     own: list[str]
@@ -27,15 +27,15 @@ def code_of(frames: Sequence[StackFrame]) -> dict[str, Excerpt]:
     return {frame.words: frame.excerpt for frame in frames if frame.excerpt}
 
 
-def crash_stacks(stacks: Sequence[CrashStack], trace: Sequence[Event]) -> dict[int, Stack]:
+def crash_stacks(stacks: Sequence[CrashStack], trace: Sequence[Event]) -> dict[int, ShownStack]:
     """Return the stacks of crashes, by the ids of their events."""
     return {id(_crash_near(stack.node, stack.time_ns, trace)): _shown(stack) for stack in stacks}
 
 
-def shown_stack(frames: Sequence[StackFrame]) -> Stack:
+def shown_stack(frames: Sequence[StackFrame]) -> ShownStack:
     """Return the stack of a step of the reference cluster, all of whose frames are its own."""
     first, *callers = (frame.words for frame in frames)
-    return Stack([first], callers, "", code_of(frames))
+    return ShownStack([first], callers, "", code_of(frames))
 
 
 def _crash_near(node: str, at_ns: int, trace: Sequence[Event]) -> Event | None:
@@ -44,12 +44,12 @@ def _crash_near(node: str, at_ns: int, trace: Sequence[Event]) -> Event | None:
     return min(crashes, key=lambda crash: abs(crash.at_ns - at_ns), default=None)
 
 
-def _shown(stack: CrashStack) -> Stack:
+def _shown(stack: CrashStack) -> ShownStack:
     own = [frame.words for frame in stack.frames if frame.is_own][:FRAMES_MAX]
     others = [frame.words for frame in stack.frames if not frame.is_own]
     others = others[: _LIBRARY_FRAMES if own else FRAMES_MAX]
     more = len(stack.frames) - len(own) - len(others)
     if not stack.frames:
-        return Stack([], [], f"no stack: {stack.why_missing}")
+        return ShownStack([], [], f"no stack: {stack.why_missing}")
     remarks = [f"and {more:,} more in explanation.json" if more else "", stack.why_missing]
-    return Stack(own, others, "; ".join(filter(None, remarks)), code_of(stack.frames))
+    return ShownStack(own, others, "; ".join(filter(None, remarks)), code_of(stack.frames))

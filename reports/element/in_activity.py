@@ -6,7 +6,7 @@ from typing import Final
 from reprise.cluster.worlds.activity import Activity, DiskCall, MessageRecord
 from reprise.reports.byte_text import inflated
 from reprise.reports.element.needle import Needle
-from reprise.reports.element.steps import BEFORE_THE_END, MESSAGE, WRITE, Mentions, Step
+from reprise.reports.element.steps import BEFORE_THE_END, MESSAGE, WRITE, Mentions, StoryStep
 from reprise.reports.wording import duration_phrase, time_phrase
 
 _CLIENTS: Final = "clients"
@@ -31,7 +31,7 @@ _BIND: Final = re.compile(rb"(?s)B\0...\0([^\0]+)")
 
 def search_activity(
     activity: Activity, needle: Needle, span_ns: tuple[int, int], mentions: Mentions
-) -> dict[str, Step]:
+) -> dict[str, StoryStep]:
     """Add what carries the value in this time to `mentions`; return the last message of each node.
 
     Messages from and to clients are left out, because the operations stand for them.
@@ -46,7 +46,7 @@ def search_activity(
             writes.see(record)
             if data and record.operation == "write":
                 text = f"wrote to {record.path}: {_text(data, record)}"
-                if mentions.add(step := Step(record.at_ns, record.node, WRITE, text)):
+                if mentions.add(step := StoryStep(record.at_ns, record.node, WRITE, text)):
                     writes.watch(record, step)
         elif _CLIENTS not in (record.node, record.receiver):
             if parse := _PARSE.match(record.data):
@@ -62,7 +62,7 @@ def search_activity(
     }
 
 
-def last_deeds(activity: Activity, node: str, span_ns: tuple[int, int]) -> list[Step]:
+def last_deeds(activity: Activity, node: str, span_ns: tuple[int, int]) -> list[StoryStep]:
     """Return the last messages and changes of files of a node in this time, whatever they carry."""
     since_ns, until_ns = span_ns
     statements: dict[tuple[str, bytes], bytes] = {}
@@ -81,7 +81,7 @@ def last_deeds(activity: Activity, node: str, span_ns: tuple[int, int]) -> list[
     return [
         _sent(f"{BEFORE_THE_END} sent", deed, deed.data, statements)
         if isinstance(deed, MessageRecord)
-        else Step(deed.at_ns, node, WRITE, f"{BEFORE_THE_END} {_change(deed)}")
+        else StoryStep(deed.at_ns, node, WRITE, f"{BEFORE_THE_END} {_change(deed)}")
         for deed in last
     ]
 
@@ -92,7 +92,7 @@ def _change(call: DiskCall) -> str:
 
 def _sent(
     verb: str, message: MessageRecord, data: bytes, statements: dict[tuple[str, bytes], bytes]
-) -> Step:
+) -> StoryStep:
     if bind := _BIND.match(data):
         data = statements.get((message.node, bind[1]), bind[1]) + data[bind.end() :]
     text = f"{verb} to {message.receiver}: {_text(data, message)}"
@@ -100,7 +100,7 @@ def _sent(
         text += "; it never arrived"
     elif message.delay_ns >= _SLOW_NS:
         text += f"; it arrived {duration_phrase(message.delay_ns)} later"
-    return Step(max(0, message.at_ns), message.node, MESSAGE, text, message.receiver)
+    return StoryStep(max(0, message.at_ns), message.node, MESSAGE, text, message.receiver)
 
 
 def _text(data: bytes, record: MessageRecord | DiskCall) -> str:
@@ -116,15 +116,15 @@ class _Fates:
     """Follows writes through the later calls of their disks, and adds their fate to their text."""
 
     def __init__(self) -> None:
-        self._written: dict[tuple[str, str], dict[Step, int]] = {}
+        self._written: dict[tuple[str, str], dict[StoryStep, int]] = {}
         """Node and file -> its writes, with their offsets."""
-        self._unsynced: set[Step] = set()
-        self._covered: set[Step] = set()
+        self._unsynced: set[StoryStep] = set()
+        self._covered: set[StoryStep] = set()
         """A sync covers only what was written before it began."""
-        self._failed_ns: dict[Step, int] = {}
+        self._failed_ns: dict[StoryStep, int] = {}
         """What a failed sync should have stored is lost to later syncs too."""
 
-    def watch(self, write: DiskCall, step: Step) -> None:
+    def watch(self, write: DiskCall, step: StoryStep) -> None:
         self._written.setdefault((write.node, write.path), {})[step] = write.offset
         self._unsynced.add(step)
 
@@ -146,7 +146,7 @@ class _Fates:
         elif call.operation in ("power_loss", "settled"):
             self._settle_disk(call)
 
-    def _remove(self, writes: dict[Step, int], call: DiskCall) -> None:
+    def _remove(self, writes: dict[StoryStep, int], call: DiskCall) -> None:
         for step in [write for write, offset in writes.items() if offset >= call.offset]:
             del writes[step]
             self._settle(step, "not synced")
@@ -160,7 +160,7 @@ class _Fates:
             elif step not in self._failed_ns:
                 self._settle(step, f"stored with the whole disk at {time_phrase(call.at_ns)}")
 
-    def _settle(self, step: Step, fate: str) -> None:
+    def _settle(self, step: StoryStep, fate: str) -> None:
         if step in self._unsynced:
             self._unsynced.remove(step)
             if step in self._failed_ns:

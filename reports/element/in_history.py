@@ -7,8 +7,8 @@ from reprise.cluster.node_names import service_of
 from reprise.harness.history.joint import plain_name, workload_of
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.history.promise_calls import ARGS, RESULT, describe_call, is_call, is_read
-from reprise.reports.element.subject import Subject, accesses
-from reprise.reports.finding_operations import Named
+from reprise.reports.element.subject import FollowedValue, accesses
+from reprise.reports.finding_operations import NamedOperation
 from reprise.reports.wording import compact, counted
 from reprise.workloads.recognisable import Scalar, is_recognisable, scalars
 
@@ -16,8 +16,8 @@ _ITEMS_SHOWN: Final = 3
 
 
 def operations_like(
-    wrong: Named | None, history: Sequence[Operation], *, by_store: bool
-) -> Iterator[Named]:
+    wrong: NamedOperation | None, history: Sequence[Operation], *, by_store: bool
+) -> Iterator[NamedOperation]:
     """Yield the completed operations of the workload, and of the store, that `wrong` is of."""
     invoked: dict[int, Operation] = {}
     for operation in history:
@@ -28,7 +28,7 @@ def operations_like(
         if operation.type == "invoke":
             invoked[operation.process] = operation
         elif not (wrong and by_store) or service_of(operation.node) == service_of(wrong.ended.node):
-            yield Named(invoked.pop(operation.process, operation), operation)
+            yield NamedOperation(invoked.pop(operation.process, operation), operation)
 
 
 def episodes(history: Sequence[Operation]) -> Iterator[tuple[int, int, dict[str, Any]]]:
@@ -44,7 +44,7 @@ def episodes(history: Sequence[Operation]) -> Iterator[tuple[int, int, dict[str,
         begun = None
 
 
-def is_request(operation: Named, value: Scalar) -> bool:
+def is_request(operation: NamedOperation, value: Scalar) -> bool:
     """Return whether an operation writes `value`, or takes it out of a queue."""
     ended = operation.ended
     if is_call(ended.value):
@@ -57,7 +57,7 @@ def is_request(operation: Named, value: Scalar) -> bool:
     )
 
 
-def other_names(value: Scalar, requests: Sequence[Named]) -> list[Scalar]:
+def other_names(value: Scalar, requests: Sequence[NamedOperation]) -> list[Scalar]:
     """Return what else only the first request has, such as an id that the program has given it."""
     if not requests or not is_call(call := requests[0].ended.value):
         return []
@@ -70,7 +70,9 @@ def other_names(value: Scalar, requests: Sequence[Named]) -> list[Scalar]:
     return [name for name in names if name != value and is_recognisable(name)]
 
 
-def turning_reads(value: Scalar, wrong: Named, operations: Sequence[Named]) -> list[Named]:
+def turning_reads(
+    value: Scalar, wrong: NamedOperation, operations: Sequence[NamedOperation]
+) -> list[NamedOperation]:
     """Return the last read of a promise that still had `value`, and the first that lacked it."""
     call, later = wrong.ended.value, wrong
     if not is_read(call) or value in scalars(call.get(RESULT)):
@@ -88,7 +90,7 @@ def turning_reads(value: Scalar, wrong: Named, operations: Sequence[Named]) -> l
     return []
 
 
-def answer_phrase(ended: Operation, subject: Subject) -> str:
+def answer_phrase(ended: Operation, subject: FollowedValue) -> str:
     """Return what a long answer has of `subject`; ``""`` if it can be shown as it is."""
     value = subject.value
     if ended.type != "ok":

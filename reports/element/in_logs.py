@@ -5,7 +5,7 @@ from typing import Final
 
 from reprise.reports.byte_text import line_text
 from reprise.reports.element.needle import Needle
-from reprise.reports.element.steps import LOG, Mentions, Step
+from reprise.reports.element.steps import LOG, Mentions, StoryStep
 from reprise.reports.node_log import NodeLog, Room
 
 _LAST_LINES: Final = Room(lines=3, size=2000)
@@ -18,7 +18,7 @@ def search_log(log: NodeLog, needle: Needle, span_ns: tuple[int, int], mentions:
     for offset, block in log.blocks(log.offset_at(since_ns - 1), log.offset_at(until_ns)):
         for at, line in needle.lines_in(block):
             text = f"logged: {line_text(line)}"
-            mentions.add(Step(log.time_of(offset + at), log.node, LOG, text))
+            mentions.add(StoryStep(log.time_of(offset + at), log.node, LOG, text))
 
 
 def untimed_lines(log: NodeLog, needle: Needle) -> list[str]:
@@ -32,10 +32,10 @@ def untimed_lines(log: NodeLog, needle: Needle) -> list[str]:
     return [*remarks, f"The log of {log.node} has {more:,} more."] if more else remarks
 
 
-def last_lines(log: NodeLog, until_ns: int, verb: str) -> list[Step]:
+def last_lines(log: NodeLog, until_ns: int, verb: str) -> list[StoryStep]:
     """Return how the log ended at `until_ns`."""
     return [
-        Step(max(0, log.time_of(offset)), log.node, LOG, f"{verb}: {line_text(data)}")
+        StoryStep(max(0, log.time_of(offset)), log.node, LOG, f"{verb}: {line_text(data)}")
         for offset, data in log.before(log.offset_at(until_ns), _LAST_LINES)
         if data.strip(b" \t\r\n^~-=*")  # rulers and the marks of a traceback say nothing
     ]

@@ -3,7 +3,7 @@
 import textwrap
 from typing import Final
 
-from reprise.reports.code_places import CALLED_IN
+from reprise.reports.code_locations import CALLED_IN
 from reprise.reports.element.steps import (
     BEFORE_THE_END,
     DEAD_WAIT,
@@ -15,7 +15,7 @@ from reprise.reports.element.steps import (
     WRITE,
 )
 from reprise.reports.finding_operations import SOURCE
-from reprise.reports.findings import Card, Line
+from reprise.reports.findings import Card, CardLine
 
 LINES_MAX: Final = 8
 STEPS_MAX: Final = 3
@@ -40,7 +40,7 @@ def short_story(card: Card) -> list[str]:
     return _told(name, shown, card) if shown else []
 
 
-def _around_wrong_value(card: Card) -> list[Line]:
+def _around_wrong_value(card: Card) -> list[CardLine]:
     """Return the write of a wrong value, the wrong answer, and the two outcomes before that, which
     show what had replaced the value. Return nothing without such a write.
     """
@@ -50,7 +50,7 @@ def _around_wrong_value(card: Card) -> list[Line]:
     return [line for line in card.lines if line in (*sources, *last)] if sources else []
 
 
-def _most_telling(all_lines: list[Line], card: Card, count: int) -> list[Line]:
+def _most_telling(all_lines: list[CardLine], card: Card, count: int) -> list[CardLine]:
     answers = _around_wrong_value(card)
     lines = [line for line in all_lines if line.sign != "invoke" or line in answers]
     if not card.subject:
@@ -66,7 +66,7 @@ def _most_telling(all_lines: list[Line], card: Card, count: int) -> list[Line]:
         request = all_lines[0]
         lines = [request, *(line for line in lines if line is not request)]
 
-    def rank(line: Line) -> tuple[int, int]:
+    def rank(line: CardLine) -> tuple[int, int]:
         distance_us = abs(line.at_us - fault.at_us)
         if line in answers:
             return -1, distance_us
@@ -96,7 +96,7 @@ def _last_steps(card: Card) -> list[str]:
     return _told("the last steps", shown, card) if shown else []
 
 
-def _told(name: str, shown: list[Line], card: Card) -> list[str]:
+def _told(name: str, shown: list[CardLine], card: Card) -> list[str]:
     width = max(len(line.who or "network") for line in shown)
     output = [f"{name} ({len(shown)} of {len(card.lines)} lines of the report)"]
     for line in shown:
@@ -106,7 +106,7 @@ def _told(name: str, shown: list[Line], card: Card) -> list[str]:
     return output
 
 
-def _fitted_rows(line: Line, width: int) -> list[str]:
+def _fitted_rows(line: CardLine, width: int) -> list[str]:
     """The wrong step and the place of a stuck thread are worth a second line each."""
     rows = [row.partition(CALLED_IN)[0] if len(row) > width else row for row in _rows(line)]
     if line.here or line.sign in (STUCK, DEAD_WAIT):
@@ -114,14 +114,14 @@ def _fitted_rows(line: Line, width: int) -> list[str]:
     return [_cut(row, width) for row in rows]
 
 
-def _rows(line: Line) -> list[str]:
+def _rows(line: CardLine) -> list[str]:
     """Return the text of a line, and the code behind it."""
     if line.sign in (STUCK, DEAD_WAIT) and line.stack:
         return [*line.text.split("; "), *(line.stack.own[-_CALLS_MAX:] or [line.stack.remark])]
     return [line.text, *([line.place] if line.place else line.stack.own[:1] if line.stack else [])]
 
 
-def _deed(line: Line) -> tuple[str, str]:
+def _deed(line: CardLine) -> tuple[str, str]:
     """Return who did what, without the fate of a write or a message."""
     return line.who, line.text.partition("; ")[0]
 

@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from reprise.reports.element.crashes import Stack
+from reprise.reports.element.crashes import ShownStack
 from reprise.reports.wording import time_phrase
 
 LOG: Final = "log"
@@ -32,7 +32,7 @@ _REPEATS: Final = 3
 _WORD: Final = re.compile(r"(?<![\w-])[A-Za-z_]{3,}(?![\w-])")
 
 
-class Step(msgspec.Struct, eq=False):
+class StoryStep(msgspec.Struct, eq=False):
     """What a node has done. `peer` has received it; `lost_ns` is when a power loss met it."""
 
     at_ns: int
@@ -41,11 +41,11 @@ class Step(msgspec.Struct, eq=False):
     text: str
     peer: str = ""
     lost_ns: int = -1
-    stack: Stack | None = None
+    stack: ShownStack | None = None
 
 
 class _Group(msgspec.Struct):
-    first: list[Step] = []
+    first: list[StoryStep] = []
     count: int = 0
     last_ns: int = 0
 
@@ -60,7 +60,7 @@ class Mentions:
         self.last_ns: dict[str, int] = {}
         """The nodes that have handled the value, and when they last did."""
 
-    def add(self, step: Step) -> bool:
+    def add(self, step: StoryStep) -> bool:
         """Count `step`, and return whether it may be shown."""
         self.counts[step.sign] += 1
         for node in filter(None, (step.node, step.peer)):
@@ -76,7 +76,7 @@ class Mentions:
             group.first.append(step)
         return group.count <= _REPEATS
 
-    def chosen(self) -> list[Step]:
+    def chosen(self) -> list[StoryStep]:
         """Return at most `STEPS_MAX` steps. The last one of a group tells of the rest."""
         ranked = [
             (index + 2 * repeat, step, group)

@@ -8,12 +8,12 @@ from typing import Any, NamedTuple
 from reprise.harness.history.joint import plain_name
 from reprise.harness.history.operation import READ_BACK, SPARE_WRITE, Operation
 from reprise.harness.history.promise_calls import ARGS, is_call
-from reprise.reports.finding_operations import Named, compared_operations
+from reprise.reports.finding_operations import NamedOperation, compared_operations
 from reprise.reports.wording import compact
 from reprise.workloads.recognisable import FOLLOWED, Scalar, scalars
 
 
-class Subject(NamedTuple):
+class FollowedValue(NamedTuple):
     """A `value`, its name in a heading, and the `key` of its register or list."""
 
     value: Scalar
@@ -29,25 +29,25 @@ class Access(NamedTuple):
     is_write: bool
 
 
-def subject_of(found: Mapping[str, Any], named: Sequence[Named]) -> Subject | None:
+def subject_of(found: Mapping[str, Any], named: Sequence[NamedOperation]) -> FollowedValue | None:
     """Return what a finding is about; None if it is about no single value, as for a wrong sum."""
     # A finding about a job names it in its words.
     job = re.search(r"\bjobs? (\d+)", str(found.get("what")))
     if job and found.get("checker") == "jobs":
-        return Subject(int(job[1]), f"job {job[1]}")
+        return FollowedValue(int(job[1]), f"job {job[1]}")
     for value in scalars(found.get(FOLLOWED)):
-        return Subject(value, compact(value))
+        return FollowedValue(value, compact(value))
     for value in scalars(found.get("element")):
-        return Subject(value, f"element {compact(value)}")
+        return FollowedValue(value, f"element {compact(value)}")
     pair = compared_operations(found, named)
     if pair and is_call(call := pair[1].ended.value):
         return next(
-            (Subject(argument, compact(argument)) for argument in scalars(call[ARGS])), None
+            (FollowedValue(argument, compact(argument)) for argument in scalars(call[ARGS])), None
         )
     for key, value in _disputed([*pair[::-1], *(other for other in named if other not in pair)]):
         name = f"element {value}" if key is None else f"the value {value} of the key {key}"
-        return Subject(value, name, key)
-    return next((Subject(key, f"the key {key}") for key in scalars(found.get("key"))), None)
+        return FollowedValue(value, name, key)
+    return next((FollowedValue(key, f"the key {key}") for key in scalars(found.get("key"))), None)
 
 
 def accesses(operation: Operation) -> list[Access]:
@@ -67,7 +67,7 @@ def accesses(operation: Operation) -> list[Access]:
     return []
 
 
-def accesses_of(operation: Named) -> list[Access]:
+def accesses_of(operation: NamedOperation) -> list[Access]:
     """In a counterexample of linearizability, only the invocation has the key."""
     return accesses(operation.ended) or [
         access._replace(values=access.values or [*scalars(operation.ended.value)])
@@ -75,7 +75,7 @@ def accesses_of(operation: Named) -> list[Access]:
     ]
 
 
-def _disputed(named: Sequence[Named]) -> Iterator[tuple[Any, Scalar]]:
+def _disputed(named: Sequence[NamedOperation]) -> Iterator[tuple[Any, Scalar]]:
     """Yield keys and values: first those read twice, then those that a read lacks, then any."""
     operations = {id(operation): operation for operation in named}.values()
     done = [(operation, access) for operation in operations for access in accesses_of(operation)]

@@ -48,7 +48,7 @@ _NUMBERS: Final = (
     "durable",
     "last",
 )
-"""The fields of `State` that become columns as they are."""
+"""The fields of `LogState` that become columns as they are."""
 
 
 class Phase(IntEnum):
@@ -60,7 +60,7 @@ class Phase(IntEnum):
     OTHER_DISK = 3
 
 
-class State(msgspec.Struct, kw_only=True, gc=False):
+class LogState(msgspec.Struct, kw_only=True, gc=False):
     """A log after all events up to `at_us`. `process` is a position in `ReplicaLog.processes`."""
 
     at_us: int = 0
@@ -75,7 +75,7 @@ class State(msgspec.Struct, kw_only=True, gc=False):
     """The first index and the term of each stretch of entries."""
 
 
-class Process(msgspec.Struct):
+class ReplicaProcess(msgspec.Struct):
     """One start of a replica, which found a log that ended at `found_last`."""
 
     found_last: int
@@ -90,9 +90,9 @@ class ReplicaLog:
     """The `states` of one replica, in the order of time, from its first start on."""
 
     def __init__(self) -> None:
-        self.states: list[State] = []
-        self.processes: list[Process] = []
-        self._now = State()
+        self.states: list[LogState] = []
+        self.processes: list[ReplicaProcess] = []
+        self._now = LogState()
         self._ever_applied: set[int] = set()
         self._missed_fsync = False
 
@@ -106,7 +106,7 @@ class ReplicaLog:
         self.states.append(self._now)
 
     def started(self, event: Started) -> None:
-        self._now = State(
+        self._now = LogState(
             at_us=self._now.at_us,
             process=len(self.processes),
             snapshot=event.snapshot_index,
@@ -115,7 +115,7 @@ class ReplicaLog:
             durable=event.last_index,
             last=event.last_index,
         )
-        self.processes.append(Process(event.last_index))
+        self.processes.append(ReplicaProcess(event.last_index))
         self._missed_fsync = False
 
     def appended(self, event: Appended) -> None:
@@ -176,7 +176,9 @@ class ReplicaLog:
             self.processes[-1].end = event.cause
 
     def disk_replaced(self, _event: Fault) -> None:
-        self._now = State(at_us=self._now.at_us, process=self._now.process, phase=Phase.OTHER_DISK)
+        self._now = LogState(
+            at_us=self._now.at_us, process=self._now.process, phase=Phase.OTHER_DISK
+        )
         self._ever_applied.clear()
 
     def _remove_from(self, index: int) -> None:
@@ -231,7 +233,7 @@ def log_picture(trace: Sequence[Event], moments_us: Sequence[int]) -> dict[str, 
     return {"replicas": replicas, "entries": _described(trace, moments_us[0] if moments_us else 0)}
 
 
-def kept_states(states: Sequence[State], moments_us: Sequence[int], limit: int) -> list[int]:
+def kept_states(states: Sequence[LogState], moments_us: Sequence[int], limit: int) -> list[int]:
     """Return the positions of at most `limit` states, in order."""
     if len(states) <= limit:
         return list(range(len(states)))
@@ -242,7 +244,9 @@ def kept_states(states: Sequence[State], moments_us: Sequence[int], limit: int) 
     return sorted(kept)
 
 
-def _by_importance(states: Sequence[State], moments_us: Sequence[int], limit: int) -> Iterator[int]:
+def _by_importance(
+    states: Sequence[LogState], moments_us: Sequence[int], limit: int
+) -> Iterator[int]:
     """Yield both ends, the moments, a sample, the crashes and starts, and what is near these."""
     chosen = [
         bisect_right(states, at_us, key=lambda state: state.at_us) - 1 for at_us in moments_us
@@ -258,7 +262,7 @@ def _by_importance(states: Sequence[State], moments_us: Sequence[int], limit: in
             yield from (position - distance, position + distance)
 
 
-def _columns(states: Sequence[State], positions: Sequence[int]) -> dict[str, Any]:
+def _columns(states: Sequence[LogState], positions: Sequence[int]) -> dict[str, Any]:
     """Return the states at `positions`.
 
     If the next state is left out, `lasts_us` says how long one was true; else it is 0.

@@ -18,7 +18,7 @@ from reprise.harness.checkers.reference.replay_window import (
 )
 
 
-class Step(NamedTuple):
+class WindowColumn(NamedTuple):
     """A column of the picture. A crash point belongs to the first step whose `points` match it.
 
     `part` says where it lies: ``before``, ``inside`` or ``after`` the window, or ``elsewhere``.
@@ -31,29 +31,29 @@ class Step(NamedTuple):
 
 
 STEPS: Final = (
-    Step(
+    WindowColumn(
         "Committed",
         "a majority has the entry",
         "before",
         ("eng.after_send_before_apply", "eng.before_apply", "reg.*_get*"),
     ),
-    Step(
+    WindowColumn(
         "Being applied",
         "the store is changing",
         "before",
         ("reg.mid_set", "reg.after_set", "reg.after_return"),
     ),
-    Step("Applied", "the applied index is old", "inside", ("eng.after_apply_*",)),
-    Step("Answered", "index and reply follow", "inside", ("eng.*_resolve",)),
-    Step(
+    WindowColumn("Applied", "the applied index is old", "inside", ("eng.after_apply_*",)),
+    WindowColumn("Answered", "index and reply follow", "inside", ("eng.*_resolve",)),
+    WindowColumn(
         "Snapshot begun",
         "its file is being written",
         "inside",
         ("snap.trigger", "snap.store_*", "snap.tmp_*", "snap.renamed", "snap.dirsynced"),
     ),
-    Step("Snapshot durable", "index and log move on to it", "after", ("snap.*",)),
-    Step("Any moment", "a crash from outside", "elsewhere", (NO_POINT,)),
-    Step("Other points", "log, received snapshots, halts", "elsewhere", ("*",)),
+    WindowColumn("Snapshot durable", "index and log move on to it", "after", ("snap.*",)),
+    WindowColumn("Any moment", "a crash from outside", "elsewhere", (NO_POINT,)),
+    WindowColumn("Other points", "log, received snapshots, halts", "elsewhere", ("*",)),
 )
 
 MEASURES: Final = {
@@ -86,27 +86,27 @@ class Point(NamedTuple):
     counts: list[int]
 
 
-class Window(NamedTuple):
+class WindowPicture(NamedTuple):
     """What the template ``window.html`` draws."""
 
-    steps: tuple[Step, ...]
+    steps: tuple[WindowColumn, ...]
     measures: list[Measure]
     points: list[Point]
 
 
-def window_picture(facts_of_parts: Iterable[Mapping[str, Any]]) -> Window:
+def window_picture(facts_of_parts: Iterable[Mapping[str, Any]]) -> WindowPicture:
     """Return the picture for runs or searches with these facts."""
     by_point: defaultdict[str, Counter[str]] = defaultdict(Counter)
     for facts in facts_of_parts:
         for point, row in facts.get(BY_POINT, {}).items():
             by_point[point].update(row)
-    by_step: defaultdict[Step, Counter[str]] = defaultdict(Counter)
+    by_step: defaultdict[WindowColumn, Counter[str]] = defaultdict(Counter)
     for point, row in by_point.items():
         by_step[_step_of(point)].update(row)
     counts = {name: [by_step[step][name] for step in STEPS] for name in MEASURES}
     most_entries = max(count for name in _OF_ENTRIES for count in counts[name])
     most_crashes = max(*counts["kills"], *counts["power_losses"])
-    return Window(
+    return WindowPicture(
         steps=STEPS,
         measures=[
             Measure(
@@ -126,5 +126,5 @@ def window_picture(facts_of_parts: Iterable[Mapping[str, Any]]) -> Window:
     )
 
 
-def _step_of(point: str) -> Step:
+def _step_of(point: str) -> WindowColumn:
     return next(step for step in STEPS if any(fnmatchcase(point, name) for name in step.points))

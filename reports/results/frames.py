@@ -21,7 +21,7 @@ if TYPE_CHECKING:
     import pandas as pd
 
 
-Integers = npt.NDArray[np.int64]
+IntegerArray = npt.NDArray[np.int64]
 
 
 MISSING: Final = np.iinfo(np.int64).min
@@ -142,7 +142,9 @@ def with_seconds(frame: pd.DataFrame) -> pd.DataFrame:
     return frame.assign(**{f"{name}_s": times[name].dt.total_seconds() for name in times})
 
 
-def _pairs(process: Integers, invokes: npt.NDArray[np.bool_]) -> tuple[Integers, Integers]:
+def _pairs(
+    process: IntegerArray, invokes: npt.NDArray[np.bool_]
+) -> tuple[IntegerArray, IntegerArray]:
     """Return the positions of invocations and completions, row by row; -1 where one is missing."""
     few = len(process) > 0 and -(2**15) <= process.min() <= process.max() < 2**15
     # Small numbers are sorted in linear time.
@@ -162,7 +164,7 @@ def _pairs(process: Integers, invokes: npt.NDArray[np.bool_]) -> tuple[Integers,
     return np.where(invokes[first], first, -1), np.where(invokes[first], completed[first], first)
 
 
-def _times(nanoseconds: Iterable[int], count: int) -> Integers:
+def _times(nanoseconds: Iterable[int], count: int) -> IntegerArray:
     """Return the times, `MISSING` where there is none (-1)."""
     times = np.fromiter(nanoseconds, np.int64, count)
     return np.where(times >= 0, times, MISSING)

@@ -24,7 +24,7 @@ NEAR: Final = 3
 """Number of operations shown before and after the first difference."""
 
 
-class Line(msgspec.Struct, frozen=True):
+class ComparedProperty(msgspec.Struct, frozen=True):
     """One property of both runs; an empty value is missing."""
 
     name: str
@@ -39,12 +39,12 @@ class Line(msgspec.Struct, frozen=True):
 class Comparison(msgspec.Struct, frozen=True, kw_only=True):
     """The tables of the page. `parts_at` says where the histories part; empty if they are equal."""
 
-    scenario: list[Line]
-    verdicts: list[Line]
-    facts: list[Line]
-    latencies: list[Line]
+    scenario: list[ComparedProperty]
+    verdicts: list[ComparedProperty]
+    facts: list[ComparedProperty]
+    latencies: list[ComparedProperty]
     parts_at: str
-    operations: list[Line]
+    operations: list[ComparedProperty]
 
 
 def compare(left: Result, right: Result) -> Comparison:
@@ -60,10 +60,10 @@ def compare(left: Result, right: Result) -> Comparison:
     )
 
 
-def _lines(left: Mapping[str, Any], right: Mapping[str, Any]) -> list[Line]:
+def _lines(left: Mapping[str, Any], right: Mapping[str, Any]) -> list[ComparedProperty]:
     """Return a line for each name of either side, in the order of the left one."""
     names = dict.fromkeys([*left, *right])
-    return [Line(name, _text(left.get(name)), _text(right.get(name))) for name in names]
+    return [ComparedProperty(name, _text(left.get(name)), _text(right.get(name))) for name in names]
 
 
 def _text(value: Any) -> str:
@@ -123,14 +123,14 @@ def _operations(run: Result) -> dict[str, str]:
 
 def _first_difference(
     left: Sequence[Operation], right: Sequence[Operation]
-) -> tuple[str, list[Line]]:
+) -> tuple[str, list[ComparedProperty]]:
     """Return where the histories differ first, and the operations around that place."""
     for index, (mine, other) in enumerate(zip_longest(left, right)):
         if mine != other:
             first = max(0, index - NEAR)
             shown = range(first, min(index + NEAR + 1, max(len(left), len(right))))
             at = min(event.time_ns for event in (mine, other) if event is not None)
-            lines = [Line(str(n), _event(left, n), _event(right, n)) for n in shown]
+            lines = [ComparedProperty(str(n), _event(left, n), _event(right, n)) for n in shown]
             return f"event {index}, {time_phrase(at)} after the start", lines
     return "", []
 

@@ -11,14 +11,14 @@ from pathlib import Path
 from socket import inet_aton
 from typing import Final
 
-Address = tuple[str, int]
+HostAndPort = tuple[str, int]
 
 _LSOF_S: Final = 10
 _TABLES: Final = {Path("/proc/net/tcp"): b"", Path("/proc/net/tcp6"): bytes(10) + b"\xff\xff"}
 """Linux's list of sockets -> what stands there before an IPv4 address."""
 
 
-def is_welcome(client: Address, server: Address) -> bool:
+def is_welcome(client: HostAndPort, server: HostAndPort) -> bool:
     """Return whether the socket at `client` is that of this user, of root, or of sudo's caller."""
     users = {0, os.geteuid()}
     if os.geteuid() == 0:
@@ -30,7 +30,7 @@ def is_welcome(client: Address, server: Address) -> bool:
     return is_listed_by_lsof(client, server, users)
 
 
-def is_listed_by_lsof(client: Address, server: Address, users: set[int]) -> bool:
+def is_listed_by_lsof(client: HostAndPort, server: HostAndPort, users: set[int]) -> bool:
     """Return whether a process of one of the `users` has the socket. macOS has no ``/proc``."""
     ends = [f"{host}:{port}" for host, port in (client, server)]
     command = ["lsof", "-nP", "-Fn", "-a", f"-iTCP@{ends[0]}", "-u", ",".join(map(str, users))]
@@ -41,7 +41,7 @@ def is_listed_by_lsof(client: Address, server: Address, users: set[int]) -> bool
     return f"n{ends[0]}->{ends[1]}" in done.stdout.splitlines()
 
 
-def _owners(client: Address, server: Address) -> set[int]:
+def _owners(client: HostAndPort, server: HostAndPort) -> set[int]:
     owners = set()
     for table in filter(Path.exists, _TABLES):
         ends = [_as_listed(address, _TABLES[table]) for address in (client, server)]
@@ -50,7 +50,7 @@ def _owners(client: Address, server: Address) -> set[int]:
     return owners
 
 
-def _as_listed(address: Address, prefix: bytes) -> str:
+def _as_listed(address: HostAndPort, prefix: bytes) -> str:
     host, port = address
     words = memoryview(prefix + inet_aton(host)).cast("I")
     return "".join(f"{word:08X}" for word in words) + f":{port:04X}"

@@ -7,7 +7,7 @@ import pytest
 from msgspec.structs import replace
 
 from reprise.cluster.reference.bugs.catalogue import CATALOGUE
-from reprise.commands.campaign.reference.code_places import with_code_places
+from reprise.commands.campaign.reference.code_locations import with_code_locations
 from reprise.commands.campaign.reference.simulation import simulate
 from reprise.commands.campaign.reference.wrong_step import first_wrong_step
 from reprise.commands.campaign.search.reference.bug_score import scenario_of
@@ -38,7 +38,7 @@ def failure_of(name):
 )
 def test_the_first_wrong_step_is_placed_where_it_was_taken(bug, event, function):
     """That is not where the replica emits the event, which may be much later."""
-    run = with_code_places(failure_of(bug))
+    run = with_code_locations(failure_of(bug))
     findings = [
         finding for cause in causes_of(run.results) for finding in findings_of(cause, run.results)
     ]
@@ -55,4 +55,4 @@ def test_a_second_run_that_differs_gives_no_places():
     """They would be those of other events."""
     run = failure_of("R-P5")
 
-    assert with_code_places(replace(run, scenario=replace(run.scenario, bug=""))).places is None
+    assert with_code_locations(replace(run, scenario=replace(run.scenario, bug=""))).places is None

@@ -3,7 +3,7 @@
 import pytest
 from billing_project import PROJECT, write
 
-from reprise.commands.campaign.nightly.observer import Observer
+from reprise.commands.campaign.nightly.observer import NightObserver
 from reprise.commands.campaign.run.cutting_off import cutting_off
 from reprise.commands.campaign.subjects.single_run import run_seed
 from reprise.harness.records.night_plan import PlanEntry
@@ -29,7 +29,7 @@ def test_such_a_run_is_unknown_and_says_nothing_about_the_program(tmp_path, requ
         fresh=True,
         scenarios=(scenario,),
     )
-    observer = Observer(step, scenario, store / "nights/plan/night/steps/0/seen.json", store)
+    observer = NightObserver(step, scenario, store / "nights/plan/night/steps/0/seen.json", store)
 
     with cutting_off(0.0, is_first=False):
         summary = run_seed(scenario, Store(store), "20260102T030405.678Z")

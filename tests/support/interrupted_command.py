@@ -47,7 +47,7 @@ def watch(owner: type, name: str, begins: str) -> None:
     setattr(owner, name, watched)
 
 
-def hear(stage: stages.Stage) -> None:
+def hear(stage: stages.RunStage) -> None:
     if stage.name == stages.START:
         reach("start-up")
     elif stage.name == stages.CHECKERS:

@@ -26,7 +26,7 @@ from msgspec.structs import replace
 
 from reprise.cluster.decoding import prepared
 from reprise.commands.campaign.bisect.commit_runs import (
-    Question,
+    CommitRequest,
     Seed,
     count_seed,
     end_when_asked,
@@ -52,7 +52,7 @@ _Execute = Callable[[Path, Scenario], Finished]
 """Runs a scenario that repeats the reproducer in a folder."""
 
 
-class ClusterRequest(Question, frozen=True, kw_only=True):
+class ClusterRequest(CommitRequest, frozen=True, kw_only=True):
     """`code` is the folder of the reference cluster, from `root`."""
 
     code: str

@@ -34,7 +34,7 @@ from reprise.commands.campaign.repeating.exact_repeats import (
     likeliest_to_fail,
     results_of_reproducer,
 )
-from reprise.commands.campaign.repeating.interface import Job
+from reprise.commands.campaign.repeating.interface import RepeatJob
 from reprise.commands.campaign.repeating.neighbours import Deciding, deciding_run
 from reprise.commands.campaign.run.cutting_off import give_up_at
 from reprise.commands.campaign.run.executor import Threads
@@ -63,7 +63,7 @@ Seed = Deciding[Finished | None]
 """A run that got stuck is None."""
 
 
-class Question(msgspec.Struct, frozen=True, kw_only=True):
+class CommitRequest(msgspec.Struct, frozen=True, kw_only=True):
     """What the process of a commit is to do. `root` is the folder of the project in the clone."""
 
     run: str
@@ -87,7 +87,7 @@ class Question(msgspec.Struct, frozen=True, kw_only=True):
         return mark_of(runs, self.clean_needed, self.runs_per_useful_run) is not None
 
 
-class Request(Question, frozen=True, kw_only=True):
+class SystemCommitRequest(CommitRequest, frozen=True, kw_only=True):
     """The question to a commit of a system."""
 
     project: Project
@@ -104,7 +104,7 @@ def end_when_asked() -> None:
 def run_commit(request_file: str) -> None:
     """In the process of a commit: make its runs, and write what they showed beside the request."""
     file = Path(request_file)
-    request = msgspec.json.decode(file.read_bytes(), type=prepared(Request))
+    request = msgspec.json.decode(file.read_bytes(), type=prepared(SystemCommitRequest))
     end_when_asked()
     os.environ[SWITCH] = "1"  # nobody asks which files these runs open
     runs = request.earlier
@@ -130,7 +130,7 @@ def write_answer(request_file: Path, runs: Runs) -> None:
 def list_kept_variables(request_file: str) -> None:
     """In a process of its own: write the `kept_variables` of the system beside the request."""
     file = Path(request_file)
-    request = msgspec.json.decode(file.read_bytes(), type=prepared(Request))
+    request = msgspec.json.decode(file.read_bytes(), type=prepared(SystemCommitRequest))
     sys.dont_write_bytecode = True  # it is the user's checkout
     with suppress(HarnessError):  # then all are masked
         run = open_run(Path(request.run))
@@ -158,7 +158,7 @@ def try_seed(
     return deciding_run(msgspec.structs.replace(scenario, must_strike=False), failed.facts, attempt)
 
 
-def count_seed(runs: Runs, seed: Seed, request: Question, failed: RunResult) -> None:
+def count_seed(runs: Runs, seed: Seed, request: CommitRequest, failed: RunResult) -> None:
     """Add a repeat of the run that has `failed` to `runs`."""
     if (finished := seed.run) is None:
         runs.unknown += 1
@@ -194,13 +194,13 @@ def _end_with_parent() -> None:
     os.kill(os.getpid(), signal.SIGTERM)
 
 
-def _repeats(request: Request, failed: RunResult, folder: Path) -> Generator[Seed]:
+def _repeats(request: SystemCommitRequest, failed: RunResult, folder: Path) -> Generator[Seed]:
     """Run the reproducer with one seed after the other."""
     run = open_run(Path(request.run))
     copy = copy_in(Path(request.root), run, request.project)
     project = msgspec.structs.replace(request.project, extensions=request.extensions)
     copy = msgspec.structs.replace(copy, project=project)
-    job = Job(
+    job = RepeatJob(
         run=run,
         copy=copy,
         known=known_in(run, copy),

@@ -22,7 +22,11 @@ from reprise.cluster.python_path import hidden_python_path
 from reprise.cluster.systems.secrets_around import secrets_around
 from reprise.cluster.worlds.masked_folder import masking
 from reprise.commands.campaign.bisect.clone import Clone
-from reprise.commands.campaign.bisect.commit_runs import ANSWER_FILE, Question, list_kept_variables
+from reprise.commands.campaign.bisect.commit_runs import (
+    ANSWER_FILE,
+    CommitRequest,
+    list_kept_variables,
+)
 from reprise.commands.campaign.bisect.rules import mark_of
 from reprise.commands.campaign.bisect.todays_files import TodaysFiles
 from reprise.commands.campaign.run.cutting_off import OutOfTime
@@ -42,7 +46,7 @@ class CommitTester(msgspec.Struct, kw_only=True):
 
     clone: Clone
     work: Callable[[str], None]
-    request: Question
+    request: CommitRequest
     original: Path
     """The folder of the project in the user's checkout."""
     build_folder: Path
@@ -82,7 +86,7 @@ class CommitTester(msgspec.Struct, kw_only=True):
         """Return `text` without the secrets of the user's checkout."""
         return self._secrets().mask().text(text)
 
-    def _go_on(self, commit: str, key: str, request: Question, log: Path) -> None:
+    def _go_on(self, commit: str, key: str, request: CommitRequest, log: Path) -> None:
         """Build and run `commit`. One that hangs must not use up the time of every night."""
         log.write_bytes(b"")
         try:
@@ -112,7 +116,7 @@ class CommitTester(msgspec.Struct, kw_only=True):
         """Make the commit ready to run. Return why it cannot run, if it cannot."""
         return ""
 
-    def _make_runs(self, key: str, request: Question, log: Path) -> None:
+    def _make_runs(self, key: str, request: CommitRequest, log: Path) -> None:
         """Add them to `made`, also if they are cut off."""
         self._answer.write_bytes(b"")  # even an early Ctrl-C must not find that of another commit
         try:
@@ -129,7 +133,7 @@ class CommitTester(msgspec.Struct, kw_only=True):
     def _answer(self) -> Path:
         return self.clone.folder.with_name(ANSWER_FILE)
 
-    def _ask(self, work: Callable[[str], None], request: Question, log: Path) -> int:
+    def _ask(self, work: Callable[[str], None], request: CommitRequest, log: Path) -> int:
         """Do `work` in a new process, which may write an `_answer`; return its exit code."""
         file = self._answer.with_name("request.json")
         file.write_bytes(msgspec.json.encode(request))

@@ -23,7 +23,7 @@ from reprise.commands.campaign.bisect.clone import (
     tracked_files,
 )
 from reprise.commands.campaign.bisect.cluster_runs import ClusterRequest, run_cluster_commit
-from reprise.commands.campaign.bisect.commit_runs import Request, run_commit
+from reprise.commands.campaign.bisect.commit_runs import SystemCommitRequest, run_commit
 from reprise.commands.campaign.bisect.commit_tester import CommitTester, SystemTester
 from reprise.commands.campaign.bisect.reverts import Reverts
 from reprise.commands.campaign.bisect.todays_files import TodaysFiles, todays_files
@@ -33,7 +33,7 @@ from reprise.commands.campaign.project.copies import ProgramCopy
 from reprise.commands.campaign.project.masked_copies import is_closed
 from reprise.commands.campaign.project.private_files import has_private_name
 from reprise.commands.campaign.project.references import script_of
-from reprise.commands.campaign.run.places import Say, ignore
+from reprise.commands.campaign.run.real_worlds import Say, ignore
 from reprise.commands.campaign.subjects.catalogue import subject_of_run
 from reprise.commands.campaign.subjects.known_names import known_in
 from reprise.commands.campaign.systems.repeats import folder_for_repeats
@@ -50,7 +50,7 @@ from reprise.harness.store import RunFolder
 _LINE_MAX: Final = 200
 
 
-class Order(msgspec.Struct, frozen=True, kw_only=True):
+class BisectionOrder(msgspec.Struct, frozen=True, kw_only=True):
     """What to bisect. It looks for the commit with `cause` between the two `revisions`."""
 
     run: RunFolder
@@ -73,7 +73,7 @@ class Order(msgspec.Struct, frozen=True, kw_only=True):
     keep: Callable[[], None] = ignore
 
 
-def bisect_run(order: Order) -> tuple[Bisection, Path]:
+def bisect_run(order: BisectionOrder) -> tuple[Bisection, Path]:
     """Return the result, and the folder with the logs of the commits. Raises UserMistake."""
     run, code = order.run, subject_of_run(order.run).own_code
     if code:
@@ -136,7 +136,11 @@ def note_guilty_hunks(run: RunFolder, cause: Cause, result: Bisection) -> None:
 
 
 def _tester(
-    order: Order, clone: Clone, home: tuple[Path, Path], project: Project | None, logs: Path
+    order: BisectionOrder,
+    clone: Clone,
+    home: tuple[Path, Path],
+    project: Project | None,
+    logs: Path,
 ) -> CommitTester:
     """`home` is the top of the repository, and the path from there to the program."""
     repository, subfolder = home
@@ -161,7 +165,7 @@ def _tester(
         return CommitTester(work=run_cluster_commit, request=asked, **setting)
     today = _todays_files(project, order.run, repository / subfolder)
     own = {name: today.rules[file] for name, file in project.extensions.items()}
-    request = Request(**question, project=project, extensions=own)
+    request = SystemCommitRequest(**question, project=project, extensions=own)
     return SystemTester(work=run_commit, request=request, today=today, build=order.build, **setting)
 
 

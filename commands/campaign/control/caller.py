@@ -19,7 +19,7 @@ IN_COMPOSE: Final = "REPRISE_IN_COMPOSE"
 """The variable that the image of the service sets."""
 
 
-class Caller(NamedTuple):
+class ContainerCaller(NamedTuple):
     """The user who gets the new files, and the folder that the container shares."""
 
     command: str
@@ -40,12 +40,12 @@ class Caller(NamedTuple):
         return found
 
 
-def find_caller() -> Caller:
+def find_caller() -> ContainerCaller:
     """Return the caller of this process. Raises ValueError if Docker fails."""
     if IN_COMPOSE in os.environ:
         return _compose_service()
     project, advice = _project(), "add --share FOLDER after the word control"
-    return Caller(
+    return ContainerCaller(
         f"{CALLED} control", os.getuid(), os.getgid(), project, project, advice, {**os.environ}
     )
 
@@ -58,14 +58,14 @@ def _project() -> Path:
     return next((folder for folder in above if (folder / ".git").exists()), here)
 
 
-def _compose_service() -> Caller:
+def _compose_service() -> ContainerCaller:
     """Compose does not say who has called it, so the owner of the checkout stands for the user."""
     # Docker names the host of a container after its id.
     [own] = json.loads(output_of(["docker", "container", "inspect", platform.node()]))
     sources = {mount["Destination"]: mount["Source"] for mount in own["Mounts"]}
     is_first = own["Config"]["Labels"].get("com.docker.compose.version", "").startswith("1.")
     owner = ROOT.stat()
-    return Caller(
+    return ContainerCaller(
         f"{'docker-compose' if is_first else 'docker compose'} run --rm chaos",
         owner.st_uid,
         owner.st_gid,

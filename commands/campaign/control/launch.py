@@ -31,7 +31,7 @@ from reprise.commands.campaign.control.request import (
     INVALID,
     LABEL,
     SOCKET,
-    Request,
+    ContainerRequest,
     passed_variables,
     possible_paths,
     require_shared,
@@ -104,7 +104,7 @@ def run_in_container(
         VOLUME: volume_path,
         "REPRISE_BASE_IMAGE": base,
     }
-    request = Request(
+    request = ContainerRequest(
         arguments=[*arguments],
         variables=passed_variables(caller.variables) | own,
         folders=folders,
@@ -165,7 +165,7 @@ def _remove_unstarted(user: int) -> None:
         output_of(["docker", "container", "prune", "--force", *filters])
 
 
-def _attend(command: Sequence[str], request: Request) -> int:
+def _attend(command: Sequence[str], request: ContainerRequest) -> int:
     """Run the container to its end. If this process is killed, the container's input ends."""
     # In a session of its own, Docker's client gets no Ctrl-C and goes on showing the output.
     with (

@@ -16,7 +16,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
-Owner = tuple[int, int]
+FileOwner = tuple[int, int]
 """The ids of user and group."""
 
 _CLOCKS_DIFFER_S = 2
@@ -25,7 +25,7 @@ _CLOCKS_DIFFER_S = 2
 
 @contextmanager
 def writing_for(
-    owner: Owner, folders: Sequence[str], notes: Path, say: Callable[[str], None]
+    owner: FileOwner, folders: Sequence[str], notes: Path, say: Callable[[str], None]
 ) -> Iterator[None]:
     """Give `owner` what is written in `folders` meanwhile, and what killed containers left."""
     notes.mkdir(exist_ok=True)
@@ -42,7 +42,9 @@ def writing_for(
             _settle(owner, folders, notes, say)
 
 
-def _settle(owner: Owner, shared: Sequence[str], notes: Path, say: Callable[[str], None]) -> None:
+def _settle(
+    owner: FileOwner, shared: Sequence[str], notes: Path, say: Callable[[str], None]
+) -> None:
     folders = {note: Path(os.fsdecode(note.read_bytes())) for note in notes.iterdir()}
     in_use = [folder for note, folder in folders.items() if _is_locked(note)]
     lines = []
@@ -59,7 +61,7 @@ def _settle(owner: Owner, shared: Sequence[str], notes: Path, say: Callable[[str
         say(line)
 
 
-def hand_over(top: Path, owner: Owner, since_s: float) -> list[Path]:
+def hand_over(top: Path, owner: FileOwner, since_s: float) -> list[Path]:
     """Give `owner` what a container has made below `top` after `since_s`, also as another user.
 
     No link is followed, and no folder of somebody else is entered. Return the files that failed.

@@ -42,7 +42,7 @@ _FOR_TOOLS: Final = re.compile(r"HOME|PIP_\w+|(?i:(https?|no)_proxy)")
 """Further variables of the image that git and pip need."""
 
 
-class Request(msgspec.Struct, frozen=True, kw_only=True):
+class ContainerRequest(msgspec.Struct, frozen=True, kw_only=True):
     """The first line of the container's input, which ``docker inspect`` does not show.
 
     Each further line stands for Ctrl-C, and so does the end of the input.
@@ -109,7 +109,7 @@ def require_shared(paths: Iterable[PurePath], folders: Sequence[str], advice: st
 
 
 def run_options(
-    request: Request, *, working_folder: str, socket: str, volume: str, volume_path: str
+    request: ContainerRequest, *, working_folder: str, socket: str, volume: str, volume_path: str
 ) -> list[str]:
     """Return the options of ``docker run``. `socket` and `volume_path` are the engine's paths.
 

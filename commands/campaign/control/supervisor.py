@@ -1,4 +1,4 @@
-"""The first process of a control container: it runs the command of a `Request` as root.
+"""The first process of a control container: it runs the command of a `ContainerRequest` as root.
 
 Before and afterwards it undoes what killed runs have left, and gives new files to the user.
 """
@@ -31,7 +31,7 @@ from reprise.commands.campaign.control.ownership import writing_for
 from reprise.commands.campaign.control.request import (
     INVALID,
     VOLUME_IN_USE,
-    Request,
+    ContainerRequest,
     kept_variables,
 )
 from reprise.commands.campaign.run.cleanup import clean_up_killed_runs
@@ -47,7 +47,7 @@ def main() -> int:
     line = sys.stdin.buffer.raw.readline()  # type: ignore[union-attr]  # later lines stay unread
     if not line.endswith(b"\n"):
         return _INTERRUPTED
-    request = Request(**json.loads(line))
+    request = ContainerRequest(**json.loads(line))
     kept = kept_variables(os.environ)
     os.environ.clear()
     os.environ.update(

@@ -19,7 +19,7 @@ from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
 from reprise.commands.campaign.cross_world.similarity import main_events, similarity_of
 from reprise.commands.campaign.project.copies import ProgramCopy, choose_copy
 from reprise.commands.campaign.run.cutting_off import OutOfTime
-from reprise.commands.campaign.run.places import Say
+from reprise.commands.campaign.run.real_worlds import Say
 from reprise.commands.campaign.run.replay import chosen_cause
 from reprise.commands.campaign.search.attempt import Attempt, finish
 from reprise.commands.campaign.subjects.catalogue import subject_of

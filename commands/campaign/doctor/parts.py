@@ -29,7 +29,7 @@ from reprise.cluster.worlds.reference.docker.image import present_image
 from reprise.cluster.worlds.system.programs import which
 from reprise.commands.campaign.control.launch import engine_facts
 from reprise.commands.campaign.extras import CLIENTS
-from reprise.commands.campaign.run.places import reach_from_environment
+from reprise.commands.campaign.run.real_worlds import reach_from_environment
 from reprise.harness.fetching import is_installed
 
 

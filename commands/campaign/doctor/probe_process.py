@@ -35,7 +35,7 @@ _INTERRUPTS: Final = {signal.SIGINT, signal.SIGTERM, signal.SIGHUP}
 _FORK: Final = multiprocessing.get_context("fork")
 
 
-class Probe(msgspec.Struct, frozen=True):
+class MachineProbe(msgspec.Struct, frozen=True):
     """One thing to try."""
 
     call: Callable[[Path], str]
@@ -44,7 +44,7 @@ class Probe(msgspec.Struct, frozen=True):
     """None: by the machine's speed."""
 
 
-class Outcome(msgspec.Struct, frozen=True):
+class ProbeOutcome(msgspec.Struct, frozen=True):
     """What a probe has shown."""
 
     works: bool
@@ -52,7 +52,7 @@ class Outcome(msgspec.Struct, frozen=True):
     remedy: str = ""
 
 
-def run_probes(probes: Mapping[str, Probe]) -> dict[str, Outcome]:
+def run_probes(probes: Mapping[str, MachineProbe]) -> dict[str, ProbeOutcome]:
     """Run `probes`, a few at a time, and return their outcomes by name."""
     waiting = list(probes)
     running: dict[Connection, str] = {}
@@ -85,15 +85,17 @@ def run_probes(probes: Mapping[str, Probe]) -> dict[str, Outcome]:
     return outcomes
 
 
-def _receive(connection: Connection) -> Outcome:
+def _receive(connection: Connection) -> ProbeOutcome:
     try:
-        outcome: Outcome = connection.recv()
+        outcome: ProbeOutcome = connection.recv()
     except EOFError:
-        return Outcome(False, "the probe has crashed")
+        return ProbeOutcome(False, "the probe has crashed")
     return outcome
 
 
-def _supervise(probe: Probe, command: Connection, inherited: Mapping[Connection, str]) -> None:
+def _supervise(
+    probe: MachineProbe, command: Connection, inherited: Mapping[Connection, str]
+) -> None:
     """Send the outcome of `probe` to `command`; give up when that closes its end."""
     os.setsid()
     for connection in inherited:
@@ -109,7 +111,7 @@ def _supervise(probe: Probe, command: Connection, inherited: Mapping[Connection,
         command.send(outcome)
 
 
-def _watch_worker(probe: Probe, folder: Path, command: Connection) -> Outcome:
+def _watch_worker(probe: MachineProbe, folder: Path, command: Connection) -> ProbeOutcome:
     os.environ["TMPDIR"] = tempfile.tempdir = str(folder)
     is_linux = not linux_obstacle()
     if is_linux:
@@ -122,7 +124,7 @@ def _watch_worker(probe: Probe, folder: Path, command: Connection) -> Outcome:
     if ours in wait([ours, command], timeout_s):
         outcome = _receive(ours)
     else:
-        outcome = Outcome(False, f"the probe has not ended within {timeout_s:g} s")
+        outcome = ProbeOutcome(False, f"the probe has not ended within {timeout_s:g} s")
         worker.terminate()
         worker.join(GRACE_S)
     if not is_linux:
@@ -143,20 +145,22 @@ def _kill_below(parent: int) -> None:
             os.kill(pid, signal.SIGKILL)
 
 
-def _work(probe: Probe, folder: Path, supervisor: Connection) -> None:
+def _work(probe: MachineProbe, folder: Path, supervisor: Connection) -> None:
     signal.signal(signal.SIGTERM, signal.default_int_handler)
     with suppress(KeyboardInterrupt):
         signal.pthread_sigmask(signal.SIG_UNBLOCK, _INTERRUPTS)
         try:
-            outcome = Outcome(True, probe.call(folder))
+            outcome = ProbeOutcome(True, probe.call(folder))
         except Exception as error:  # noqa: BLE001 - whatever it is, the other probes go on
             outcome = _failure(error)
         supervisor.send(outcome)
     os._exit(0)  # without waiting for threads that the probe has left
 
 
-def _failure(error: Exception) -> Outcome:
+def _failure(error: Exception) -> ProbeOutcome:
     detail = " ".join(str(error).split())
     if not isinstance(error, WorldFailed | HarnessError):
         detail = f"{type(error).__name__}: {detail}"
-    return Outcome(False, detail, remedies_for(error) if isinstance(error, WorldMissing) else "")
+    return ProbeOutcome(
+        False, detail, remedies_for(error) if isinstance(error, WorldMissing) else ""
+    )

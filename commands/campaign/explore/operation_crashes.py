@@ -42,7 +42,7 @@ from reprise.commands.campaign.explore.callers import Callers
 from reprise.commands.campaign.explore.cause_stories import Stories
 from reprise.commands.campaign.explore.causes import find_causes
 from reprise.commands.campaign.explore.checked_states import CheckedStates
-from reprise.commands.campaign.explore.single_node import Recorded, SingleNode
+from reprise.commands.campaign.explore.single_node import NodeRecording, SingleNode
 from reprise.commands.campaign.explore.symptom import Symptom
 from reprise.commands.campaign.judge.checked_disks import judge_disks
 from reprise.harness.checkers.checker import Valid
@@ -206,7 +206,7 @@ class _Exploring:
     """Tries the states of one recording within the bounds, and stores the findings."""
 
     def __init__(
-        self, checked: CheckedStates, recorded: Recorded, bounds: Bounds, *, load: bool
+        self, checked: CheckedStates, recorded: NodeRecording, bounds: Bounds, *, load: bool
     ) -> None:
         self._checked, self._disk, self._bounds = checked, checked.disk, bounds
         self._start_s = recorded.start_s

@@ -52,7 +52,7 @@ TRACED = 3
 """About how many times slower a program starts if it stops at each system call."""
 
 
-class Recorded(msgspec.Struct, frozen=True):
+class NodeRecording(msgspec.Struct, frozen=True):
     """A run without crashes. Each acknowledged write is a line of output with its number."""
 
     recording: FileRecording
@@ -99,7 +99,7 @@ class SingleNode:
         self._log_start = 0
         """Where the log of the newest start begins."""
 
-    async def record(self, data: Path) -> Recorded:
+    async def record(self, data: Path) -> NodeRecording:
         """Prepare the node, and record it with its bytes in the file `data`. Raises WorldFailed."""
         await run_hook(self._system, self._thread, "prepare", self._system.prepare, self._node)
         if self._load:
@@ -121,7 +121,7 @@ class SingleNode:
         self._start_s, self._limit_s = start_s / TRACED, TRACED * start_timeout_s(self._system)
         self._is_recorded = True
         outputs = [(at_ns, f"acknowledged {number}") for at_ns, number in self._acknowledged]
-        return Recorded(with_outputs(recording, outputs), ready_ns, start_s)
+        return NodeRecording(with_outputs(recording, outputs), ready_ns, start_s)
 
     async def check(self, image: CrashImage, output: bytes) -> Symptom | None:
         """Start the node on `image`, and return what is wrong with it, if anything."""

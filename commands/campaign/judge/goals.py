@@ -8,7 +8,7 @@ from typing import Final
 
 import msgspec
 
-from reprise.commands.campaign.judge.run_record import SEED, Kind
+from reprise.commands.campaign.judge.run_record import SEED, AttemptKind
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.run_result import RunResult
 
@@ -25,7 +25,7 @@ class Goal(msgspec.Struct, frozen=True):
     """
 
     name: str
-    kind: Kind = SEED
+    kind: AttemptKind = SEED
     cost_s: float = 1.0
     equal_to: str = ""
     """What covers it too: another attempt has begun from the very same state."""
@@ -52,7 +52,7 @@ class Goals(msgspec.Struct, frozen=True, kw_only=True):
 
     wanted: Sequence[Goal] = ()
     earlier: Ages = {}
-    spent_s: Mapping[Kind, float] = {}
+    spent_s: Mapping[AttemptKind, float] = {}
     """The part of the search's time that each kind of attempt has had."""
     fix: Fix | None = None
     untested_workloads: Sequence[str] = ()

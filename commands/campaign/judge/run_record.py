@@ -25,10 +25,10 @@ from reprise.harness.records.coverage import Cell
 from reprise.harness.records.finding_summaries import FindingSummary, finding_summaries
 from reprise.harness.run_result import RunResult
 
-Outcome = Literal["passed", "failed", "masked", "unknown", "error", "cut off"]
+AttemptOutcome = Literal["passed", "failed", "masked", "unknown", "error", "cut off"]
 """An attempt is *masked* if a cause that is accepted, or not its own, kept it from a verdict."""
 
-Kind = Literal["seed", "trial", "recording", "control", "crash state", "disk control"]
+AttemptKind = Literal["seed", "trial", "recording", "control", "crash state", "disk control"]
 """An aimed run is a seed that has judged crash states of its own."""
 SEED: Final = "seed"
 RECORDING: Final = "recording"
@@ -38,11 +38,11 @@ CONTROL: Final = "control"
 DISK_CONTROL: Final = "disk control"
 """It shows that the data is on the disks. This is also the state of one that has a verdict."""
 
-Seen = tuple[Cause, bool]
+SeenCause = tuple[Cause, bool]
 """A signature, and whether it is accepted. That depends on the faults before each finding."""
 
 
-State = Literal[
+AttemptState = Literal[
     "",
     "trial",
     "replaced",
@@ -99,8 +99,8 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     """Whether it is a second try, see `Attempt.longer`."""
     cpu_parts: dict[str, float] = {}
     """See `Finished.cpu_parts`."""
-    state: State = msgspec.field(default=COUNTED, name="aside")
-    kind: Kind = SEED
+    state: AttemptState = msgspec.field(default=COUNTED, name="aside")
+    kind: AttemptKind = SEED
     goals: tuple[str, ...] = ()
     """Those that it was made for, apart from entries of the list."""
     what: str = ""
@@ -142,12 +142,12 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
         )
 
     @property
-    def seen(self) -> frozenset[Seen]:
+    def seen(self) -> frozenset[SeenCause]:
         """All its causes."""
         return frozenset((sighting.signature, sighting.is_accepted) for sighting in self.sightings)
 
     @property
-    def outcome(self) -> Outcome:
+    def outcome(self) -> AttemptOutcome:
         """How it has ended."""
         if self.state in (CUT_OFF, UNCHECKED):
             return "cut off"
@@ -201,10 +201,10 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
         return self.is_failure or self.blocks_pass
 
 
-def record_of(results: RunResult, run: str = "", kind: Kind = SEED) -> RunRecord:
+def record_of(results: RunResult, run: str = "", kind: AttemptKind = SEED) -> RunRecord:
     """Return the record of a run that was judged; `run` is its folder if it is stored."""
     is_cut_off = results.is_cut_off and not (results.valid is False or results.blocks_pass)
-    state: State = CRASH_STATE if kind in OF_RECORDINGS else COUNTED
+    state: AttemptState = CRASH_STATE if kind in OF_RECORDINGS else COUNTED
     what = results.facts.get(OVERDUE_WORK, "")
     if state == CRASH_STATE and results.valid is not True:
         what = next(map(summary, results.evidence), "")

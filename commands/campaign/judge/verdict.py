@@ -24,7 +24,7 @@ from reprise.commands.campaign.judge.run_record import (
     OF_RECORDINGS,
     RECORDING,
     SEED,
-    Kind,
+    AttemptKind,
     RunRecord,
 )
 from reprise.commands.campaign.run.cutting_off import budget_for_a_run
@@ -55,7 +55,7 @@ _ADVICE_MARGIN: Final = 1.25
 """A longer search sees further places and kinds of crash, and its seeds grow."""
 
 
-class Judgement(msgspec.Struct, frozen=True):
+class SearchVerdict(msgspec.Struct, frozen=True):
     """One that is not valid has a `first` attempt to blame, or `reasons`, or both.
 
     A valid one is `thin` if more time would bring further goals, see `Summary.thin`.
@@ -69,27 +69,27 @@ class Judgement(msgspec.Struct, frozen=True):
     """Why the attempts are no evidence of a fix; None if they are."""
 
 
-def judge(goals: Goals, attempts: Sequence[RunRecord], wall_s: float = 0.0) -> Judgement:
+def judge(goals: Goals, attempts: Sequence[RunRecord], wall_s: float = 0.0) -> SearchVerdict:
     """Return the verdict on all attempts that were begun for `goals`, in `wall_s` seconds."""
     if failure := next((attempt for attempt in attempts if attempt.is_failure), None):
-        return Judgement(False, failure)
+        return SearchVerdict(False, failure)
     if doubt := _first_doubt(attempts):
-        return Judgement("unknown", doubt, _reasons_for(doubt))
+        return SearchVerdict("unknown", doubt, _reasons_for(doubt))
     if lost := [attempt for attempt in attempts if attempt.outcome == "error"]:
-        return Judgement("unknown", reasons=[f"seed {lost[0].seed} could not be run"])
+        return SearchVerdict("unknown", reasons=[f"seed {lost[0].seed} could not be run"])
     seeds = [attempt for attempt in attempts if attempt.state == COUNTED and not attempt.is_masked]
     if not any(attempt.state in (COUNTED, CRASH_STATE) for attempt in attempts):
         reason = f"no seed has ended; search longer (--budget {budget_for_a_run(wall_s)})"
-        return Judgement("unknown", reasons=_unmet(goals, attempts) or [reason])
+        return SearchVerdict("unknown", reasons=_unmet(goals, attempts) or [reason])
     # Enough for all kinds of fault at this pace, and at least twice as long.
     budget_s = wall_s * max(2, SEEDS_FOR_ALL_KINDS / max(1, len(seeds)))
     is_masked = any(attempt.state == COUNTED and attempt.is_masked for attempt in attempts)
     lacks = _what_seeds_lack(goals, seeds, _minutes(budget_s), is_masked=is_masked)
     if reasons := [*lacks, *_unmet(goals, attempts)]:
-        return Judgement("unknown", reasons=reasons)
+        return SearchVerdict("unknown", reasons=reasons)
     evidence = [lack_of_passed_run(seed, goals.fix) for seed in seeds if seed.outcome == "passed"]
     lack: Lack | None = None if None in evidence else evidence[0] if evidence else UNPROVEN
-    return Judgement(True, thin=_thin(goals, attempts, budget_s, wall_s), lack=lack)
+    return SearchVerdict(True, thin=_thin(goals, attempts, budget_s, wall_s), lack=lack)
 
 
 def is_suspect(record: RunRecord, attempts: Sequence[RunRecord]) -> bool:
@@ -241,7 +241,7 @@ def _thin(
 def _seconds_for_all(goals: Goals, covered: Collection[str], wall_s: float) -> float:
     """Return a budget for all goals, also those of earlier nights, at the pace of this search."""
 
-    def needed_s(kind: Kind, spent_s: float) -> float:
+    def needed_s(kind: AttemptKind, spent_s: float) -> float:
         own = [goal for goal in goals.wanted if goal.kind == kind]
         done_s = sum(goal.cost_s for goal in own if goal.is_in(covered))
         return sum(goal.cost_s for goal in own) * (spent_s / done_s if done_s else 1)

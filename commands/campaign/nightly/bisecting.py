@@ -10,7 +10,7 @@ from pathlib import Path
 
 from reprise.cluster.masking.mask import Mask
 from reprise.cluster.systems.secrets_around import secrets_around
-from reprise.commands.campaign.bisect.job import Order, bisect_run, note_guilty_hunks
+from reprise.commands.campaign.bisect.job import BisectionOrder, bisect_run, note_guilty_hunks
 from reprise.commands.campaign.nightly.bisection_start import (
     begin_or_resume,
     budget_s,
@@ -20,8 +20,8 @@ from reprise.commands.campaign.nightly.bisection_start import (
 from reprise.commands.campaign.nightly.passwords import supply_passwords
 from reprise.commands.campaign.nightly.project import BUILD_LOG, build
 from reprise.commands.campaign.nightly.proving_fixes import prove_fixes
-from reprise.commands.campaign.run.places import Say, ignore, reach_from_environment
-from reprise.commands.campaign.run.progress import Progress
+from reprise.commands.campaign.run.progress import ProgressReporter
+from reprise.commands.campaign.run.real_worlds import Say, ignore, reach_from_environment
 from reprise.harness.errors import HarnessError, UserMistake
 from reprise.harness.history.shown import printable
 from reprise.harness.records.bisection import Bisection, Runs
@@ -34,7 +34,7 @@ from reprise.harness.store import RunFolder, open_run
 from reprise.reports.night_page import write_pages
 
 
-def bisect_causes(plan: NightPlan, night: NightFolder, bar: Progress, notice: Say) -> None:
+def bisect_causes(plan: NightPlan, night: NightFolder, bar: ProgressReporter, notice: Say) -> None:
     """Bisect the causes that fail the night, or go on with that. Raises KeyboardInterrupt."""
     began_s, has_built = time.monotonic(), False
     prove_fixes(plan, night, bar, began_s)
@@ -63,7 +63,7 @@ def bisect_causes(plan: NightPlan, night: NightFolder, bar: Progress, notice: Sa
                 continue
             repository, command = repository_and_build(plan, step, cause, run)
             begin_or_resume(own, cause, run, repository, command)
-            order = Order(
+            order = BisectionOrder(
                 run=run,
                 cause=cause.example.cause,
                 revisions=(own.good, own.bad),

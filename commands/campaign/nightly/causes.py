@@ -13,8 +13,8 @@ from reprise.commands.campaign.nightly.changes import note_changes
 from reprise.commands.campaign.nightly.entry import LOG_FILE
 from reprise.commands.campaign.nightly.reproducer_process import REPRODUCERS_SHARE, run_reproducers
 from reprise.commands.campaign.nightly.shrinking import causes_to_shrink, shrink_cause
-from reprise.commands.campaign.run.places import Say
-from reprise.commands.campaign.run.progress import Progress
+from reprise.commands.campaign.run.progress import ProgressReporter
+from reprise.commands.campaign.run.real_worlds import Say
 from reprise.harness.history.shown import printable
 from reprise.harness.records.accept_file import add_accepted
 from reprise.harness.records.night_causes import STATES
@@ -25,7 +25,7 @@ from reprise.reports.night_page import write_pages
 
 
 def try_known_causes(
-    plan: NightPlan, number: int, night: NightFolder, bar: Progress, notice: Say
+    plan: NightPlan, number: int, night: NightFolder, bar: ProgressReporter, notice: Say
 ) -> float:
     """Try the reproducers of an entry whose own runs have not begun; return the budget used."""
     step, folder, began_s = plan.steps[number], night.step(number), time.monotonic()
@@ -40,7 +40,7 @@ def try_known_causes(
 
 
 def study_causes(
-    plan: NightPlan, number: int, night: NightFolder, bar: Progress, notice: Say
+    plan: NightPlan, number: int, night: NightFolder, bar: ProgressReporter, notice: Say
 ) -> None:
     """Shrink the runs that have become reproducers tonight, and measure their rates, unless that is
     done. Note what has changed. With ``--accept-all``, write all causes of the entry to its file.

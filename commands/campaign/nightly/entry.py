@@ -19,12 +19,12 @@ import msgspec
 from reprise.commands.campaign.judge.run_record import RunRecord, record_of
 from reprise.commands.campaign.nightly.exploration import explore_entry
 from reprise.commands.campaign.nightly.list_progress import list_progress
-from reprise.commands.campaign.nightly.observer import Observer
+from reprise.commands.campaign.nightly.observer import NightObserver
 from reprise.commands.campaign.nightly.processes import lead_session, restart_as_root
 from reprise.commands.campaign.nightly.search_progress import search_progress
 from reprise.commands.campaign.project.extensions import reload
-from reprise.commands.campaign.run.places import Say, ignore
 from reprise.commands.campaign.run.process_note import inherited_note, writing_note
+from reprise.commands.campaign.run.real_worlds import Say, ignore
 from reprise.commands.campaign.run.timestamps import start_time_now
 from reprise.commands.campaign.search.choices import RUN_SEEDS, is_quick, turns
 from reprise.commands.campaign.search.dask_pool import LOCAL
@@ -33,7 +33,7 @@ from reprise.commands.campaign.search.many_seeds import SearchState
 from reprise.commands.campaign.search.planner import SearchMode
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.subjects.single_run import prepare, run_seed
-from reprise.commands.campaign.systems.supported_workloads import Probe
+from reprise.commands.campaign.systems.supported_workloads import ClientProbe
 from reprise.harness.errors import HarnessError, UserMistake
 from reprise.harness.records.crash_causes import Exploration
 from reprise.harness.records.night_folder import read_runs, write_run
@@ -103,7 +103,7 @@ def run_entry(
                     continue
                 seeded = msgspec.structs.replace(scenario, seed=seed) if step.fresh else scenario
                 file = observation_file(folder, f"{OWN_RUNS}-{number}")
-                observer = Observer(step, seeded, file, store)
+                observer = NightObserver(step, seeded, file, store)
                 summary = _run_scenario(
                     step,
                     seeded,
@@ -151,7 +151,7 @@ def _run_scenario(
     *,
     number: int,
     began_s: float,
-    observer: Observer,
+    observer: NightObserver,
     output: EntryOutput,
 ) -> Summary:
     prepare(scenario, output.say)
@@ -195,7 +195,7 @@ def _run_scenario(
 
 
 def _as_the_command_run(
-    step: PlanEntry, scenario: Scenario, store: Store, observer: Observer
+    step: PlanEntry, scenario: Scenario, store: Store, observer: NightObserver
 ) -> Summary:
     """Make one run; but many quick ones if nothing fixes their seed or their faults."""
     if scenario.faults or not (step.fresh and is_quick(subject_of(scenario.system), scenario)):
@@ -217,7 +217,7 @@ def _as_the_command_run(
 def _all_workloads(step: PlanEntry, scenario: Scenario, store: Store, say: Say) -> tuple[str, ...]:
     """Return the workloads at which seeds take turns, as in ``reprise search`` without one."""
     subject = subject_of(scenario.system)
-    probe = Probe(prepare=prepare, store=store, start_time=start_time_now())
+    probe = ClientProbe(prepare=prepare, store=store, start_time=start_time_now())
     names = []
     for workload in subject.searching.workloads(scenario, probe):
         try:

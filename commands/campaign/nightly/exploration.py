@@ -12,7 +12,7 @@ import msgspec
 
 from reprise.cluster.atomic_files import write_atomically
 from reprise.cluster.command_name import stored_command
-from reprise.commands.campaign.explore.program.exploration import Request
+from reprise.commands.campaign.explore.program.exploration import ExplorationRequest
 from reprise.commands.campaign.explore.program.request import request_for
 from reprise.commands.campaign.explore.program.storing import explore_and_store
 from reprise.commands.campaign.nightly.contents import tracked_hash
@@ -33,7 +33,7 @@ from reprise.reports.crash_page import exploration_headline, main_finding
 _MESSAGES_SHOWN = 5
 
 
-def request_of(step: PlanEntry) -> Request:
+def request_of(step: PlanEntry) -> ExplorationRequest:
     """Return what an entry with `explore` asks for. Raises UserMistake."""
     assert step.explore is not None
     given = msgspec.structs.asdict(step.explore)

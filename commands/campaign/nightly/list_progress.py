@@ -9,7 +9,7 @@ from pathlib import Path
 import msgspec
 
 from reprise.cluster.atomic_files import write_atomically
-from reprise.commands.campaign.search.checklist import Progress
+from reprise.commands.campaign.search.checklist import ChecklistProgress
 from reprise.harness.errors import UserMistake
 from reprise.harness.migration.formats import decode_stored
 from reprise.harness.migration.nights import migrated_list_progress
@@ -19,13 +19,13 @@ from reprise.harness.version import FORMAT
 
 
 class _Stored(msgspec.Struct):
-    progress: Progress
+    progress: ChecklistProgress
     format: int = FORMAT
 
 
 def list_progress(
     step: Path, entry: str, number: int
-) -> tuple[Progress, Callable[[Progress], None]]:
+) -> tuple[ChecklistProgress, Callable[[ChecklistProgress], None]]:
     """Return how far earlier nights have come with the scenario `number` of an `entry`, which has
     the folder `step` tonight, and a function that stores how far this night has. Raises
     UserMistake.
@@ -37,7 +37,7 @@ def list_progress(
     begun = step / f"list-{number}.json"
     progress = _read(begun if begun.exists() else kept)
 
-    def keep(reached: Progress) -> None:
+    def keep(reached: ChecklistProgress) -> None:
         if reached or kept.exists():
             write_atomically(begun, msgspec.json.encode(_Stored(progress)))
             kept.parent.mkdir(parents=True, exist_ok=True)
@@ -46,7 +46,7 @@ def list_progress(
     return progress, keep
 
 
-def _read(file: Path) -> Progress:
+def _read(file: Path) -> ChecklistProgress:
     try:
         return decode_stored(file.read_bytes(), _Stored, file, migrated_list_progress).progress
     except FileNotFoundError:

@@ -18,7 +18,7 @@ from reprise.commands.campaign.nightly.exploration import request_of
 from reprise.commands.campaign.nightly.plan import PlanContext, load_plan, name_and_build
 from reprise.commands.campaign.nightly.project import Build, build, with_commit
 from reprise.commands.campaign.project.systems import load_system
-from reprise.commands.campaign.run.places import Say
+from reprise.commands.campaign.run.real_worlds import Say
 from reprise.commands.campaign.subjects.known_names import known
 from reprise.harness.errors import UserMistake
 from reprise.harness.records.night_folder import nights_of

@@ -22,8 +22,8 @@ from reprise.commands.campaign.nightly.project import BUILD_LOG, Build, inputs_o
 from reprise.commands.campaign.nightly.pruning import prune
 from reprise.commands.campaign.nightly.skipping import skipped
 from reprise.commands.campaign.nightly.webhook import post_summary
-from reprise.commands.campaign.run.places import Say
-from reprise.commands.campaign.run.progress import Progress, ShowProgress
+from reprise.commands.campaign.run.progress import ProgressReporter, ShowProgress
+from reprise.commands.campaign.run.real_worlds import Say
 from reprise.harness.fetching import is_installed
 from reprise.harness.records.night_folder import START_FORMAT, NightFolder, nights_of, open_night
 from reprise.harness.records.night_memory import restore_reproducers, save_memory
@@ -93,7 +93,7 @@ def _run_entries(
     plan: NightPlan,
     night: NightFolder,
     journal: Any,
-    bar: Progress,
+    bar: ProgressReporter,
     *,
     store: Path,
     scheduler: str,
@@ -140,7 +140,7 @@ def _run_entries(
         save_memory(store, plan.name, has_ended=False)
 
 
-def _finish_night(plan: NightPlan, night: NightFolder, store: Path, bar: Progress) -> None:
+def _finish_night(plan: NightPlan, night: NightFolder, store: Path, bar: ProgressReporter) -> None:
     """Write memory and pages, delete old runs that passed, and send the summary."""
     save_memory(store, plan.name)
     write_pages(plan, night)

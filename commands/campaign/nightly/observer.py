@@ -20,7 +20,7 @@ from reprise.commands.campaign.judge.goals import Fix, Goals
 from reprise.commands.campaign.judge.run_record import COUNTED, DISK_CONTROL, REPLACED, RunRecord
 from reprise.commands.campaign.judge.verdict import judge
 from reprise.commands.campaign.nightly.contents import Gatherer, PlanBuild
-from reprise.commands.campaign.run.places import prepared_image_ids
+from reprise.commands.campaign.run.real_worlds import prepared_image_ids
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.harness.checkers.run.crash_facts import fired_kinds
 from reprise.harness.checkers.signature import Cause
@@ -121,7 +121,7 @@ def with_run(sample: Sample, seed: int, *, is_hit: bool, is_clean: bool) -> Samp
     )
 
 
-class Observer:
+class NightObserver:
     """Observes runs of `scenario`, which is one of `step`, and writes to `file`."""
 
     def __init__(self, step: PlanEntry, scenario: Scenario, file: Path, store: Path) -> None:

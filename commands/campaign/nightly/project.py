@@ -21,7 +21,7 @@ from reprise.commands.campaign.project.commits import (
     commit_of_system,
     why_no_commit,
 )
-from reprise.commands.campaign.project.keeping import Used, project_of
+from reprise.commands.campaign.project.keeping import UsedFiles, project_of
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.harness.records.night_evidence import digest
 from reprise.harness.records.night_plan import NightPlan, PlanEntry
@@ -59,7 +59,7 @@ def inputs_of(plan: NightPlan, store: Path) -> str:
     for step in plan.steps:
         inputs += [step.commit.id, step.accepts_all]
         for scenario in step.scenarios:
-            if project := project_of(scenario, Used(), store.absolute()):
+            if project := project_of(scenario, UsedFiles(), store.absolute()):
                 inputs.append(project.files)
             if not step.accepts_all:  # otherwise the night itself adds to the file
                 inputs.append(scenario.accept)

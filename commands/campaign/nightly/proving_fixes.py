@@ -6,14 +6,14 @@ import time
 
 from reprise.commands.campaign.nightly.bisection_start import budget_s
 from reprise.commands.campaign.nightly.reproducer_process import run_reproducers
-from reprise.commands.campaign.run.progress import Progress
+from reprise.commands.campaign.run.progress import ProgressReporter
 from reprise.harness.records.night_bisections import read_bisection
 from reprise.harness.records.night_folder import NightFolder
 from reprise.harness.records.night_memory import FIXES, causes_of_step
 from reprise.harness.records.night_plan import NightPlan
 
 
-def prove_fixes(plan: NightPlan, night: NightFolder, bar: Progress, began_s: float) -> None:
+def prove_fixes(plan: NightPlan, night: NightFolder, bar: ProgressReporter, began_s: float) -> None:
     """Give more runs to the causes whose guilty commit is known, and that may have been fixed.
 
     The share of its entry is too short for a rare one. Half of the time is left for bisecting.

@@ -9,7 +9,7 @@ from functools import partial
 from pathlib import Path
 from typing import Final
 
-from reprise.commands.campaign.nightly.observer import Observer, reproducer_of
+from reprise.commands.campaign.nightly.observer import NightObserver, reproducer_of
 from reprise.commands.campaign.nightly.processes import (
     lead_session,
     restart_as_root,
@@ -19,10 +19,10 @@ from reprise.commands.campaign.nightly.reproducers import Reproducers
 from reprise.commands.campaign.nightly.shrinking import SHRUNK_MAX
 from reprise.commands.campaign.project.extensions import register_named, registered_files, reload
 from reprise.commands.campaign.project.systems import load_system
-from reprise.commands.campaign.run.places import Say
+from reprise.commands.campaign.run.real_worlds import Say
 from reprise.commands.campaign.run.timestamps import start_time_now
 from reprise.commands.campaign.search.budget import slack_of
-from reprise.commands.campaign.search.runner import Runner
+from reprise.commands.campaign.search.runner import AttemptRunner
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.subjects.known_names import known
 from reprise.harness.errors import HarnessError
@@ -117,8 +117,8 @@ def try_reproducers(
         causes=causes_of_step(step.name, file.parent),
         stores=stores,
         known=known(),
-        runner=Runner(Store(stores[-1]), start_time_now()),
-        observer=Observer(step, today, file, stores[-1]),
+        runner=AttemptRunner(Store(stores[-1]), start_time_now()),
+        observer=NightObserver(step, today, file, stores[-1]),
         end_s=end_s,
     )
     with suppress(KeyboardInterrupt):

@@ -19,7 +19,7 @@ from msgspec.structs import replace
 from reprise.cluster.masking.written import variables_for, with_passwords
 from reprise.commands.campaign.judge.run_record import COUNTED, DISK_CONTROL, NOT_STARTED, RunRecord
 from reprise.commands.campaign.nightly.observer import (
-    Observer,
+    NightObserver,
     causes_in,
     lack_of,
     reproducer_of,
@@ -28,7 +28,7 @@ from reprise.commands.campaign.nightly.observer import (
 from reprise.commands.campaign.repeating.neighbours import deciding_run
 from reprise.commands.campaign.run.cutting_off import OutOfTime
 from reprise.commands.campaign.search.attempt import Attempt
-from reprise.commands.campaign.search.runner import Order, Runner
+from reprise.commands.campaign.search.runner import AttemptOrder, AttemptRunner
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.subjects.single_run import prepare
 from reprise.commands.campaign.systems.disk_control import control_of, needs_long_control
@@ -100,8 +100,8 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
     stores: Sequence[Path]
     """The folders in which to look for a reproducer."""
     known: Known
-    runner: Runner
-    observer: Observer
+    runner: AttemptRunner
+    observer: NightObserver
     end_s: float
     _records: dict[tuple[Path, bytes], RunRecord] = {}
     """By reproducer and scenario: the causes that one run has shown share its repeats."""
@@ -196,7 +196,7 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
 
     def _run(self, attempt: Attempt) -> RunRecord:
         """Run `attempt` and note all causes. Raises OutOfTime and RunFailed."""
-        result = self.runner.run(Order(attempt, cut_s=self.end_s, give_up_s=self.end_s))
+        result = self.runner.run(AttemptOrder(attempt, cut_s=self.end_s, give_up_s=self.end_s))
         if result is None:
             raise OutOfTime
         record = with_later_findings(result.record, self.causes)

@@ -18,9 +18,9 @@ from reprise.commands.campaign.nightly.processes import (
 )
 from reprise.commands.campaign.project.copies import choose_copy
 from reprise.commands.campaign.repeating.changed_files import saving_changed_files
-from reprise.commands.campaign.repeating.interface import Job
-from reprise.commands.campaign.run.places import ignore
-from reprise.commands.campaign.run.progress import Progress, no_progress
+from reprise.commands.campaign.repeating.interface import RepeatJob
+from reprise.commands.campaign.run.progress import ProgressReporter, no_progress
+from reprise.commands.campaign.run.real_worlds import ignore
 from reprise.commands.campaign.subjects.catalogue import subject_of_run
 from reprise.commands.campaign.subjects.known_names import known_in
 from reprise.harness.checkers.traits import PROMISES
@@ -46,7 +46,9 @@ def causes_to_shrink(causes: Sequence[KnownCause]) -> list[KnownCause]:
     return [cause for turn in zip_longest(*kinds) for cause in turn if cause][:SHRUNK_MAX]
 
 
-def shrink_cause(plan: NightPlan, cause: KnownCause, night: NightFolder, bar: Progress) -> None:
+def shrink_cause(
+    plan: NightPlan, cause: KnownCause, night: NightFolder, bar: ProgressReporter
+) -> None:
     """Shrink the reproducer of `cause`, unless that is done or not possible."""
     run = RunFolder(night.store / cause.example.run)
     if not run.results.exists() or shrunk_for(run, cause.example.cause):
@@ -69,7 +71,7 @@ def shrink_run(run: Path, budget_s: float, log: Path, cause: str = "") -> None:
         restart_as_root(partial(shrink_run, run, budget_s, log, cause))
     copy = choose_copy(folder)
     # The entry has prepared the world.
-    job = Job(
+    job = RepeatJob(
         run=folder,
         copy=copy,
         known=known_in(folder, copy),

@@ -12,8 +12,8 @@ from msgspec.structs import replace
 
 from reprise.cluster.worlds.errors import WorldFailed, WorldUnavailable
 from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
-from reprise.commands.campaign.run.places import (
-    PLACES,
+from reprise.commands.campaign.run.real_worlds import (
+    REAL_WORLDS,
     Say,
     ignore,
     image_builder,
@@ -46,7 +46,7 @@ def skipped(step: PlanEntry) -> EntryOutcome | None:
 def _require_world(scenario: Scenario) -> None:
     if scenario.world != "ssh":
         needs = replace(subject_of(scenario.system).needs(scenario, ignore), image=_require_docker)
-        PLACES[scenario.world].prepare(needs, SshAccess(), ignore)
+        REAL_WORLDS[scenario.world].prepare(needs, SshAccess(), ignore)
     elif not reach_from_environment(os.environ).hosts:
         raise WorldUnavailable("REPRISE_HOSTS names no hosts")
 

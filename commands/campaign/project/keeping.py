@@ -49,7 +49,7 @@ from reprise.harness.scenario import Scenario
 from reprise.harness.store import RunFolder, hide_from_pytest
 
 
-class Used(msgspec.Struct, frozen=True, kw_only=True):
+class UsedFiles(msgspec.Struct, frozen=True, kw_only=True):
     """What a run is known to have used."""
 
     commands: Sequence[Sequence[str]] = ()
@@ -67,7 +67,7 @@ class Used(msgspec.Struct, frozen=True, kw_only=True):
     """A file that has one of their keys is not copied; a build may have put it there."""
 
 
-def keep_project(scenario: Scenario, used: Used, run: RunFolder, *, copies: bool) -> Secrets:
+def keep_project(scenario: Scenario, used: UsedFiles, run: RunFolder, *, copies: bool) -> Secrets:
     """Write the record of the files that a run of `scenario` has `used`, and `copies` of them.
 
     Return the passwords in these files, which a program may have shown.
@@ -123,7 +123,7 @@ def _closed_in(project: Project, like: Path) -> list[str]:
     return [name for name in project.files if is_closed(root / name, root, like)]
 
 
-def project_of(scenario: Scenario, used: Used, run: Path) -> Project | None:
+def project_of(scenario: Scenario, used: UsedFiles, run: Path) -> Project | None:
     """Return the project of a run in the folder `run`; None if it used no file of the user."""
     extensions = {name: _resolved(file) for name, file in extension_files(scenario).items()}
     own = [
@@ -186,7 +186,7 @@ def project_of(scenario: Scenario, used: Used, run: Path) -> Project | None:
     )
 
 
-def _only_read(names: Iterable[str], used: Used, main: Path, run: Path) -> list[Path]:
+def _only_read(names: Iterable[str], used: UsedFiles, main: Path, run: Path) -> list[Path]:
     """Return the paths among `names` that are neither caches nor made by the run."""
     of_run = f"{run.resolve()}/"
     paths = {source_of(Path(os.path.normpath(name))) for name in names}
@@ -199,7 +199,7 @@ def _only_read(names: Iterable[str], used: Used, main: Path, run: Path) -> list[
     ]
 
 
-def _written(paths: Iterable[Path], used: Used, main: Path, run: Path) -> set[Path]:
+def _written(paths: Iterable[Path], used: UsedFiles, main: Path, run: Path) -> set[Path]:
     """Return the files of the project among `paths` that have changed during the run."""
     changed = [path for path in paths if was_written(path, used.began_ns) and is_readable(path)]
     return {

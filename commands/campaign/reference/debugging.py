@@ -14,9 +14,13 @@ from contextlib import suppress
 from itertools import count
 
 from reprise.cluster.worlds.reference.simulator.scheduler import DebuggerQuit
-from reprise.commands.campaign.reference.hunk_watch import Lines, lines_of_hunks, watching_lines
+from reprise.commands.campaign.reference.hunk_watch import (
+    WatchedLines,
+    lines_of_hunks,
+    watching_lines,
+)
 from reprise.commands.campaign.reference.step_watch import (
-    Step,
+    CodeStep,
     StepWatch,
     running_step,
     without_breakpoints,
@@ -27,7 +31,7 @@ from reprise.commands.campaign.reference.wrong_step import (
     last_visit,
     nearest_event,
 )
-from reprise.commands.campaign.repeating.interface import Conclusion, Job, Look
+from reprise.commands.campaign.repeating.interface import Conclusion, RepeatJob, ReplayInspection
 from reprise.commands.campaign.run.outcome import Finished
 from reprise.commands.campaign.run.replay import chosen_cause, failure_of
 from reprise.harness.checkers.finding import Finding
@@ -41,7 +45,7 @@ from reprise.reports.wording import event_phrase
 _Tape = Mapping[str, list[int]]
 
 
-def debug(job: Job, scenario: Scenario, look: Look) -> Conclusion:
+def debug(job: RepeatJob, scenario: Scenario, look: ReplayInspection) -> Conclusion:
     """Stop at the first wrong step, or at the one nearest to the time of `look`. If a bisection has
     found a guilty hunk, stop where a node enters it for the last time before the wrong step.
     """
@@ -97,7 +101,7 @@ def debug(job: Job, scenario: Scenario, look: Look) -> Conclusion:
     )
 
 
-def _guilty_lines(job: Job) -> Lines:
+def _guilty_lines(job: RepeatJob) -> WatchedLines:
     """Raises UserMistake if the run has not failed."""
     cause = failure_of(job.run, "stop at; give --until", UserMistake, job.cause)
     return lines_of_hunks(
@@ -105,7 +109,7 @@ def _guilty_lines(job: Job) -> Lines:
     )
 
 
-def _findings(job: Job, finished: Finished) -> list[Finding]:
+def _findings(job: RepeatJob, finished: Finished) -> list[Finding]:
     """Return the findings of the replay, or those with the cause that the user has chosen."""
     chosen = chosen_cause(job.run, job.cause) if job.cause else None
     causes = [chosen] if chosen else causes_of(finished.results)
@@ -125,18 +129,20 @@ class _Debugger:
     def stop_at_step(self, scenario: Scenario, recorded: _Tape) -> None:
         self._replay(scenario, recorded, self._count)
 
-    def stop_in_lines(self, scenario: Scenario, recorded: _Tape, lines: Lines) -> None:
+    def stop_in_lines(self, scenario: Scenario, recorded: _Tape, lines: WatchedLines) -> None:
         with watching_lines(lines, lambda _: self._count(running_step())):
             self._replay(scenario, recorded, lambda _: self._end_if_asked())
 
-    def _replay(self, scenario: Scenario, recorded: _Tape, on_step: Callable[[Step], None]) -> None:
+    def _replay(
+        self, scenario: Scenario, recorded: _Tape, on_step: Callable[[CodeStep], None]
+    ) -> None:
         try:
             with suppress(BdbQuit, DebuggerQuit):
                 StepWatch(on_step).simulate(scenario, recorded, judge=False)
         finally:
             sys.settrace(self._tracer_before)
 
-    def _count(self, step: Step) -> None:
+    def _count(self, step: CodeStep) -> None:
         if next(self._numbers) == self._number:
             self._pdb.message(self._heading)
             self._prompt(step)
@@ -146,7 +152,7 @@ class _Debugger:
         if self._pdb.quitting:  # also if the harness has caught the BdbQuit of a later prompt
             raise DebuggerQuit
 
-    def _prompt(self, step: Step) -> None:
+    def _prompt(self, step: CodeStep) -> None:
         """`Pdb.set_trace` would stop only after the step, when its function may have returned."""
         self._pdb.botframe = step.frames[-1][0]  # the stack that it shows is the node's alone
         if step.raised:

@@ -42,7 +42,7 @@ _PASSED_THROUGH: Final = (
 """Files that pass draws and events on; the caller of their code is the place that matters."""
 
 
-class Step(msgspec.Struct, frozen=True):
+class WatchedStep(msgspec.Struct, frozen=True):
     """One step of a watched run: a draw from `stream`, or an event of the trace (`stream` is
     empty).
 
@@ -81,7 +81,9 @@ def first_difference(attempt: SeededRun, first: Finished) -> str | None:
     for number, step in enumerate(steps):
         before = next(left.get(step.stream, iter(())) if step.stream else events, None)
         if before != step.value:
-            expected = Step(step.stream, before, "").words if before is not None else "nothing more"
+            expected = (
+                WatchedStep(step.stream, before, "").words if before is not None else "nothing more"
+            )
             return f"they differ at step {number}, {step.where}: {step.words}; before: {expected}"
     missing = next(events, None)
     if missing is not None:
@@ -97,13 +99,13 @@ def first_difference(attempt: SeededRun, first: Finished) -> str | None:
     return "draws, trace and operations are the same, but messages arrive at different times"
 
 
-def watched(attempt: SeededRun) -> tuple[Finished, list[Step]]:
+def watched(attempt: SeededRun) -> tuple[Finished, list[WatchedStep]]:
     """Carry out `attempt` and return the run with its steps."""
-    steps: list[Step] = []
+    steps: list[WatchedStep] = []
     tape = _WatchedTape(steps, attempt.scenario.seed, attempt.recorded)
 
     def observe(event: Event) -> None:
-        steps.append(Step("", event, _where(sys._getframe(1))))  # noqa: SLF001 - the caller is recorded
+        steps.append(WatchedStep("", event, _where(sys._getframe(1))))  # noqa: SLF001 - the caller is recorded
 
     plan = make_plan(attempt.scenario, tape)
     finished = simulate_plan(plan, tape, observers=(observe,))
@@ -113,7 +115,9 @@ def watched(attempt: SeededRun) -> tuple[Finished, list[Step]]:
 class _WatchedTape(Tape):
     """A tape that records where each draw comes from."""
 
-    def __init__(self, steps: list[Step], seed: int, recorded: Mapping[str, Sequence[int]]) -> None:
+    def __init__(
+        self, steps: list[WatchedStep], seed: int, recorded: Mapping[str, Sequence[int]]
+    ) -> None:
         super().__init__(seed, recorded)
         self._steps = steps
 
@@ -126,14 +130,16 @@ class _WatchedStream(Stream):
 
     __slots__ = ("_steps",)
 
-    def __init__(self, steps: list[Step], name: str, seed: int, recorded: Sequence[int]) -> None:
+    def __init__(
+        self, steps: list[WatchedStep], name: str, seed: int, recorded: Sequence[int]
+    ) -> None:
         super().__init__(name, seed, recorded)
         self._steps = steps
 
     def below(self, bound: int) -> int:
         value = super().below(bound)
         where = _where(sys._getframe(1))  # noqa: SLF001 - the caller is recorded
-        self._steps.append(Step(self.name, value, where))
+        self._steps.append(WatchedStep(self.name, value, where))
         return value
 
 

@@ -14,11 +14,11 @@ from reprise.commands.campaign.project.commits import text_at
 from reprise.commands.campaign.reference.step_watch import NODE_CODE
 from reprise.harness.records.changes import Hunk, lines_today
 
-Lines = Mapping[str, set[int]]
+WatchedLines = Mapping[str, set[int]]
 """By the path of a file."""
 
 
-def lines_of_hunks(hunks: Sequence[Hunk]) -> Lines:
+def lines_of_hunks(hunks: Sequence[Hunk]) -> WatchedLines:
     """Return today's lines of `hunks`, as far as the checkout has them."""
     lines: dict[str, set[int]] = {}
     for hunk in hunks:
@@ -31,7 +31,7 @@ def lines_of_hunks(hunks: Sequence[Hunk]) -> Lines:
 
 
 @contextmanager
-def watching_lines(lines: Lines, on_visit: Callable[[str], None]) -> Iterator[None]:
+def watching_lines(lines: WatchedLines, on_visit: Callable[[str], None]) -> Iterator[None]:
     """Call `on_visit` with the node, before the first of `lines` in each call of a function."""
 
     def in_call(frame: FrameType, event: str, _argument: object) -> None:

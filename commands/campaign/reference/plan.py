@@ -24,7 +24,7 @@ from reprise.commands.campaign.reference.world_abilities import named_nemeses
 from reprise.commands.campaign.run.options import check_options
 from reprise.commands.campaign.run.shared_plan import (
     WARM_UP_NS,
-    Planned,
+    PlannedTest,
     exact_package,
     make_test,
     node_names,
@@ -83,7 +83,7 @@ _CLUSTER = ("nodes", "groups", "mvcc", "version_retention_ms")
 """What nemeses know of the cluster."""
 
 
-class Plan(Planned, frozen=True, kw_only=True):
+class Plan(PlannedTest, frozen=True, kw_only=True):
     """A test, and the configuration of its nodes and its world."""
 
     node: NodeConfig

@@ -36,7 +36,7 @@ from reprise.workloads.catalogue import WORKLOADS
 from reprise.workloads.exact import EXACT
 from reprise.workloads.reference.registry_keys import DATA_KEY, allows_keys, has_data_keys
 
-Changes = dict[str, Any]
+ScenarioChanges = dict[str, Any]
 """Fields of a scenario; `options` are added to its own."""
 
 SHORT_S: Final = 3.0
@@ -55,7 +55,7 @@ _RESTORE_POINTS: Final = (
 """The steps of a start at which the store is built from a snapshot."""
 
 
-def _episodes(draw: Stream) -> Changes:
+def _episodes(draw: Stream) -> ScenarioChanges:
     """Faults that last until they have had their effect: of all kinds, or of a few."""
     return pick(
         draw,
@@ -69,7 +69,7 @@ def _episodes(draw: Stream) -> Changes:
     )
 
 
-def _damage(draw: Stream) -> Changes:
+def _damage(draw: Stream) -> ScenarioChanges:
     """An episode in which the log of one node is damaged. Snapshots are rare, so that it
     has one.
     """
@@ -82,12 +82,12 @@ def _damage(draw: Stream) -> Changes:
     }
 
 
-def _usual(draw: Stream) -> Changes:
+def _usual(draw: Stream) -> ScenarioChanges:
     """The usual faults of the workload, now and then for longer."""
     return {"time_limit_s": pick(draw, SHORT_S, SHORT_S, 2 * SHORT_S)}
 
 
-def _storm(draw: Stream) -> Changes:
+def _storm(draw: Stream) -> ScenarioChanges:
     """One or two kinds of fault several times a second, or some of all that a cluster
     must survive.
     """
@@ -104,7 +104,7 @@ def _storm(draw: Stream) -> Changes:
     return {"nemesis": nemesis, "options": {**pace, "calm_s": CALM_S}}
 
 
-def _elections(draw: Stream) -> Changes:
+def _elections(draw: Stream) -> ScenarioChanges:
     """Nodes die about as often as they campaign, and messages arrive late, twice or never."""
     return {
         "nodes": pick(draw, 3, 5),
@@ -124,19 +124,19 @@ def _elections(draw: Stream) -> Changes:
     }
 
 
-def _full_speed(draw: Stream) -> Changes:
+def _full_speed(draw: Stream) -> ScenarioChanges:
     """No faults, and many clients that hardly wait."""
     clients = pick(draw, 10, 20)
     return {"nemesis": [NO_NEMESIS], "concurrency": clients, "rate": 1000.0, "time_limit_s": 1.2}
 
 
-def _quiet(draw: Stream) -> Changes:
+def _quiet(draw: Stream) -> ScenarioChanges:
     """Few operations and few faults for a long time, in which leases and timeouts run out."""
     slow = {"election_timeout_ms": 1000, "heartbeat_ms": 300, "interval_s": 8.0}
     return {"rate": pick(draw, 2.0, 5.0), "time_limit_s": 25.0, "options": slow}
 
 
-def _replays(draw: Stream) -> Changes:
+def _replays(draw: Stream) -> ScenarioChanges:
     """Clients hardly write, so nodes that restart replay all changes of data keys since the last
     write.
     """
@@ -146,7 +146,7 @@ def _replays(draw: Stream) -> Changes:
     return {"rate": 60.0, "time_limit_s": 4.0, "nemesis": nemesis, "options": load | replay}
 
 
-def _recoveries(draw: Stream) -> Changes:
+def _recoveries(draw: Stream) -> ScenarioChanges:
     """Nodes die again and again, each time at another step of their start, in any replay mode."""
     durability = pick(draw, "snapshot", "snapshot", "data", "every")
     points = [*points_matching("bump.*"), *(_RESTORE_POINTS if durability == "snapshot" else ())]
@@ -165,7 +165,7 @@ def _recoveries(draw: Stream) -> Changes:
     return {**_episode(steps), "options": options}
 
 
-def _compactions(draw: Stream) -> Changes:
+def _compactions(draw: Stream) -> ScenarioChanges:
     """Nodes crash while they delete old versions, and many clients read at old timestamps."""
     steps = []
     for _ in range(6):
@@ -179,12 +179,12 @@ def _compactions(draw: Stream) -> Changes:
     return {**_episode(steps), "concurrency": 20, "rate": 300.0, "options": options}
 
 
-def _episode(steps: list[str]) -> Changes:
+def _episode(steps: list[str]) -> ScenarioChanges:
     fault = ExactFault(f=EPISODE, value={"steps": steps}, when=At(time_s=0.8))
     return {"nodes": 3, "time_limit_s": 1.0, "faults": [fault]}
 
 
-def _old_copies(draw: Stream) -> Changes:
+def _old_copies(draw: Stream) -> ScenarioChanges:
     """An old copy of the file with a node's data keys comes back after a later start.
 
     The node refuses to start then, so it comes after the last cutover, which needs every member.
@@ -213,7 +213,7 @@ def _old_copies(draw: Stream) -> Changes:
     }
 
 
-def _key_changes(draw: Stream) -> Changes:
+def _key_changes(draw: Stream) -> ScenarioChanges:
     """The leader dies while it applies a change of data keys, and many clients write."""
     faults = []
     for before, path in (("bootstrap", "cutover_storage"), ("enable-storage", "cutover_raft")):
@@ -231,7 +231,7 @@ def _key_changes(draw: Stream) -> Changes:
     }
 
 
-Profiles = tuple[tuple[int, Callable[[Stream], Changes]], ...]
+Profiles = tuple[tuple[int, Callable[[Stream], ScenarioChanges]], ...]
 
 PROFILES: Final[Profiles] = (
     (41, _episodes),
@@ -262,7 +262,7 @@ _BY_NAME_ONLY: Final = {"old copies": _old_copies}
 """For nodes with data keys: a profile that is too narrow to be drawn."""
 
 
-def _name(make: Callable[[Stream], Changes]) -> str:
+def _name(make: Callable[[Stream], ScenarioChanges]) -> str:
     return make.__name__.strip("_").replace("_", " ")
 
 

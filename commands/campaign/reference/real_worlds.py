@@ -15,7 +15,12 @@ from reprise.cluster.worlds.reference.processes.world import ProcessWorld
 from reprise.cluster.worlds.reference.ssh.world import SshOptions, SshWorld
 from reprise.commands.campaign.reference.guarantees import prefers_mounted_disks
 from reprise.commands.campaign.reference.plan import Plan
-from reprise.commands.campaign.run.places import Say, ignore, image_builder, reach_from_environment
+from reprise.commands.campaign.run.real_worlds import (
+    Say,
+    ignore,
+    image_builder,
+    reach_from_environment,
+)
 from reprise.harness.generator import SECOND_NS
 
 

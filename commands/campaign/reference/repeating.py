@@ -9,7 +9,12 @@ from reprise.commands.campaign.reference.recorded_run import recorded_plan
 from reprise.commands.campaign.reference.replay_until import replay_until
 from reprise.commands.campaign.reference.shrink.exact import shrink
 from reprise.commands.campaign.reference.simulation import simulate
-from reprise.commands.campaign.repeating.interface import Conclusion, Job, Look, Repeating
+from reprise.commands.campaign.repeating.interface import (
+    Conclusion,
+    Repeating,
+    RepeatJob,
+    ReplayInspection,
+)
 from reprise.commands.campaign.run.outcome import Finished
 from reprise.commands.campaign.run.replay import chosen_cause, replay
 from reprise.commands.campaign.shrink.result_folder import ShrunkFolder
@@ -23,7 +28,7 @@ SHRINK_BUDGET_S: Final = 60.0
 class ReferenceRepeating(Repeating):
     """See `Repeating`."""
 
-    def replay(self, job: Job, times: int | None) -> Conclusion:
+    def replay(self, job: RepeatJob, times: int | None) -> Conclusion:
         if times is not None:
             raise UserMistake(
                 "--times is for runs of systems: the reference cluster repeats exactly"
@@ -37,7 +42,7 @@ class ReferenceRepeating(Repeating):
         again = replay(job.run, job.known, simulate_and_keep, job.copy, job.cause)
         return Conclusion.of_replay(again, runs[-1].results)
 
-    def look_into(self, job: Job, look: Look) -> Conclusion:
+    def look_into(self, job: RepeatJob, look: ReplayInspection) -> Conclusion:
         scenario = load_scenario(job.run.read_scenario(), job.known)
         if not scenario.simulated:
             return super().look_into(job, look)
@@ -54,7 +59,7 @@ class ReferenceRepeating(Repeating):
         plan = recorded_plan(run, scenario)
         return scenario_by_events(plan, run.read_history().operations, run.read_trace(), world)
 
-    def shrink(self, job: Job, budget_s: float | None, jobs: int) -> Conclusion:
+    def shrink(self, job: RepeatJob, budget_s: float | None, jobs: int) -> Conclusion:
         with job.progress("shrinking", 0) as bar:
             budget_s = budget_s or SHRINK_BUDGET_S
             summary = shrink(

@@ -14,7 +14,7 @@ from reprise.cluster.worlds.reference.simulator.world import SimWorld
 from reprise.cluster.worlds.tape import Tape
 from reprise.commands.campaign.reference.plan import make_plan
 from reprise.commands.campaign.reference.simulation import simulate_plan
-from reprise.commands.campaign.repeating.interface import Conclusion, Job
+from reprise.commands.campaign.repeating.interface import Conclusion, RepeatJob
 from reprise.commands.campaign.systems.repeats import folder_for_repeats
 from reprise.harness.errors import UserMistake
 from reprise.harness.scenario import Scenario
@@ -47,7 +47,7 @@ class _WorldUntil(SimWorld):
         raise _Reached([*self.trace()], states)
 
 
-def replay_until(job: Job, scenario: Scenario, until_s: float) -> Conclusion:
+def replay_until(job: RepeatJob, scenario: Scenario, until_s: float) -> Conclusion:
     """Replay the run up to a time, and keep its files as they are then."""
     folder = RunFolder(folder_for_repeats(job.run, job.copy) / f"until-{until_s:g}s")
     shutil.rmtree(folder.path, ignore_errors=True)

@@ -34,7 +34,7 @@ _REPORTING_FUNCTIONS: Final = ("_decided", "_emit_", "_report_", "_trace_")
 """These only put a step into the trace. Their caller has taken it."""
 
 
-class Step(NamedTuple):
+class CodeStep(NamedTuple):
     """The frames of a node with their lines, innermost first. If the step is an exception that has
     ended the node or halted a replica, `raised` is its traceback.
     """
@@ -46,7 +46,7 @@ class Step(NamedTuple):
 class StepWatch:
     """Calls `on_step` at each step of a node, and numbers the steps from 0."""
 
-    def __init__(self, on_step: Callable[[Step], None]) -> None:
+    def __init__(self, on_step: Callable[[CodeStep], None]) -> None:
         self.step_of_event: list[int | None] = []
         """By place in the trace; None for an event that no node caused, such as a fault."""
         self._on_step = on_step
@@ -112,7 +112,9 @@ class StepWatch:
 
         return _subclass(base, __setattr__=assign, _apply_registration=register)
 
-    def _expect(self, kinds: Iterable[type[Event]], node: str, at: Step, /, **fields: Any) -> None:
+    def _expect(
+        self, kinds: Iterable[type[Event]], node: str, at: CodeStep, /, **fields: Any
+    ) -> None:
         """Note a step whose events come later. A state machine does not know its `node`, but no
         other node runs until they have come.
         """
@@ -132,7 +134,7 @@ class StepWatch:
         step = self._not_emitted.pop((kind, node, *values), None)
         self.step_of_event.append(self._take(running_step()) if step is None else step)
 
-    def _take(self, step: Step) -> int | None:
+    def _take(self, step: CodeStep) -> int | None:
         if not step.frames:
             return None
         self._on_step(step)
@@ -165,27 +167,27 @@ def _with_subclass(make: Callable[..., Any], subclass: Callable[[Any], type]) ->
     return make_watched
 
 
-def running_step() -> Step:
+def running_step() -> CodeStep:
     """Return where the node stands that has called this, by way of a hook."""
     stack = traceback.walk_stack(inspect.currentframe())
-    return Step([call for call in stack if _takes_steps(call[0].f_code)])
+    return CodeStep([call for call in stack if _takes_steps(call[0].f_code)])
 
 
-def _raised() -> Step:
+def _raised() -> CodeStep:
     """The simulator ends a node while it handles the exception, if there is one."""
     raised = sys.exc_info()[2]
     calls = [call for call in traceback.walk_tb(raised) if _takes_steps(call[0].f_code)]
-    return Step(calls[::-1], raised)
+    return CodeStep(calls[::-1], raised)
 
 
-def _raised_or_running() -> Step:
+def _raised_or_running() -> CodeStep:
     """Return where the error was raised that a node is handling, with all its callers."""
     step = _raised()
     if not step.frames:
         return running_step()
     callers = traceback.walk_stack(step.frames[-1][0].f_back)
     own = [call for call in callers if _takes_steps(call[0].f_code)]
-    return Step([*step.frames, *own], step.raised)
+    return CodeStep([*step.frames, *own], step.raised)
 
 
 @cache

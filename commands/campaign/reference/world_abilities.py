@@ -31,7 +31,7 @@ CAPABILITIES: dict[str, frozenset[str]] = {
 }
 """World -> what it supports.
 
-A remote host may lack some of this; `commands.campaign.run.places` finds out when it reaches
+A remote host may lack some of this; `commands.campaign.run.real_worlds` finds out when it reaches
 the host.
 """
 

@@ -13,7 +13,7 @@ import msgspec
 
 from reprise.commands.campaign.project.libraries import LIBRARY, PROGRAM, SYSTEM_FILE
 from reprise.commands.campaign.project.moves import moves_since
-from reprise.commands.campaign.repeating.interface import Conclusion, Job
+from reprise.commands.campaign.repeating.interface import Conclusion, RepeatJob
 from reprise.commands.campaign.run.evidence import keeping_evidence
 from reprise.commands.campaign.run.outcome import Finished, store_stacks
 from reprise.commands.campaign.run.replay import chosen_cause, replay
@@ -29,9 +29,9 @@ from reprise.commands.campaign.systems.repeats import (
     REPLAYED,
     fix_line,
     folder_for_repeats,
-    place_lines,
+    log_and_report_lines,
+    rate_phrase,
     rate_summary,
-    rate_words,
     recorded_failure,
 )
 from reprise.commands.campaign.systems.resolved_run import resolve
@@ -55,7 +55,7 @@ _NOT_TAKING_PART: Final = ("apsw", "sqlite")
 class _Replay:
     """Simulates a stored run again, into a folder."""
 
-    def __init__(self, job: Job) -> None:
+    def __init__(self, job: RepeatJob) -> None:
         self.job = job
         self.scenario = stored_scenario(job, job.run)
         self.before = job.run.read_results()
@@ -116,7 +116,7 @@ def _simulate_into(scenario: Scenario, folder: RunFolder) -> Finished:
     return simulate_system(scenario, folder=folder)
 
 
-def replay_exactly(job: Job, times: int | None) -> Conclusion:
+def replay_exactly(job: RepeatJob, times: int | None) -> Conclusion:
     """Replay the run up to so many `times`, until it differs.
 
     If that has a reason, such as an edit of the program, further seeds show whether its failure is
@@ -143,7 +143,7 @@ def replay_exactly(job: Job, times: int | None) -> Conclusion:
     ):
         outcomes = _try_further_seeds(replaying, cause, times, end_s)
         again |= rate_summary(job.run, cause, outcomes["alike"], outcomes.total())
-        again["words"] += f"\n{rate_words(again)}{_other_outcomes(outcomes)}"
+        again["words"] += f"\n{rate_phrase(again)}{_other_outcomes(outcomes)}"
         if _program_has_changed(job, again):
             is_whole = not (job.copy.left_out or job.copy.missing)
             all_passed = is_whole and outcomes["valid"] == outcomes.total() > 1
@@ -161,11 +161,11 @@ def replay_exactly(job: Job, times: int | None) -> Conclusion:
         if explains_the_run:
             write_report(job.run)
 
-    crash_site_lines = [*main_crash_lines(folder), *place_lines(folder)]
+    crash_site_lines = [*main_crash_lines(folder), *log_and_report_lines(folder)]
     return msgspec.structs.replace(conclusion, places=crash_site_lines, write_pages=write_pages)
 
 
-def _program_has_changed(job: Job, again: dict[str, Any]) -> bool:
+def _program_has_changed(job: RepeatJob, again: dict[str, Any]) -> bool:
     parts = (PROGRAM, LIBRARY, SYSTEM_FILE)
     return bool(job.copy.changed) or any(
         variable.startswith(parts) for variable in again["other_environment"]
@@ -203,7 +203,7 @@ def _try_further_seeds(
     return outcomes
 
 
-def likeliest_to_fail(job: Job, cause: Cause) -> Scenario:
+def likeliest_to_fail(job: RepeatJob, cause: Cause) -> Scenario:
     """Return the shrunk scenario, whose rate is known; else the run with its faults
     written down.
     """
@@ -231,7 +231,7 @@ def _other_outcomes(outcomes: Outcomes) -> str:
     return f"\n  of these runs, {' and '.join(phrases)}" if phrases else ""
 
 
-def shrink_exactly(job: Job, budget_s: float, jobs: int) -> Conclusion:
+def shrink_exactly(job: RepeatJob, budget_s: float, jobs: int) -> Conclusion:
     """Shrink the failing run; see `commands.campaign.shrink.simulated`."""
     failure = recorded_failure(job.run, job.known, copy=job.copy, signature=job.cause)
     shrunk = ShrunkFolder(job.run, failure.cause)
@@ -241,6 +241,6 @@ def shrink_exactly(job: Job, budget_s: float, jobs: int) -> Conclusion:
     return Conclusion.of_shrinking(summary, shrunk)
 
 
-def stored_scenario(job: Job, run: RunFolder) -> Scenario:
+def stored_scenario(job: RepeatJob, run: RunFolder) -> Scenario:
     """Return the scenario of `run`, with the copy of the program that the job runs."""
     return job.copy.in_place(load_scenario(run.read_scenario(), job.known), run)

@@ -10,7 +10,7 @@ import msgspec
 
 from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
 from reprise.commands.campaign.project.copies import ProgramCopy
-from reprise.commands.campaign.run.places import ignore
+from reprise.commands.campaign.run.real_worlds import ignore
 from reprise.commands.campaign.shrink.result_folder import ShrunkFolder
 from reprise.commands.campaign.shrink.wording import describe_shrunk
 from reprise.harness.errors import UserMistake, allowed_names
@@ -24,7 +24,7 @@ class _Progress(Protocol):
     def at(self, done: int, note: str = "") -> None: ...
 
 
-class Job(msgspec.Struct, frozen=True, kw_only=True):
+class RepeatJob(msgspec.Struct, frozen=True, kw_only=True):
     """A stored run to replay or to shrink, and what the command provides for that."""
 
     run: RunFolder
@@ -42,7 +42,7 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     """The signature to look for, see `chosen_cause`; by default that of the main cause."""
 
 
-class Look(msgspec.Struct, frozen=True, kw_only=True):
+class ReplayInspection(msgspec.Struct, frozen=True, kw_only=True):
     """What to look at in a replay: up to which time of the load it goes, whose system calls are
     written, and which node is left stopped for a debugger.
     """
@@ -124,15 +124,15 @@ class Conclusion(msgspec.Struct, frozen=True, kw_only=True):
 class Repeating(Protocol):
     """Methods raise UserMistake for what the subject cannot do."""
 
-    def replay(self, job: Job, times: int | None) -> Conclusion:
+    def replay(self, job: RepeatJob, times: int | None) -> Conclusion:
         """Repeat the run where it ran; `times` is how often, if the user says so."""
 
-    def look_into(self, job: Job, look: Look) -> Conclusion:
+    def look_into(self, job: RepeatJob, look: ReplayInspection) -> Conclusion:
         """Replay the run up to a time, and keep disks and logs, and the system calls of a node."""
         raise UserMistake("--until, --calls and --debug are for runs with --world sim")
 
     def in_world(self, run: RunFolder, scenario: Scenario, world: str) -> Scenario:
         """Return the scenario that repeats `run`, which had `scenario`, in another `world`."""
 
-    def shrink(self, job: Job, budget_s: float | None, jobs: int) -> Conclusion:
+    def shrink(self, job: RepeatJob, budget_s: float | None, jobs: int) -> Conclusion:
         """Reduce the failing run to a smaller one that fails for the same cause."""

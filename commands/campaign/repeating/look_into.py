@@ -12,7 +12,7 @@ from reprise.cluster.worlds.hosts.simulator.server import SimulationEnd
 from reprise.commands.campaign.project.moves import moves_since
 from reprise.commands.campaign.repeating.debuggers import debugger_lines, stopped_processes
 from reprise.commands.campaign.repeating.exact_repeats import stored_scenario
-from reprise.commands.campaign.repeating.interface import Conclusion, Job, Look
+from reprise.commands.campaign.repeating.interface import Conclusion, RepeatJob, ReplayInspection
 from reprise.commands.campaign.systems.resolved_run import resolve
 from reprise.commands.campaign.systems.simulation import run_simulator
 from reprise.harness.errors import RunFailed, UserMistake
@@ -26,7 +26,7 @@ _AFTER_CRASH_NS = 1000
 """The time of a crash is rounded up to microseconds."""
 
 
-def look_into(job: Job, look: Look) -> Conclusion:
+def look_into(job: RepeatJob, look: ReplayInspection) -> Conclusion:
     """Replay the run as far as `look` says, and keep its files as they are then."""
     crashes = [
         crash for crash in armed_crashes(job.run.read_trace()) if crash.end.node == look.debugged
@@ -94,7 +94,7 @@ def _crash_at(until_s: float | None, crashes: Sequence[ArmedCrash]) -> ArmedCras
     return None
 
 
-def _check(run: RunFolder, look: Look) -> None:
+def _check(run: RunFolder, look: ReplayInspection) -> None:
     results = run.read_results()
     look.check(results, others=["clients"])
     if look.debugged == "":

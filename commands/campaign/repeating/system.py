@@ -11,10 +11,15 @@ from typing import Any, Final
 import msgspec
 
 from reprise.cluster.worlds.platforms import require_simulator
-from reprise.commands.campaign.repeating.interface import Conclusion, Job, Look, Repeating
+from reprise.commands.campaign.repeating.interface import (
+    Conclusion,
+    Repeating,
+    RepeatJob,
+    ReplayInspection,
+)
 from reprise.commands.campaign.run.world_errors import world_errors
 from reprise.commands.campaign.shrink.statistical import describe_shrunk, shrink_system
-from reprise.commands.campaign.systems.lives.stored_state import read_state
+from reprise.commands.campaign.systems.crash_states.stored_state import read_state
 from reprise.commands.campaign.systems.recorded_faults import written_down
 from reprise.commands.campaign.systems.repeats import (
     TIMES,
@@ -33,7 +38,7 @@ SHRINK_BUDGET_S: Final = 300.0
 class SystemRepeating(Repeating):
     """See `Repeating`."""
 
-    def replay(self, job: Job, times: int | None) -> Conclusion:
+    def replay(self, job: RepeatJob, times: int | None) -> Conclusion:
         if _is_simulated(job):
             from reprise.commands.campaign.repeating.exact_repeats import replay_exactly
 
@@ -57,7 +62,7 @@ class SystemRepeating(Repeating):
         kept = open_run(Path(summary["run"]))
         return msgspec.structs.replace(conclusion, results=kept.read_results())
 
-    def look_into(self, job: Job, look: Look) -> Conclusion:
+    def look_into(self, job: RepeatJob, look: ReplayInspection) -> Conclusion:
         if not _is_simulated(job):
             return super().look_into(job, look)
         from reprise.commands.campaign.repeating.look_into import look_into
@@ -69,7 +74,7 @@ class SystemRepeating(Repeating):
         written = written_down(scenario, run.read_results().plan, history, trace)
         return msgspec.structs.replace(written, world=world)
 
-    def shrink(self, job: Job, budget_s: float | None, jobs: int) -> Conclusion:
+    def shrink(self, job: RepeatJob, budget_s: float | None, jobs: int) -> Conclusion:
         if _is_simulated(job):
             from reprise.commands.campaign.repeating.exact_repeats import shrink_exactly
 
@@ -83,7 +88,7 @@ class SystemRepeating(Repeating):
         return _concluded(summary, describe_shrunk(summary), job.run, confirmed=summary["proved"])
 
 
-def _is_simulated(job: Job) -> bool:
+def _is_simulated(job: RepeatJob) -> bool:
     """Return whether the run was simulated. Raises UserMistake if this machine cannot do that."""
     simulated = load_scenario(job.run.read_scenario(), job.known).simulated
     if simulated:
@@ -92,7 +97,7 @@ def _is_simulated(job: Job) -> bool:
     return simulated
 
 
-def _prepared_failure(job: Job) -> Failure:
+def _prepared_failure(job: RepeatJob) -> Failure:
     failure = recorded_failure(job.run, job.known, job.reach, job.copy, job.cause)
     job.prepare(failure.scenario)
     return failure

@@ -17,7 +17,7 @@ from typing import Final, TypeVar
 import msgspec
 
 from reprise.cluster.worlds.time_spent import describe_longest
-from reprise.commands.campaign.run.shared_plan import Planned
+from reprise.commands.campaign.run.shared_plan import PlannedTest
 from reprise.commands.campaign.run.stages import StageTimes, listening
 from reprise.harness.checkers.run.cut_off import OpenWait, Unfinished
 from reprise.harness.verdict import safety_checkers
@@ -31,7 +31,7 @@ _WAITS: Final = 3
 once more for late effects.
 """
 
-AnyPlan = TypeVar("AnyPlan", bound=Planned)
+AnyPlan = TypeVar("AnyPlan", bound=PlannedTest)
 
 STOP_FLAG: Final[ContextVar[c_bool | None]] = ContextVar("stop_flag", default=None)
 """In a worker: the flag that its executor sets when it needs no more results."""
@@ -98,7 +98,7 @@ def budget_for_a_run(spent_s: float, rest_s: float = _USUAL_REST_S) -> str:
     return f"{ceil((3 * spent_s + rest_s) / 60)}m"
 
 
-def cut_words(spent: str, *, is_first: bool, budget: str, longest: str = "") -> str:
+def cut_off_message(spent: str, *, is_first: bool, budget: str, longest: str = "") -> str:
     """Say that a run was cut off, what it has `spent` its time on, and on what `longest`. A first
     run needs this `budget`.
     """
@@ -122,7 +122,7 @@ def for_safety(
     """
     cut, now_s = _cuts[-1], time.time()
     rest_s = plan.scenario.time_limit_s + _WAITS * plan.patience_s
-    message = cut_words(
+    message = cut_off_message(
         cut.times.words(now_s),
         budget=budget_for_a_run(sum(cut.times.seconds(now_s).values()), rest_s),
         is_first=cut.is_first and now_s >= cut.end_s,

@@ -284,7 +284,7 @@ class Threads(_Pool):
         self._pool.shutdown()
 
 
-class Workers(Protocol):
+class RemoteWorkers(Protocol):
     """Workers on any machine, see `commands.campaign.search.dask_pool`."""
 
     @property
@@ -298,12 +298,12 @@ class Workers(Protocol):
         """Stop working."""
 
 
-class Remote(_Pool):
+class RemoteExecutor(_Pool):
     """Makes calls on `workers`. While all are busy, further calls wait at their scheduler."""
 
     is_remote = True
 
-    def __init__(self, workers: Workers) -> None:
+    def __init__(self, workers: RemoteWorkers) -> None:
         super().__init__(max(1, workers.jobs))
         self._workers = workers
 
@@ -326,7 +326,7 @@ class Remote(_Pool):
 
 def executor_for(
     jobs: int,
-    workers: Workers | None = None,
+    workers: RemoteWorkers | None = None,
     *,
     preload: Sequence[str] = (),
     reuse: bool = True,
@@ -336,7 +336,7 @@ def executor_for(
     checkers and clients do not watch the time, and must be killed.
     """
     if workers is not None:
-        return Remote(workers)
+        return RemoteExecutor(workers)
     if jobs == 1 and not has_deadline:
         return Inline()
     return Processes(jobs, preload, reuse=reuse)

@@ -19,29 +19,29 @@ from reprise.workloads.exact import ExactStep
 COUNT_MAX = 2**31 - 1
 MILLISECONDS_MAX = 3_600_000
 
-Count = Annotated[int, msgspec.Meta(ge=0, le=COUNT_MAX)]
-Bytes = Annotated[int, msgspec.Meta(ge=1, le=2**20)]
+CountOption = Annotated[int, msgspec.Meta(ge=0, le=COUNT_MAX)]
+BytesOption = Annotated[int, msgspec.Meta(ge=1, le=2**20)]
 Milliseconds = Annotated[int, msgspec.Meta(ge=1, le=MILLISECONDS_MAX)]
 
 
 CLUSTER_OPTIONS: dict[str, Any] = {
     "durability": Literal["every", "data", "snapshot"],
-    "snapshot_threshold": Count,
-    "log_entries_kept": Count,
+    "snapshot_threshold": CountOption,
+    "log_entries_kept": CountOption,
     "loss_percent": Percent,
     "duplication_percent": Percent,
     "delay_min_ms": Milliseconds,
     "delay_max_ms": Milliseconds,
     "election_timeout_ms": Milliseconds,
     "heartbeat_ms": Milliseconds,
-    "append_bytes_max": Bytes,
+    "append_bytes_max": BytesOption,
     "appends_in_flight_max": Annotated[int, msgspec.Meta(ge=1, le=1024)],
-    "snapshot_chunk_bytes": Bytes,
+    "snapshot_chunk_bytes": BytesOption,
     "empty_probes": bool,
     "forward_writes": bool,
     "mvcc": bool,
     "clock_lease_ms": Milliseconds,
-    "version_retention_ms": Count,
+    "version_retention_ms": CountOption,
     "disk": Literal["plain", "mounted"],
     "stress_disks": bool,
     "spares": Annotated[int, msgspec.Meta(ge=0, le=NODES_MAX)],
@@ -49,7 +49,7 @@ CLUSTER_OPTIONS: dict[str, Any] = {
     "ready_timeout_s": Annotated[float, msgspec.Meta(gt=0, le=SECONDS_MAX)],
     "calm_s": Annotated[float, msgspec.Meta(ge=0, le=SECONDS_MAX)],
     "exact_operations": list[ExactStep],
-    "closing_operations": Count,
+    "closing_operations": CountOption,
     "profile": str,
 }
 """Options of the cluster and its world, for every workload; those that a scenario leaves out are

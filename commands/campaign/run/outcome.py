@@ -18,9 +18,9 @@ from reprise.cluster.trace import Backtrace, Event, Fault
 from reprise.cluster.worlds.masked_folder import mask_folder
 from reprise.cluster.worlds.world import World
 from reprise.commands.campaign.project.extensions import keep_files
-from reprise.commands.campaign.project.keeping import Used, keep_project
+from reprise.commands.campaign.project.keeping import UsedFiles, keep_project
 from reprise.commands.campaign.project.masked_copies import is_closed
-from reprise.commands.campaign.run.shared_plan import Planned
+from reprise.commands.campaign.run.shared_plan import PlannedTest
 from reprise.commands.campaign.run.stages import CHECKERS, report_stage
 from reprise.harness.checkers.acceptance import EVERY_CAUSE, MASKED, Acceptance
 from reprise.harness.checkers.checker import Checker, Run, Valid
@@ -64,7 +64,7 @@ class Finished(msgspec.Struct, frozen=True, kw_only=True):
     """Whether ``reprise replay`` repeats it although it ran in real time."""
     cpu_parts: dict[str, float] = {}
     """The processor time of the other processes of a simulation, by what it was used for."""
-    used: Used = Used()
+    used: UsedFiles = UsedFiles()
     stores: tuple[StoreThreads, ...] = ()
     stacks: Sequence[CrashStack] | None = None
     """Those at its armed crashes, if they were taken."""
@@ -73,7 +73,7 @@ class Finished(msgspec.Struct, frozen=True, kw_only=True):
 
 def judge_run(
     *,
-    plan: Planned,
+    plan: PlannedTest,
     journal: HistoryJournal,
     trace: Sequence[Event],
     state: Mapping[str, Any],

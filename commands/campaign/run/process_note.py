@@ -23,7 +23,7 @@ import msgspec
 
 from reprise.cluster.decoding import prepared
 from reprise.commands.campaign.run.evidence import ERROR_FILE, has_logs, where_logs_are
-from reprise.commands.campaign.run.stages import Stage, StageTimes, listening
+from reprise.commands.campaign.run.stages import RunStage, StageTimes, listening
 from reprise.harness.errors import HarnessError, RunFailed, SystemFailed
 from reprise.harness.store import RunFolder
 
@@ -71,9 +71,9 @@ class ProcessNote:
         self._file.seek(0)
         return self._file.read().decode(errors="replace")
 
-    def _stages(self) -> list[Stage]:
+    def _stages(self) -> list[RunStage]:
         lines = re.findall(r"^\{.*\}$", self._text(), re.MULTILINE)
-        return [msgspec.json.decode(line, type=prepared(Stage)) for line in lines]
+        return [msgspec.json.decode(line, type=prepared(RunStage)) for line in lines]
 
 
 def inherited_note(path: str) -> str:
@@ -93,7 +93,7 @@ def writing_note(path: str) -> Iterator[None]:
         return
     names: set[str] = set()
 
-    def write(stage: Stage) -> None:
+    def write(stage: RunStage) -> None:
         if stage.folder:
             file.truncate(0)
             names.clear()

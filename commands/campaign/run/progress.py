@@ -1,4 +1,4 @@
-"""`Progress`: how long work reports to the command that shows it."""
+"""`ProgressReporter`: how long work reports to the command that shows it."""
 
 from __future__ import annotations
 
@@ -7,7 +7,7 @@ from contextlib import AbstractContextManager, nullcontext
 from typing import Protocol
 
 
-class Progress(Protocol):
+class ProgressReporter(Protocol):
     """Where a long computation reports its progress."""
 
     def at(self, done: int, note: str = "") -> None:
@@ -17,7 +17,7 @@ class Progress(Protocol):
         """Print a line that stays, such as a failing seed."""
 
 
-ShowProgress = Callable[[str, int], AbstractContextManager[Progress]]
+ShowProgress = Callable[[str, int], AbstractContextManager[ProgressReporter]]
 """Shows the progress of an activity with so many steps (0: unknown)."""
 
 
@@ -25,12 +25,12 @@ class Silent:
     """No progress, for ``--quiet`` and for child processes."""
 
     def at(self, done: int, note: str = "") -> None:
-        """See `Progress`."""
+        """See `ProgressReporter`."""
 
     def say(self, line: str) -> None:
-        """See `Progress`."""
+        """See `ProgressReporter`."""
 
 
-def no_progress(_activity: str, _steps: int) -> AbstractContextManager[Progress]:
+def no_progress(_activity: str, _steps: int) -> AbstractContextManager[ProgressReporter]:
     """The `ShowProgress` that shows nothing."""
     return nullcontext(Silent())

@@ -56,7 +56,7 @@ WARM_UP_NS = SECOND_NS // 2
 """When faults begin. Before a leader is elected all faults have the same effect."""
 
 
-class Planned(msgspec.Struct, frozen=True, kw_only=True):
+class PlannedTest(msgspec.Struct, frozen=True, kw_only=True):
     """What is judged at the end of a run: its scenario and test."""
 
     scenario: Scenario

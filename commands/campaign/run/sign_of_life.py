@@ -21,7 +21,7 @@ SILENCE_MAX_S: Final = 14.0
 _LOOK_S: Final = 0.5
 
 
-class Silence:
+class SilenceTimer:
     """How long nothing was printed. It does not count while something `is_shown` by itself."""
 
     def __init__(self, now_s: Callable[[], float] = time.monotonic) -> None:
@@ -43,7 +43,7 @@ class Silence:
         return f"reprise: still working, {self._last_s - self._began_s:.0f} s so far\n"
 
 
-SILENCE: Final = Silence()
+SILENCE: Final = SilenceTimer()
 _endings: list[threading.Event] = []
 
 

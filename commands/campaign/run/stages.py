@@ -22,7 +22,7 @@ LAST_EPISODES: Final = f"the last episodes, {RECOVERY}"
 CHECKERS: Final = "the checkers"
 
 
-class Stage(msgspec.Struct, frozen=True):
+class RunStage(msgspec.Struct, frozen=True):
     """A stage, a `note` on how far it has come, and when (`time.time`) that was. The first stage of
     a stored run has its `folder`.
     """
@@ -33,13 +33,13 @@ class Stage(msgspec.Struct, frozen=True):
     folder: str = ""
 
 
-_listeners: list[Callable[[Stage], None]] = []
+_listeners: list[Callable[[RunStage], None]] = []
 
 
 def report_stage(name: str, note: str, folder: str = "") -> None:
     """Tell all listeners where the run is."""
     for listener in _listeners:
-        listener(Stage(name, note, time(), folder))
+        listener(RunStage(name, note, time(), folder))
 
 
 def report_simulated(load_ns: int, time_limit_s: float) -> None:
@@ -52,7 +52,7 @@ def report_simulated(load_ns: int, time_limit_s: float) -> None:
 
 
 @contextmanager
-def listening(listener: Callable[[Stage], None]) -> Iterator[None]:
+def listening(listener: Callable[[RunStage], None]) -> Iterator[None]:
     """Call `listener` at every report until the block ends; any thread may call it."""
     _listeners.append(listener)
     try:
@@ -64,13 +64,13 @@ def listening(listener: Callable[[Stage], None]) -> Iterator[None]:
 class StageTimes:
     """Sums up how long each stage has lasted."""
 
-    def __init__(self, stages: Sequence[Stage] = ()) -> None:
+    def __init__(self, stages: Sequence[RunStage] = ()) -> None:
         self._seconds: dict[str, float] = {}
-        self._last: Stage | None = None
+        self._last: RunStage | None = None
         for stage in stages:
             self.add(stage)
 
-    def add(self, stage: Stage) -> None:
+    def add(self, stage: RunStage) -> None:
         """Note that the stage before has lasted until `stage`."""
         self._seconds, self._last = self.seconds(stage.at_s), stage
 

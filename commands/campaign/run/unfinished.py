@@ -9,9 +9,9 @@ from reprise.cluster.systems.compose.deployment import deployment_in
 from reprise.cluster.systems.secrets_around import secrets_of_system
 from reprise.cluster.systems.services import own_nodes
 from reprise.cluster.worlds.masked_folder import mask_abandoned
-from reprise.commands.campaign.project.keeping import Used
+from reprise.commands.campaign.project.keeping import UsedFiles
 from reprise.commands.campaign.project.systems import is_file, load_system, name_of
-from reprise.commands.campaign.run.cutting_off import budget_for_a_run, cut_words
+from reprise.commands.campaign.run.cutting_off import budget_for_a_run, cut_off_message
 from reprise.commands.campaign.run.outcome import Finished
 from reprise.commands.campaign.run.shared_plan import node_names
 from reprise.commands.campaign.run.storing import store_finished
@@ -31,7 +31,7 @@ def store_unfinished(
     spent `took_s` on, `is_first` whether it is the first of its search.
     """
     spent = "; ".join(filter(None, [times, _waiting_for(folder)]))
-    what = cut_words(spent, is_first=is_first, budget=budget_for_a_run(took_s))
+    what = cut_off_message(spent, is_first=is_first, budget=budget_for_a_run(took_s))
     return store_finished(without_verdict(scenario, folder, Unfinished(what)), folder)
 
 
@@ -58,7 +58,7 @@ def without_verdict(
         duration_ns=0,
         system=system,
     )
-    used = Used(deployment=deployment_in(kind), secrets=secrets)
+    used = UsedFiles(deployment=deployment_in(kind), secrets=secrets)
     return Finished(scenario=scenario, results=found, history=[], trace=[], draws={}, used=used)
 
 

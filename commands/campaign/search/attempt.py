@@ -6,12 +6,18 @@ from collections.abc import Callable
 
 import msgspec
 
-from reprise.commands.campaign.judge.run_record import DISK_CONTROL, RECORDING, SEED, TRIAL, Kind
+from reprise.commands.campaign.judge.run_record import (
+    DISK_CONTROL,
+    RECORDING,
+    SEED,
+    TRIAL,
+    AttemptKind,
+)
 from reprise.commands.campaign.run.outcome import Finished
 from reprise.commands.campaign.seeds.seed_plan import plan_second_run
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.subjects.interface import Subject
-from reprise.commands.campaign.systems.lives.states import StateOrder
+from reprise.commands.campaign.systems.crash_states.states import StateOrder
 from reprise.harness.scenario import Scenario
 
 
@@ -33,7 +39,7 @@ class Attempt(msgspec.Struct, frozen=True):
     goals: tuple[str, ...] = ()
 
     @property
-    def kind(self) -> Kind:
+    def kind(self) -> AttemptKind:
         """What it is for."""
         if self.state:
             return self.state.kind

@@ -13,13 +13,13 @@ from reprise.commands.campaign.judge.run_record import (
     DISK_CONTROL,
     TRIAL,
     UNCHECKED,
+    AttemptState,
     RunRecord,
-    State,
     record_of,
 )
 from reprise.commands.campaign.search.attempt import Attempt
 from reprise.commands.campaign.search.joint_workloads import is_excused
-from reprise.commands.campaign.systems.lives.life import Life
+from reprise.commands.campaign.systems.crash_states.recording import ClusterRecording
 from reprise.harness.checkers.checker_result import CheckerResult
 from reprise.harness.checkers.finding_order import summary
 from reprise.harness.records.coverage import Cell
@@ -36,7 +36,7 @@ class AttemptResult(msgspec.Struct, frozen=True):
     took_s: float = 0.0
     archive: bytes = b""
     """The files of a run that is on its way from another machine."""
-    recording: Life | None = None
+    recording: ClusterRecording | None = None
 
     def with_record(self, **changes: Any) -> AttemptResult:
         """Return a copy whose record has these `changes`."""
@@ -71,7 +71,9 @@ def _trial_words(results: RunResult) -> str:
     return what
 
 
-def without_results(attempt: Attempt, state: State, what: str, run: str = "") -> AttemptResult:
+def without_results(
+    attempt: Attempt, state: AttemptState, what: str, run: str = ""
+) -> AttemptResult:
     """Return the result of a run that was never judged; the folder `run` has what it left."""
     causes = (CUT_CAUSE,) if state == UNCHECKED else ()
     record = RunRecord(0, "unknown", "", {}, 0.0, causes=causes, run=run, state=state, what=what)

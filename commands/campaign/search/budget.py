@@ -27,7 +27,7 @@ still undoes its faults, and a run that is cut off cannot pass.
 """
 
 
-class Budget(NamedTuple):
+class SearchBudget(NamedTuple):
     """Times are those of `time.time`, which other processes share; infinite without a budget."""
 
     end_s: float
@@ -39,7 +39,7 @@ class Budget(NamedTuple):
         """Return the end for the run with this number."""
         return self.end_s if number > 0 else self.first_end_s
 
-    def with_time_for_a_control(self, now_s: float) -> Budget:
+    def with_time_for_a_control(self, now_s: float) -> SearchBudget:
         """Return a budget in which a disk control that is due now has the time of a first run."""
         return self._replace(first_end_s=max(self.first_end_s, now_s + FIRST_RUN_S))
 
@@ -54,15 +54,15 @@ class Budget(NamedTuple):
         return min(_CLEANUP_MAX_S, _OF_CLEANUP * self.slack_s)
 
 
-NO_BUDGET: Final = Budget(inf, inf)
+NO_BUDGET: Final = SearchBudget(inf, inf)
 
 
-def budget_from(now_s: float, budget_s: float | None, spent_s: float = 0.0) -> Budget:
+def budget_from(now_s: float, budget_s: float | None, spent_s: float = 0.0) -> SearchBudget:
     """Return the budget of a search that goes on at `now_s`, and has used `spent_s` before."""
     if budget_s is None:
         return NO_BUDGET
     end_s = now_s + budget_s - spent_s
-    return Budget(end_s, max(end_s, now_s + FIRST_RUN_S), slack_of(budget_s))
+    return SearchBudget(end_s, max(end_s, now_s + FIRST_RUN_S), slack_of(budget_s))
 
 
 def slack_of(budget_s: float) -> float:

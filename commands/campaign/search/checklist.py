@@ -39,7 +39,7 @@ _KNOWN_SHARE: Final = 2 / 3
 fixed so that ``--jobs`` changes nothing, and below 1 so that seeds can run in parallel.
 """
 AGES: Final = "nights since the last try"
-"""The part of `Progress` with the `Ages` of all kinds of goal."""
+"""The part of `ChecklistProgress` with the `Ages` of all kinds of goal."""
 _TRIES: Final = "tries"
 _TURNS: Final = "turns of the draws"
 _OF_JUDGED_RUNS: Final = (
@@ -51,7 +51,7 @@ _OF_JUDGED_RUNS: Final = (
     MESSAGES_TRIED,
 )
 
-Progress = Mapping[str, dict[str, Any]]
+ChecklistProgress = Mapping[str, dict[str, Any]]
 """The sums of those facts that say what was seen and tried."""
 Costs = Mapping[str, float]
 """Entries in their order, with the seconds that each takes."""
@@ -62,7 +62,7 @@ class _Turn(msgspec.Struct):
 
     entries: Sequence[str]
     is_repeat: bool
-    progress: Progress | None = None
+    progress: ChecklistProgress | None = None
 
 
 class Checklist:
@@ -87,7 +87,7 @@ class Checklist:
         every: int,
         is_repeatable: bool,
         cores: int = 1,
-        earlier: Progress | None = None,
+        earlier: ChecklistProgress | None = None,
     ) -> None:
         self._goes_first = every == 1 and cores > 1 and not is_repeatable
         self._cores = cores
@@ -105,14 +105,14 @@ class Checklist:
         """The entries of the runs that were invalid. A fix must meet them again."""
         self._is_hurried = False
         self._next_number = first
-        self._has_entries = bool(list_with({}))
+        self._has_planned_faults = bool(list_with({}))
         self.is_repeating = False
         """Whether the entries that were last `due` have all had their turn."""
 
     def due(self, number: int, draw: Stream) -> Costs | None:
         """Return the entries that the seed `number` may take; None if it must wait for results."""
         is_urgent = self._is_hurried and not self.earlier_ages.keys() >= self._open().keys()
-        if not self._has_entries or (number < self._next_number and not is_urgent):
+        if not self._has_planned_faults or (number < self._next_number and not is_urgent):
             return {}
         if not self._take_results(self._numbers[: int(_KNOWN_SHARE * len(self._numbers))]):
             return None
@@ -166,7 +166,7 @@ class Checklist:
         if not self._is_repeatable:
             sum_facts(self._progress, self._turns.pop(number).progress or {})
 
-    def learn_from_life(self, turn: int, record: RunRecord) -> None:
+    def learn_from_recording(self, turn: int, record: RunRecord) -> None:
         """Take the snapshot transfer of a recorded seed, if it had one with the draws of `turn`."""
         facts = record.facts
         if record.is_judged and facts.get(PLANNED_DONE):
@@ -190,7 +190,7 @@ class Checklist:
             sum_facts(self._progress, self._turns.pop(earlier).progress or {})
         return True
 
-    def _entries(self, progress: Progress) -> Costs:
+    def _entries(self, progress: ChecklistProgress) -> Costs:
         return self._list_with(progress.get(SITES_SEEN, {}))
 
     def _open(self) -> Costs:
@@ -217,7 +217,7 @@ class Checklist:
         fault = fault_of(entry)
         return is_begun or (self._goes_first and fault is not None and AT_MESSAGE in fault.needs)
 
-    def _all_progress(self) -> Progress:
+    def _all_progress(self) -> ChecklistProgress:
         progress = deepcopy(self._progress)
         for turn in self._turns.values():
             sum_facts(progress, turn.progress or {})
@@ -251,7 +251,7 @@ class Checklist:
             table.setdefault(target, {})[fault] = "tried earlier" if is_earlier else state
         return table
 
-    def for_next_search(self) -> Progress:
+    def for_next_search(self) -> ChecklistProgress:
         """Return where the next search goes on. After the last entry it begins anew, so that the
         places of an earlier build are forgotten.
         """
@@ -267,21 +267,21 @@ def _is_transfer(entry: str) -> bool:
     return target_and_fault(entry)[1] == TRANSFER
 
 
-def _count(progress: Progress, fact: str, entry: str) -> int:
+def _count(progress: ChecklistProgress, fact: str, entry: str) -> int:
     return int(progress.get(fact, {}).get(entry, 0))
 
 
-def _is_settled(entry: str, progress: Progress) -> bool:
+def _is_settled(entry: str, progress: ChecklistProgress) -> bool:
     """Return whether an entry is done, or more time would not bring its effect."""
     misses = _count(progress, PLANNED_MISSED, entry)
     return _count(progress, PLANNED_DONE, entry) > 0 or misses >= MISSES_MAX
 
 
-def _may_come(entry: str, progress: Progress) -> bool:
+def _may_come(entry: str, progress: ChecklistProgress) -> bool:
     return not _is_settled(entry, progress) and _count(progress, _TRIES, entry) < TRIES_MAX
 
 
-def _state(entry: str, progress: Progress) -> str:
+def _state(entry: str, progress: ChecklistProgress) -> str:
     done, fired, missed = (
         _count(progress, fact, entry) for fact in (PLANNED_DONE, PLANNED_FIRED, PLANNED_MISSED)
     )

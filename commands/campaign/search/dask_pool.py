@@ -24,7 +24,7 @@ from typing import Any, Final, TypeVar
 
 from reprise.commands.campaign.project.extensions import extension_files, registered_files, reload
 from reprise.commands.campaign.search.shipping.inventory import system_of
-from reprise.commands.campaign.search.shipping.messages import Reply
+from reprise.commands.campaign.search.shipping.messages import SandboxReply
 from reprise.commands.campaign.search.shipping.receiver import (
     SandboxGone,
     call_in_sandbox,
@@ -200,7 +200,7 @@ class DaskPool:
         else:
             task.result.set_exception(error)
 
-    def _counts(self, task: _Task, worker: str, reply: Reply | SandboxGone) -> bool:
+    def _counts(self, task: _Task, worker: str, reply: SandboxReply | SandboxGone) -> bool:
         """Return whether `reply` is about our program; if not, `_watch` starts the task again.
 
         Raises SandboxGone.
@@ -274,7 +274,7 @@ class DaskPool:
             if key == self._keys[-1]:
                 self._checked |= {worker: problems.get(worker, GONE) for worker in workers}
 
-    def _objection(self, reply: Reply, key: str) -> str:
+    def _objection(self, reply: SandboxReply, key: str) -> str:
         """See `Sender.objection`. After a new shipment all workers are checked again."""
         assert self._sender is not None
         problem = self._sender.objection(reply, key)

@@ -25,7 +25,7 @@ from reprise.commands.campaign.judge.goals import Goal, Goals
 from reprise.commands.campaign.judge.run_record import DISK_CONTROL, RunRecord
 from reprise.commands.campaign.search.attempt import Attempt
 from reprise.commands.campaign.search.attempt_result import AttemptResult
-from reprise.commands.campaign.search.many_seeds import Search
+from reprise.commands.campaign.search.many_seeds import SearchResult
 from reprise.commands.campaign.search.planner import PLAIN, Planner
 from reprise.harness.checkers.run.episode_facts import PLANNED_FAULT, SITES_SEEN
 from reprise.harness.checkers.run.rejoin import Rejoin
@@ -115,7 +115,7 @@ class FileCrashes(Planner):
         """See `Planner`."""
         return Goals(wanted=[*map(Goal, self._entries), *self._controls.goals], facts={_STRUCK: 1})
 
-    def result(self, found: Search) -> OperationCrashes:
+    def result(self, found: SearchResult) -> OperationCrashes:
         """Return what the search has covered. Raises RunFailed if it failed without a crash."""
         if found.first and not found.first.goals:
             what = _first_findings(found.first)

@@ -22,13 +22,18 @@ from reprise.commands.campaign.judge.fact_sums import summed_facts
 from reprise.commands.campaign.judge.run_record import CUT_OFF
 from reprise.commands.campaign.run.cutting_off import cutting_off
 from reprise.commands.campaign.run.interrupts import deferring_interrupts, interruptible
-from reprise.commands.campaign.run.places import Say, ignore
+from reprise.commands.campaign.run.real_worlds import Say, ignore
 from reprise.commands.campaign.run.storing import with_cpu_parts
 from reprise.commands.campaign.search.accounts import accounts_of, violations_of
 from reprise.commands.campaign.search.dask_pool import LOCAL, dask_pool
-from reprise.commands.campaign.search.many_seeds import NOTHING_YET, Search, SearchState, search
+from reprise.commands.campaign.search.many_seeds import (
+    NOTHING_YET,
+    SearchResult,
+    SearchState,
+    search,
+)
 from reprise.commands.campaign.search.planner import PLAIN, SearchMode
-from reprise.commands.campaign.search.runner import Runner
+from reprise.commands.campaign.search.runner import AttemptRunner
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.subjects.interface import Subject
 from reprise.commands.campaign.subjects.searching import Searching
@@ -147,7 +152,7 @@ def run_seeds(
     mode = msgspec.structs.replace(mode, is_long=is_long, lists_early=lists_early)
     subject, began_s = subject or subject_of(scenario.system), time.monotonic()
     run = partial(run_seed, subject=subject, with_control=False)
-    runner = Runner(store, start_time, run, subject)
+    runner = AttemptRunner(store, start_time, run, subject)
     if scheduler in ("", LOCAL):  # other workers have worlds of their own
         with cutting_off(time.time() + _WATCH_SHARE * (budget_s or inf), is_first=False):
             subject.watch_files(scenario)
@@ -188,7 +193,7 @@ def run_seeds(
     return summary
 
 
-def _run_to_show(found: Search, runner: Runner) -> RunFolder:
+def _run_to_show(found: SearchResult, runner: AttemptRunner) -> RunFolder:
     run = found.first.run if found.first else ""
     if found.valid_example:
         example, attempt = found.valid_example
@@ -206,7 +211,11 @@ def _run_to_show(found: Search, runner: Runner) -> RunFolder:
 
 
 def _summary(
-    searching: Searching, scenario: Scenario, found: Search, mode: SearchMode, folder: RunFolder
+    searching: Searching,
+    scenario: Scenario,
+    found: SearchResult,
+    mode: SearchMode,
+    folder: RunFolder,
 ) -> Summary:
     """Return the results of the run in `folder`, with the verdict and the runs of the search."""
     summary = Summary.of_run(folder.read_results())
@@ -248,7 +257,7 @@ def _summary(
     )
 
 
-def _of_all_seeds(shown: Summary, found: Search, folder: RunFolder) -> Summary:
+def _of_all_seeds(shown: Summary, found: SearchResult, folder: RunFolder) -> Summary:
     """Return the facts and the coverage of all seeds in place of the details of one run."""
     summary = _part_of(shown, _SHOWN).replace(
         cells=dict(Counter(str(cell[0]) for cell in found.cells)),
@@ -266,7 +275,11 @@ def _of_all_seeds(shown: Summary, found: Search, folder: RunFolder) -> Summary:
 
 
 def _with_passed_seeds(
-    searching: Searching, scenario: Scenario, summary: Summary, found: Search, mode: SearchMode
+    searching: Searching,
+    scenario: Scenario,
+    summary: Summary,
+    found: SearchResult,
+    mode: SearchMode,
 ) -> Summary:
     """Return the `summary` of an unknown search with what its valid seeds showed, if any."""
     passed = [record for record in found.records if record.valid is True]
@@ -278,7 +291,11 @@ def _with_passed_seeds(
 
 
 def _with_all_workloads(
-    searching: Searching, scenario: Scenario, summary: Summary, found: Search, mode: SearchMode
+    searching: Searching,
+    scenario: Scenario,
+    summary: Summary,
+    found: SearchResult,
+    mode: SearchMode,
 ) -> Summary:
     """Return `summary` with what all seeds proved and went through."""
     if len(passed := _passed_workloads(found)) > 1:
@@ -297,7 +314,11 @@ def _with_all_workloads(
 
 
 def _went_through(
-    searching: Searching, scenario: Scenario, facts: dict[str, Any], found: Search, mode: SearchMode
+    searching: Searching,
+    scenario: Scenario,
+    facts: dict[str, Any],
+    found: SearchResult,
+    mode: SearchMode,
 ) -> dict[str, Any]:
     """Return `Searching.went_through`. Only a list that is not done can stand in for a gap."""
     seen = searching.went_through(scenario, facts, _passed_workloads(found), profiles=mode.profiles)
@@ -306,17 +327,17 @@ def _went_through(
     return seen if not seen or found.thin.get("untried") else {**seen, "gaps": seen["never"]}
 
 
-def _passed_workloads(found: Search) -> set[str]:
+def _passed_workloads(found: SearchResult) -> set[str]:
     return {name for record in found.passed for name in workloads_in(record)}
 
 
-def _checkers(found: Search) -> dict[str, CheckerResult]:
+def _checkers(found: SearchResult) -> dict[str, CheckerResult]:
     """Return the checkers of all workloads that have passed."""
     runs = found.passed.values()
     return {name: checker for run in runs for name, checker in run.items()}
 
 
-def _store_totals(summary: Summary, found: Search, folder: RunFolder) -> None:
+def _store_totals(summary: Summary, found: SearchResult, folder: RunFolder) -> None:
     """Add the verdict and the totals of a search to the run that it shows."""
     totals = _part_of(summary, _OF_ALL_SEEDS).replace(
         facts=found.facts, seeds_with=found.seeds_with
@@ -331,7 +352,7 @@ def _part_of(summary: Summary, fields: Sequence[str]) -> Summary:
     return Summary(**{name: getattr(summary, name) for name in fields})
 
 
-def write_coverage(folder: RunFolder, found: Search) -> None:
+def write_coverage(folder: RunFolder, found: SearchResult) -> None:
     """Store the coverage of the search `found`."""
     coverage = Coverage(
         runs=len(found.records),

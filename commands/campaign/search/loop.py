@@ -37,18 +37,18 @@ from reprise.commands.campaign.run.stages import CHECKERS
 from reprise.commands.campaign.run.worker_process import WorkerDied
 from reprise.commands.campaign.search.attempt import Attempt
 from reprise.commands.campaign.search.attempt_result import AttemptResult, without_results
-from reprise.commands.campaign.search.budget import Budget, besides_load_s, left_for_load_s
+from reprise.commands.campaign.search.budget import SearchBudget, besides_load_s, left_for_load_s
 from reprise.commands.campaign.search.determinism_check import is_checked
 from reprise.commands.campaign.search.planner import Planner
-from reprise.commands.campaign.search.recorder import Recorder
+from reprise.commands.campaign.search.recorder import SearchRecorder
 from reprise.commands.campaign.search.reruns import (
     can_confirm,
     confirm,
     losses_that_matter,
     second_try,
 )
-from reprise.commands.campaign.search.runner import Order, Runner
-from reprise.commands.campaign.search.waiting_states import Standing, WaitingStates
+from reprise.commands.campaign.search.runner import AttemptOrder, AttemptRunner
+from reprise.commands.campaign.search.waiting_states import WaitingStates, WaitStatus
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.harness.records.explanation import add_to_explanation
 from reprise.harness.scenario import NO_NEMESIS
@@ -75,7 +75,7 @@ class _Pending:
         self.has_ended = False
         self.is_last = False
         """Whether the search stops once this is recorded."""
-        self.standing: Standing = "works"
+        self.standing: WaitStatus = "works"
 
     @property
     def was_dismissed(self) -> bool:
@@ -94,11 +94,11 @@ class SearchLoop:
     def __init__(
         self,
         planner: Planner,
-        runner: Runner,
-        recorder: Recorder,
+        runner: AttemptRunner,
+        recorder: SearchRecorder,
         executor: Executor,
         *,
-        budget: Budget,
+        budget: SearchBudget,
         stop_at_first: bool,
     ) -> None:
         self._planner, self._runner, self._recorder = planner, runner, recorder
@@ -263,7 +263,7 @@ class SearchLoop:
     def _start(self, seed: _Pending) -> None:
         budget, number = self._budget, seed.attempt.number
         end_s = budget.end_of(number)
-        order = Order(
+        order = AttemptOrder(
             seed.attempt,
             cut_s=end_s if self._is_simulated else max(end_s, budget.cut_s),
             give_up_s=end_s + budget.cleanup_s - _REPLY_S,
@@ -273,7 +273,7 @@ class SearchLoop:
         seed.started_s = time.time()
         self._executor.start(seed, self._call_for(order))
 
-    def _call_for(self, order: Order) -> Callable[[], AttemptResult | None]:
+    def _call_for(self, order: AttemptOrder) -> Callable[[], AttemptResult | None]:
         runner = self._runner
         return partial(runner.run_remotely if self._executor.is_remote else runner.run, order)
 
@@ -353,7 +353,7 @@ class SearchLoop:
             seed.attempt, seed.started_s, seed.has_ended = again, None, False
             seed.standing = "works"
         elif seed.attempt.is_recorded:
-            self._planner.states.take_life(None if seed.is_last else recording, result.took_s)
+            self._planner.states.take_recording(None if seed.is_last else recording, result.took_s)
         elif seed.attempt.state:
             self._planner.states.survey.learn(*(result.record for result in seed.results))
 

@@ -17,18 +17,18 @@ import msgspec
 from reprise.commands.campaign.judge.fact_sums import summed_facts
 from reprise.commands.campaign.judge.run_record import COUNTED, CRASH_STATE, DISK_CONTROL, RunRecord
 from reprise.commands.campaign.judge.verdict import judge
-from reprise.commands.campaign.run.executor import Workers, executor_for
+from reprise.commands.campaign.run.executor import RemoteWorkers, executor_for
 from reprise.commands.campaign.run.interrupts import deferring_interrupts
 from reprise.commands.campaign.run.outcome import fact_total
-from reprise.commands.campaign.run.places import Say, ignore
+from reprise.commands.campaign.run.real_worlds import Say, ignore
 from reprise.commands.campaign.search.accounts import accepted_in, causes_in
 from reprise.commands.campaign.search.attempt import Attempt
 from reprise.commands.campaign.search.budget import budget_from
-from reprise.commands.campaign.search.checklist import Progress
+from reprise.commands.campaign.search.checklist import ChecklistProgress
 from reprise.commands.campaign.search.loop import SearchLoop
 from reprise.commands.campaign.search.planner import PLAIN, Planner, SearchMode
-from reprise.commands.campaign.search.recorder import Recorder
-from reprise.commands.campaign.search.runner import Runner
+from reprise.commands.campaign.search.recorder import SearchRecorder
+from reprise.commands.campaign.search.runner import AttemptRunner
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.systems.testbed import OF_REAL_RUNS
 from reprise.harness.checkers.checker import Valid
@@ -51,15 +51,15 @@ class SearchState(msgspec.Struct, frozen=True):
     records: Sequence[RunRecord]
     spent_s: float
     remember: Callable[[RunRecord, float], None]
-    listed: Progress | None = None
-    keep_list: Callable[[Progress], None] = ignore
+    listed: ChecklistProgress | None = None
+    keep_list: Callable[[ChecklistProgress], None] = ignore
 
 
 NOTHING_YET = SearchState((), 0.0, ignore)
 """The memory of a new search."""
 
 
-class Search(msgspec.Struct, frozen=True, kw_only=True):
+class SearchResult(msgspec.Struct, frozen=True, kw_only=True):
     """The result of a search. `valid`, `first`, `reasons` and `thin` are its `Judgement`.
 
     `records` has a run for each seed, `others` all other runs. `facts` are summed over the seeds.
@@ -108,11 +108,11 @@ def search(
     keep: Callable[[Attempt], str],
     mode: SearchMode = PLAIN,
     memory: SearchState = NOTHING_YET,
-    workers: Workers | None = None,
-    runner: Runner | None = None,
+    workers: RemoteWorkers | None = None,
+    runner: AttemptRunner | None = None,
     say: Say = ignore,
     planner: Planner | None = None,
-) -> Search:
+) -> SearchResult:
     """Run until `seeds` runs are made, `budget_s` seconds have passed, or a run is invalid.
 
     `progress(done, not_valid)` is called after each seed. `keep(attempt)` stores a run that is
@@ -131,11 +131,11 @@ def search(
         if record.state == COUNTED:
             progress(len(recorder.seeds), recorder.not_valid)
 
-    runner, earlier = runner or Runner(), memory.records
+    runner, earlier = runner or AttemptRunner(), memory.records
     planner = planner or Planner(
         scenario, seeds, mode, earlier, runner.subject, listed=memory.listed, budget_s=budget_s
     )
-    recorder = Recorder(planner, runner, earlier, keep=keep, on_record=on_record, say=say)
+    recorder = SearchRecorder(planner, runner, earlier, keep=keep, on_record=on_record, say=say)
     executor = executor_for(
         jobs,
         workers,
@@ -161,7 +161,9 @@ def search(
         return _result(planner, recorder, loop, time.monotonic() - began_s)
 
 
-def _result(planner: Planner, recorder: Recorder, loop: SearchLoop, wall_s: float) -> Search:
+def _result(
+    planner: Planner, recorder: SearchRecorder, loop: SearchLoop, wall_s: float
+) -> SearchResult:
     seeds, attempts = recorder.seeds, recorder.attempts
     states = planner.states.counts(attempts)
     verdict = judge(planner.goals(attempts), attempts, wall_s)
@@ -170,7 +172,7 @@ def _result(planner: Planner, recorder: Recorder, loop: SearchLoop, wall_s: floa
         for name, value in record.facts.items():
             seeds_with[name] += fact_total(value) > 0
     example, failure = recorder.valid_example, recorder.first_failure
-    return Search(
+    return SearchResult(
         valid=verdict.valid,
         first=verdict.first,
         reasons=verdict.reasons,

@@ -20,13 +20,13 @@ from reprise.commands.campaign.judge.goals import Goal, Goals, a_night_later
 from reprise.commands.campaign.judge.run_record import COUNTED, CRASH_STATE, RECORDING, RunRecord
 from reprise.commands.campaign.search.attempt import Attempt
 from reprise.commands.campaign.search.attempt_result import AttemptResult
-from reprise.commands.campaign.search.checklist import AGES, Checklist, Costs, Progress
+from reprise.commands.campaign.search.checklist import AGES, Checklist, ChecklistProgress, Costs
 from reprise.commands.campaign.search.disk_controls import DiskControls
 from reprise.commands.campaign.search.joint_workloads import WorkloadTurns
 from reprise.commands.campaign.search.state_turns import OnlyStates, StateTurns
 from reprise.commands.campaign.seeds.kinds_of_run import CRASH, FULL_SPEED, QUIET
-from reprise.commands.campaign.seeds.life_plan import CHOSEN_FAULTS, LifePlan
-from reprise.commands.campaign.seeds.seed_plan import Place, plan_trial
+from reprise.commands.campaign.seeds.recording_plan import CHOSEN_FAULTS, RecordingPlan
+from reprise.commands.campaign.seeds.seed_plan import SeedPosition, plan_trial
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.subjects.interface import Subject
 from reprise.commands.campaign.subjects.searching import Searching
@@ -52,7 +52,7 @@ class SearchMode(msgspec.Struct, frozen=True, kw_only=True):
     With `profiles` each seed draws one of `commands.campaign.reference.profiles`, unless the
     scenario names its faults. `self_check` is the fraction of runs that are carried out twice.
     Seeds take turns at the `workloads`, if there are any, in place of the scenario's. For `is_long`
-    see `Place`.
+    see `SeedPosition`.
     """
 
     wide: bool = False
@@ -82,11 +82,11 @@ def fresh_attempt(
 ) -> Attempt:
     """Return run `number` of a search of `scenario`."""
     searching = subject_of(scenario.system).searching
-    return _attempt_at(searching, scenario, Place(number, left_s, mode.is_long), mode)
+    return _attempt_at(searching, scenario, SeedPosition(number, left_s, mode.is_long), mode)
 
 
 def _attempt_at(
-    searching: Searching, scenario: Scenario, position: Place, mode: SearchMode
+    searching: Searching, scenario: Scenario, position: SeedPosition, mode: SearchMode
 ) -> Attempt:
     number = position.number
     plan = replace(scenario, seed=scenario.seed + number)
@@ -115,7 +115,7 @@ class Planner:
         earlier: Sequence[RunRecord],
         subject: Subject | None = None,
         *,
-        listed: Progress | None = None,
+        listed: ChecklistProgress | None = None,
         budget_s: float | None = None,
     ) -> None:
         self.scenario, self.mode, self.seeds = scenario, mode, seeds
@@ -145,7 +145,7 @@ class Planner:
         for record in earlier:
             workload = self._turns.workload(record.seed - scenario.seed) or scenario.workload
             self._controls.learn(workload, record)
-        self.states = StateTurns(self._life_plan(), self._budget_s, mode.only_states, ages)
+        self.states = StateTurns(self._recording_plan(), self._budget_s, mode.only_states, ages)
         self.states.survey.recall(attempts)
         self._recording_turns: dict[int, int] = {}
         """The number of each recorded seed -> its turn among these."""
@@ -161,9 +161,9 @@ class Planner:
         self._listed: dict[int, Attempt] = {}
         """The seeds that took entries from the checklist, by their number."""
         for record in sorted(earlier, key=lambda record: record.seed):
-            self._recall_entries(record)
+            self._recall_planned_faults(record)
 
-    def _life_plan(self) -> LifePlan | None:
+    def _recording_plan(self) -> RecordingPlan | None:
         mode = self.mode
         workloads = mode.workloads or [self.scenario.workload]
         names = {name for workload in workloads for name in workloads_in(workload)}
@@ -173,10 +173,10 @@ class Planner:
         return replace(plan, obstacle="they need ten seeds" if mode.profiles else CHOSEN_FAULTS)
 
     def _list_with(self, seen: SeenSites) -> Costs:
-        has_states = self.states.replace_entries
+        has_states = self.states.replace_planned_faults
         return self.searching.everyday_faults(self.scenario, seen, has_states=has_states)
 
-    def _recall_entries(self, record: RunRecord) -> None:
+    def _recall_planned_faults(self, record: RunRecord) -> None:
         """Plan an earlier seed again, to know which entries of the list it had."""
         number = record.seed - self.scenario.seed
         if PLANNED_BEGUN not in record.facts or record.kind == RECORDING:
@@ -204,16 +204,16 @@ class Planner:
         given = replace(self.scenario, workload=workload)
         return _attempt_at(self.searching, given, position, self.mode)
 
-    def _place(self, number: int) -> Place:
+    def _place(self, number: int) -> SeedPosition:
         listed = sum(other < number for other in (*self._listed, *self._recording_turns))
         turn = self.checklist.transfer_turn
-        return Place(number, is_long=self.mode.is_long, listed=listed, transfer_turn=turn)
+        return SeedPosition(number, is_long=self.mode.is_long, listed=listed, transfer_turn=turn)
 
-    def _next_life(self, left_s: float) -> Attempt | None:
+    def _next_recording(self, left_s: float) -> Attempt | None:
         """The first seed of a search is a short one, which shows soon whether the nodes work."""
         number = self._number
         may_record, seed = number or self.mode.only_states, self.scenario.seed + number
-        planned = self.states.next_life(number, seed, left_s) if may_record else None
+        planned = self.states.next_recording(number, seed, left_s) if may_record else None
         if planned is None:
             return None
         self._recording_turns[number], attempt = planned
@@ -231,7 +231,7 @@ class Planner:
         """
         if self.seeds is not None and self._number >= self.seeds:
             return None
-        if (recording := self._next_life(left_s)) or self.mode.only_states:
+        if (recording := self._next_recording(left_s)) or self.mode.only_states:
             return recording
         workload = self._turns.workload(self._number)
         given = replace(self.scenario, workload=workload or self.scenario.workload)
@@ -280,7 +280,7 @@ class Planner:
         if (number := result.attempt.number) in self._listed or is_reserved:
             self.checklist.learn(number, result.record)
         if number in self._recording_turns:
-            self.checklist.learn_from_life(self._recording_turns[number], result.record)
+            self.checklist.learn_from_recording(self._recording_turns[number], result.record)
         self._controls.learn(scenario.workload, result.record)
         if has_passed:
             self.passed[scenario.workload] = result.checkers
@@ -335,7 +335,7 @@ class Planner:
             all_operations=EXACT not in scenario.options,
         )
 
-    def for_next_night(self, attempts: Sequence[RunRecord]) -> Progress:
+    def for_next_night(self, attempts: Sequence[RunRecord]) -> ChecklistProgress:
         """Return where the next search goes on after these attempts."""
         goals, covered = (
             self.states.goals,

@@ -21,27 +21,27 @@ from reprise.commands.campaign.judge.run_record import (
     TRIAL,
     UNCHECKED,
     RunRecord,
-    Seen,
+    SeenCause,
 )
 from reprise.commands.campaign.judge.verdict import is_suspect
-from reprise.commands.campaign.run.places import Say
+from reprise.commands.campaign.run.real_worlds import Say
 from reprise.commands.campaign.search.accounts import group_of
 from reprise.commands.campaign.search.attempt import Attempt
 from reprise.commands.campaign.search.attempt_result import AttemptResult
 from reprise.commands.campaign.search.planner import Planner
-from reprise.commands.campaign.search.runner import Runner
+from reprise.commands.campaign.search.runner import AttemptRunner
 from reprise.harness.checkers.checker import Valid
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.records.cause_groups import CAUSES_KEPT_MAX
 
 
-class Recorder:
+class SearchRecorder:
     """`keep` stores a simulated run that its worker did not; `on_record` gets each new record."""
 
     def __init__(
         self,
         planner: Planner,
-        runner: Runner,
+        runner: AttemptRunner,
         earlier: Sequence[RunRecord],
         *,
         keep: Callable[[Attempt], str],
@@ -77,7 +77,7 @@ class Recorder:
         return [*self.seeds, *self.others]
 
     @property
-    def known_causes(self) -> frozenset[Seen]:
+    def known_causes(self) -> frozenset[SeenCause]:
         """Those that have a stored run."""
         failures = ((cause, False) for cause in self.announced)
         return frozenset([*failures, *((cause, True) for cause in self._kept_accepted)])

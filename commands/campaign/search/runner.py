@@ -24,7 +24,7 @@ from msgspec.structs import replace
 
 from reprise.cluster.long_waits import quiet_waits
 from reprise.cluster.worlds.linux.archives import unpack
-from reprise.commands.campaign.judge.run_record import NOT_STARTED, UNCHECKED, Seen
+from reprise.commands.campaign.judge.run_record import NOT_STARTED, UNCHECKED, SeenCause
 from reprise.commands.campaign.run.cutting_off import OutOfTime, cutting_off, give_up_at
 from reprise.commands.campaign.run.evidence import ERROR_FILE, keeping_evidence
 from reprise.commands.campaign.run.interrupts import interruptible
@@ -43,9 +43,9 @@ from reprise.commands.campaign.search.determinism_check import NotDeterministic,
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.subjects.interface import Subject
 from reprise.commands.campaign.subjects.single_run import run_seed
-from reprise.commands.campaign.systems.lives.recorded_run import RecordedRun
-from reprise.commands.campaign.systems.lives.resumed_run import is_worth_keeping, tried_state
-from reprise.commands.campaign.systems.lives.states import StateOrder
+from reprise.commands.campaign.systems.crash_states.recorded_run import RecordedRun
+from reprise.commands.campaign.systems.crash_states.resumed_run import is_worth_keeping, tried_state
+from reprise.commands.campaign.systems.crash_states.states import StateOrder
 from reprise.harness.errors import RunFailed
 from reprise.harness.records.coverage import cells_of
 from reprise.harness.run_result import Summary
@@ -57,7 +57,7 @@ _QUICK_S: Final = 1.0
 _run_without_control = partial(run_seed, with_control=False)
 
 
-class Order(msgspec.Struct, frozen=True):
+class AttemptOrder(msgspec.Struct, frozen=True):
     """An attempt that is cut off at `cut_s`, and given up if it is not judged at `give_up_s`.
 
     One that `is_checked` is simulated twice. The `known_causes` have a stored run already.
@@ -67,10 +67,10 @@ class Order(msgspec.Struct, frozen=True):
     cut_s: float = inf
     give_up_s: float = inf
     is_checked: bool = False
-    known_causes: frozenset[Seen] = frozenset()
+    known_causes: frozenset[SeenCause] = frozenset()
 
 
-class Runner(msgspec.Struct, frozen=True):
+class AttemptRunner(msgspec.Struct, frozen=True):
     """Runs attempts into `store`. Without a store it can only simulate."""
 
     store: Store | None = None
@@ -79,7 +79,7 @@ class Runner(msgspec.Struct, frozen=True):
     subject: Subject | None = None
     """The subject of the search. Without it, each attempt loads its system itself."""
 
-    def run(self, order: Order) -> AttemptResult | None:
+    def run(self, order: AttemptOrder) -> AttemptResult | None:
         """Return the result, or None if it is too late to begin. Raises NotDeterministic."""
         attempt, began_s, times = order.attempt, time.time(), StageTimes()
         if began_s >= order.cut_s and not attempt.is_first:
@@ -95,7 +95,7 @@ class Runner(msgspec.Struct, frozen=True):
         except RunFailed as failure:
             return without_results(attempt, NOT_STARTED, str(failure))
 
-    def _run_in_real_time(self, order: Order) -> AttemptResult:
+    def _run_in_real_time(self, order: AttemptOrder) -> AttemptResult:
         attempt = order.attempt
         run, recorded = self.run_in_real_time, RecordedRun()
         if attempt.is_recorded:
@@ -106,7 +106,7 @@ class Runner(msgspec.Struct, frozen=True):
             found = run(attempt.scenario, self._store, self.start_time)
         return replace(result_of(attempt, found, found.run), recording=recorded.recording)
 
-    def _try_state(self, order: Order, state: StateOrder) -> AttemptResult:
+    def _try_state(self, order: AttemptOrder, state: StateOrder) -> AttemptResult:
         with ExitStack() as stack:
             with interruptible(), quiet_waits():
                 record, keep = stack.enter_context(tried_state(state))
@@ -115,7 +115,7 @@ class Runner(msgspec.Struct, frozen=True):
                     record = replace(record, run=store_finished(keep(folder), folder).run)
         return result_with(order.attempt, record)
 
-    def _simulate(self, order: Order) -> AttemptResult:
+    def _simulate(self, order: AttemptOrder) -> AttemptResult:
         attempt, began_cpu_s = order.attempt, time.process_time()
         finished, result = self._simulate_once(order)
         runs = [finished]
@@ -130,7 +130,7 @@ class Runner(msgspec.Struct, frozen=True):
             checked=len(runs) > 1,
         )
 
-    def _simulate_once(self, order: Order) -> tuple[Finished, AttemptResult]:
+    def _simulate_once(self, order: AttemptOrder) -> tuple[Finished, AttemptResult]:
         attempt, scenario, began_s = order.attempt, order.attempt.scenario, time.monotonic()
         subject, interrupt = self._subject_of(scenario), partial(give_up_at, order.give_up_s)
         cut = cutting_off(order.cut_s, is_first=attempt.is_first)
@@ -153,7 +153,7 @@ class Runner(msgspec.Struct, frozen=True):
                 result = result.with_record(run=stored.run)
         return finished, result
 
-    def run_remotely(self, order: Order) -> AttemptResult | None:
+    def run_remotely(self, order: AttemptOrder) -> AttemptResult | None:
         """Like `run` on another machine; the stored run travels in the result, see `receive`."""
         if self.store is None:
             return self.run(order)

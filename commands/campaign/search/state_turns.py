@@ -16,14 +16,14 @@ from reprise.commands.campaign.judge.run_record import (
     CRASH_STATE,
     OF_RECORDINGS,
     RECORDING,
-    Kind,
+    AttemptKind,
     RunRecord,
 )
 from reprise.commands.campaign.judge.verdict import STATES_SHARE_MAX
 from reprise.commands.campaign.search.attempt import Attempt
-from reprise.commands.campaign.seeds.life_plan import LifePlan
-from reprise.commands.campaign.systems.lives.life import Life
-from reprise.commands.campaign.systems.lives.survey import Survey
+from reprise.commands.campaign.seeds.recording_plan import RecordingPlan
+from reprise.commands.campaign.systems.crash_states.recording import ClusterRecording
+from reprise.commands.campaign.systems.crash_states.survey import Survey
 from reprise.harness.checkers.run.episode_facts import INSTALLED
 from reprise.harness.records.cluster_states import StateCounts
 from reprise.nemesis.episodes.recording_stages import CRASH_OF_ALL, NEW_LEADER, STAGE
@@ -35,9 +35,9 @@ _EXPLORATION_S: Final = 270.0
 """Without a budget, no partial loss or second life begins later, so that five minutes will do."""
 _FURTHER_SHARE: Final = 1 / 4
 """Once each kind was tried, other seeds promise more."""
-_LIFE_S: Final = 20.0
+_RECORDING_S: Final = 20.0
 """How long a life takes, until one was measured. It begins only if twice as much is left."""
-_CRASHES_OF_A_LIFE: Final = 450
+_CRASHES_OF_A_RECORDING: Final = 450
 """So much are the goals of a recording expected to cost, until one was made."""
 _MOSTLY: Final = 2 / 3
 """A recording is finished once earlier nights have tried this share of its goals."""
@@ -59,7 +59,7 @@ class StateTurns:
 
     def __init__(
         self,
-        plan: LifePlan | None,
+        plan: RecordingPlan | None,
         budget_s: float | None,
         only: OnlyStates | None = None,
         earlier: Ages | None = None,
@@ -67,9 +67,9 @@ class StateTurns:
         """With a `budget_s` they may use their share first; otherwise they take turns."""
         obstacle = plan.obstacle if plan else ""
         self._earlier = earlier or {}
-        turns = range(plan.first_lives if plan and not obstacle else 0)
+        turns = range(plan.first_recordings if plan and not obstacle else 0)
         self._turns = sorted(turns, key=lambda turn: turn_by_age(_goal_of(turn), self._earlier))
-        """The values of the draws that need a recording each, see `LifePlan.scenario`."""
+        """The values of the draws that need a recording each, see `RecordingPlan.scenario`."""
         if plan and not only and (budget_s or inf) < BUDGET_MIN_S:
             obstacle = obstacle or f"they need --budget {BUDGET_MIN_S:.0f}s or more"
         self._gaps = [f"no crash states: {obstacle}"] if obstacle else []
@@ -78,15 +78,15 @@ class StateTurns:
         self.survey = Survey(power=has_power, earlier=None if obstacle else earlier)
         self._used: list[int] = []
         """The turn of each life."""
-        self._lives_taken = self._begun = 0
+        self._recordings_taken = self._begun = 0
         self._crashes: dict[int, list[str]] = {}
         """The goals that each turn has brought."""
-        self._life_s = _LIFE_S
+        self._recording_s = _RECORDING_S
         self._left_out: set[str] = set()
         """The stage in which a recording got stuck before its control."""
         self._is_late = False
         """Whether too little time was left for a recording."""
-        self.spent_s: defaultdict[Kind, float] = defaultdict(float)
+        self.spent_s: defaultdict[AttemptKind, float] = defaultdict(float)
 
     @property
     def is_on(self) -> bool:
@@ -94,7 +94,7 @@ class StateTurns:
         return self._plan is not None and not self.survey.is_blocked
 
     @property
-    def replace_entries(self) -> bool:
+    def replace_planned_faults(self) -> bool:
         """Whether they stand for all crashes, so that the list of faults need not aim real ones."""
         return self.is_on and not self.survey.gaps
 
@@ -102,10 +102,10 @@ class StateTurns:
     def goals(self) -> list[Goal]:
         """The recordings and their crashes, with a guess for those that are still to be seen."""
         turns = [] if self.survey.is_blocked else self._turns
-        recordings = [Goal(_goal_of(turn), RECORDING, _LIFE_S) for turn in turns]
+        recordings = [Goal(_goal_of(turn), RECORDING, _RECORDING_S) for turn in turns]
         costs = {goal.name: goal.cost_s for goal in self.survey.goals}
         sums = [sum(costs.get(name, 0) for name in crashes) for crashes in self._crashes.values()]
-        each = max(sums, default=_CRASHES_OF_A_LIFE)
+        each = max(sums, default=_CRASHES_OF_A_RECORDING)
         unseen = [Goal(f"crashes of {name}", CRASH_STATE, each) for name in self._missing(turns)]
         return [*recordings, *self.survey.goals, *unseen]
 
@@ -141,7 +141,7 @@ class StateTurns:
         if not self.is_on:
             return False
         is_first_round = self._recordings_begun < len(self._turns) or (
-            self._recordings_begun == len(self._turns) and not self._needs_life
+            self._recordings_begun == len(self._turns) and not self._needs_recording
         )
         if self._only:
             is_cheap = self._recordings_begun < len(self._turns) or self.survey.has_new_and_cheap
@@ -158,19 +158,19 @@ class StateTurns:
         is_short = not self._only and 0 < (self._budget_s or 0) < _LONG_BUDGET_S
         if is_short and sum(self.spent_s.values()) < _FOR_SEEDS_S:
             return False
-        is_recording = self._recordings_begun > self._lives_taken or (
-            self._needs_life and not self._is_late
+        is_recording = self._recordings_begun > self._recordings_taken or (
+            self._needs_recording and not self._is_late
         )
         return not (self.survey.is_done or is_recording)
 
-    def spend(self, seconds: float, running: Sequence[Kind]) -> None:
+    def spend(self, seconds: float, running: Sequence[AttemptKind]) -> None:
         """Note that time has passed, which attempts of these kinds have shared."""
         for kind in running:
             self.spent_s[CRASH_STATE if kind in OF_RECORDINGS else kind] += seconds / len(running)
 
-    def next_life(self, number: int, seed: int, left_s: float) -> tuple[int, Attempt] | None:
+    def next_recording(self, number: int, seed: int, left_s: float) -> tuple[int, Attempt] | None:
         """Return the run to record now, if any, after its turn."""
-        needed_s = 2 * self._life_s
+        needed_s = 2 * self._recording_s
         if (
             self._recordings_begun >= len(self._turns) and not self._only
         ):  # it brings goals, which need time
@@ -178,7 +178,7 @@ class StateTurns:
         if self._budget_s and not self._only:
             left_s = min(left_s, 2 * (STATES_SHARE_MAX * self._budget_s - self._own_s))
         self._is_late = left_s < needed_s and not (self._only and not self._recordings_begun)
-        if self._is_late or not (self._plan and self.has_turn and self._needs_life):
+        if self._is_late or not (self._plan and self.has_turn and self._needs_recording):
             return None
         unused = (turn for turn in chain(self._turns, count()) if turn not in self._used)
         self._used.append(turn := next(unused))
@@ -188,7 +188,7 @@ class StateTurns:
             number, replace(scenario, faults=faults), is_recorded=True, goals=goals
         )
 
-    def take_life(self, recording: Life | None, took_s: float) -> None:
+    def take_recording(self, recording: ClusterRecording | None, took_s: float) -> None:
         """Take what a recorded run has left."""
         dropped = [*recording.dropped_stages()] if recording else []
         if recording and dropped[:2] == [NEW_LEADER, CRASH_OF_ALL]:
@@ -197,12 +197,12 @@ class StateTurns:
             self.survey.note_stages(recording)
             self._used.pop()
             return
-        self._lives_taken += 1
+        self._recordings_taken += 1
         if recording:
             if any(INSTALLED in stage.effects for stage in recording.stages):
                 # The draws are varied to get snapshots. One life with other values is enough then.
                 del self._turns[max(2, self._recordings_begun) :]
-            self._life_s = took_s
+            self._recording_s = took_s
             is_last = not self._missing(self._turns[self._recordings_begun :])
             self.survey.take(
                 recording, repeats=is_last, goes_further=self._recordings_begun > len(self._turns)
@@ -231,6 +231,6 @@ class StateTurns:
         return self.spent_s[RECORDING] + self.spent_s[CRASH_STATE]
 
     @property
-    def _needs_life(self) -> bool:
+    def _needs_recording(self) -> bool:
         is_due = self._recordings_begun < len(self._turns) and not self.survey.has_new_and_cheap
-        return (is_due or self.survey.is_done) and self._recordings_begun == self._lives_taken
+        return (is_due or self.survey.is_done) and self._recordings_begun == self._recordings_taken

@@ -13,7 +13,7 @@ from reprise.nemesis.episodes.schedule import EPISODES
 from reprise.nemesis.timed import TIMED
 
 
-class Load(NamedTuple):
+class LoadChoices(NamedTuple):
     """The rates from which a seed draws one, and the same for `Drawn.writes_max`."""
 
     rates_hz: tuple[float, ...]
@@ -26,10 +26,10 @@ class Size(NamedTuple):
     cluster_share: int
     single_share: int
     seconds: float
-    load: Load
+    load: LoadChoices
 
 
-class Kind(NamedTuple):
+class RunKind(NamedTuple):
     """A kind of run. A simulation costs processor time for each operation and none for waiting, so
     its seeds are shorter and have less load. Jobs have that load in real time too.
     """
@@ -39,16 +39,16 @@ class Kind(NamedTuple):
     simulated: Size
 
 
-_QUIET: Final = Load((5.0, 20.0), writes_max=(10,))
-_LIGHT: Final = Load((20.0, 40.0, 40.0, 100.0), writes_max=(10, 30, 100))
-_THIN: Final = Load((10.0, 20.0), writes_max=(5,))
-_STEADY: Final = Load((20.0, 40.0), writes_max=(10,))
-_EVEN: Final = Load((20.0,), writes_max=(10,))
-_BRISK: Final = Load((100.0,))
-_MIXED: Final = Load((60.0, 100.0, 100.0, 300.0))
-_MEDIUM: Final = Load((100.0, 200.0, 300.0))
-_HEAVY: Final = Load((1000.0,))
-_FULL: Final = Load((5000.0,))
+_QUIET: Final = LoadChoices((5.0, 20.0), writes_max=(10,))
+_LIGHT: Final = LoadChoices((20.0, 40.0, 40.0, 100.0), writes_max=(10, 30, 100))
+_THIN: Final = LoadChoices((10.0, 20.0), writes_max=(5,))
+_STEADY: Final = LoadChoices((20.0, 40.0), writes_max=(10,))
+_EVEN: Final = LoadChoices((20.0,), writes_max=(10,))
+_BRISK: Final = LoadChoices((100.0,))
+_MIXED: Final = LoadChoices((60.0, 100.0, 100.0, 300.0))
+_MEDIUM: Final = LoadChoices((100.0, 200.0, 300.0))
+_HEAVY: Final = LoadChoices((1000.0,))
+_FULL: Final = LoadChoices((5000.0,))
 
 CRASH: Final = "crash"
 """A moment of load, and then the crash of all nodes that ends every run with episodes. It is the
@@ -70,18 +70,18 @@ left the log.
 KINDS: Final = (
     # Size(share in a cluster, share on a single node, seconds, load)
     #                in real time                in simulation
-    Kind(EPISODES,   Size(12, 5, 12.0, _MIXED),  Size(12, 5, 3.0, _LIGHT)),
-    Kind(FULL_SPEED, Size( 1, 2,  4.0, _FULL),   Size( 1, 2, 0.5, _HEAVY)),
-    Kind(DAMAGE,     Size( 9, 0, 10.0, _MEDIUM), Size( 9, 0, 6.0, _MEDIUM)),
-    Kind(ONE_NODE,   Size( 2, 0, 10.0, _MEDIUM), Size( 1, 0, 3.0, _LIGHT)),
-    Kind(TIMED,      Size( 0, 0,  0.0, _MEDIUM), Size( 3, 1, 5.0, _LIGHT)),
-    Kind(DENSE,      Size( 1, 1,  8.0, _MEDIUM), Size( 1, 1, 4.0, _LIGHT)),
-    Kind(MORE_NODES, Size( 1, 0, 12.0, _MIXED),  Size( 1, 0, 4.0, _LIGHT)),
-    Kind(MUCH_DATA,  Size( 1, 1,  8.0, _HEAVY),  Size( 1, 1, 4.0, _MEDIUM)),
-    Kind(QUIET,      Size( 1, 1, 15.0, _QUIET),  Size( 1, 1, 8.0, _QUIET)),
-    Kind(MESSAGES,   Size( 6, 0, 12.0, _STEADY), Size( 6, 0, 6.0, _THIN)),
-    Kind(PLANNED_FAULTS,   Size( 0, 0, 36.0, _EVEN),   Size( 0, 0, 14.0, _EVEN)),
-    Kind(CRASH,      Size( 0, 0,  0.5, _MEDIUM), Size( 0, 0, 0.5, _BRISK)),
+    RunKind(EPISODES,   Size(12, 5, 12.0, _MIXED),  Size(12, 5, 3.0, _LIGHT)),
+    RunKind(FULL_SPEED, Size( 1, 2,  4.0, _FULL),   Size( 1, 2, 0.5, _HEAVY)),
+    RunKind(DAMAGE,     Size( 9, 0, 10.0, _MEDIUM), Size( 9, 0, 6.0, _MEDIUM)),
+    RunKind(ONE_NODE,   Size( 2, 0, 10.0, _MEDIUM), Size( 1, 0, 3.0, _LIGHT)),
+    RunKind(TIMED,      Size( 0, 0,  0.0, _MEDIUM), Size( 3, 1, 5.0, _LIGHT)),
+    RunKind(DENSE,      Size( 1, 1,  8.0, _MEDIUM), Size( 1, 1, 4.0, _LIGHT)),
+    RunKind(MORE_NODES, Size( 1, 0, 12.0, _MIXED),  Size( 1, 0, 4.0, _LIGHT)),
+    RunKind(MUCH_DATA,  Size( 1, 1,  8.0, _HEAVY),  Size( 1, 1, 4.0, _MEDIUM)),
+    RunKind(QUIET,      Size( 1, 1, 15.0, _QUIET),  Size( 1, 1, 8.0, _QUIET)),
+    RunKind(MESSAGES,   Size( 6, 0, 12.0, _STEADY), Size( 6, 0, 6.0, _THIN)),
+    RunKind(PLANNED_FAULTS,   Size( 0, 0, 36.0, _EVEN),   Size( 0, 0, 14.0, _EVEN)),
+    RunKind(CRASH,      Size( 0, 0,  0.5, _MEDIUM), Size( 0, 0, 0.5, _BRISK)),
 )
 """Of two kinds with equal shares, the upper one comes first in a search. `PLANNED_FAULTS` has its own
 turns, and its seconds are what the entries of one seed may cost. `MESSAGES` is only for clusters
@@ -105,10 +105,10 @@ CLUSTER_LIST_LENGTH: Final = 0.8
 Most bugs of a cluster need a sequence of faults, which only random episodes have.
 """
 SHORT_LISTED_SEEDS: Final = 2
-"""After so many seeds, the entries of an application get `LATER_ENTRIES_S` in any world. The first
+"""After so many seeds, the entries of an application get `LATER_FAULTS_S` in any world. The first
 ones find most bugs, and a short run is quick to confirm; later ones save starts and endings.
 """
-LATER_ENTRIES_S: Final = next(
+LATER_FAULTS_S: Final = next(
     kind.real_time.seconds for kind in KINDS if kind.name == PLANNED_FAULTS
 )
 ALL_LEAD_EVERY: Final = 3

@@ -21,8 +21,8 @@ from reprise.cluster.worlds.system.abilities import abilities
 from reprise.cluster.worlds.tape import Stream, Tape
 from reprise.commands.campaign.seeds import kinds_of_run as kinds
 from reprise.commands.campaign.seeds.settings import pick
-from reprise.commands.campaign.systems.everyday_list import is_application
-from reprise.commands.campaign.systems.faults import episode_scope, everyday_list, planned_entries
+from reprise.commands.campaign.systems.fault_list import is_application
+from reprise.commands.campaign.systems.faults import episode_scope, everyday_list, planned_faults_of
 from reprise.commands.campaign.systems.joint_scenarios import with_workloads
 from reprise.commands.campaign.systems.options import VALUE_BYTES
 from reprise.commands.campaign.systems.resolved_run import resolve
@@ -73,12 +73,12 @@ OVERRUN_S: Final = 5.0
 """How long after its time limit the episode of an application, or one at messages, still makes
 faults. Those of a cluster build on each other, so they go on as far as the budget allows.
 """
-ENTRIES_SLOWER, BESIDE_EPISODES_SLOWER = 3.0, 1.5
+PLANNED_FAULTS_SLOWER, BESIDE_EPISODES_SLOWER = 3.0, 1.5
 """The entries of a seed may take so many times as long as estimated, because an unfinished entry
 needs another seed. The second factor is for a database in real time, whose random episodes need
 that time too.
 """
-FIRST_ENTRIES_SHARE: Final = 0.45
+FIRST_FAULTS_SHARE: Final = 0.45
 """The first entries get at most this share of the time, since no ending was measured yet."""
 
 WAITING_HZ: Final = 50.0
@@ -105,7 +105,7 @@ TRIAL_HZ, TRIAL_S = 50.0, 2.0
 """The rate of each workload in a trial, and the time in which most systems begin to serve."""
 
 
-class Place(NamedTuple):
+class SeedPosition(NamedTuple):
     """Where a seed stands in its search: its `number` from 0, and the time that is left for its
     load. A search that `is_long` can spare its first seed for a `kinds.CRASH`. `due` are the
     entries of the list of faults that it may take, with the seconds of each, and `listed` earlier
@@ -122,7 +122,7 @@ class Place(NamedTuple):
 
 
 def plan_seed(
-    given: Scenario, system: System, chosen: AbstractSet[str], position: Place
+    given: Scenario, system: System, chosen: AbstractSet[str], position: SeedPosition
 ) -> Scenario:
     """Return the plan of one seed; its `time_limit_s` is its deadline.
 
@@ -246,7 +246,7 @@ def _leaves_backlog(scenario: Scenario) -> bool:
 
 
 def _kind_at(
-    position: Place, given: Scenario, system: System, chosen: AbstractSet[str]
+    position: SeedPosition, given: Scenario, system: System, chosen: AbstractSet[str]
 ) -> tuple[str, int]:
     """Return the kind of run at `position`, and how many seeds of that kind come before it."""
     number = position.number - position.listed
@@ -266,7 +266,7 @@ def _kind_at(
     return kind, rounds * order.count(kind) + order[:index].count(kind)
 
 
-def _rotated(order: Sequence[str], given: Scenario, position: Place) -> list[str]:
+def _rotated(order: Sequence[str], given: Scenario, position: SeedPosition) -> list[str]:
     """Return `order` as this search has it, see `FIXED_TURNS`."""
     fixed = FIXED_TURNS if position.is_long else 1
     rest = deque(order[fixed:])
@@ -298,7 +298,7 @@ def _shares(given: Scenario, system: System, chosen: AbstractSet[str]) -> dict[s
 
 
 def _with_faults(
-    given: Scenario, system: System, position: Place, kind: str, turn: int
+    given: Scenario, system: System, position: SeedPosition, kind: str, turn: int
 ) -> Scenario:
     """Return the nodes and the faults of a seed that has this `turn` among those of its `kind`."""
     nodes = {kinds.ONE_NODE: 1, kinds.MORE_NODES: max(system.sizes, default=given.nodes)}
@@ -315,7 +315,7 @@ def _with_faults(
         drawn=Drawn(kind=kind),
     )
     if kind == PLANNED_FAULTS:
-        entries = _entries(position.due, _entry_seconds(plan, system, position))
+        entries = _entries(position.due, _planned_faults_s(plan, system, position))
         return replace(plan, drawn=replace(plan.drawn, entries=entries))
     first_power_loss = planned_fault_name(OWN, FIRST_POWER_LOSS.name)
     if kind == kinds.CRASH and first_power_loss in listed_faults(given, system, {}):
@@ -348,16 +348,20 @@ def _entries(due: Mapping[str, float], seconds: float) -> tuple[str, ...]:
     return tuple(sorted(taken, key=lambda entry: [fault_of(entry) is not fault for fault in first]))
 
 
-def _entry_seconds(plan: Scenario, system: System, position: Place) -> float:
+def _planned_faults_s(plan: Scenario, system: System, position: SeedPosition) -> float:
     """Return what the entries of one seed may cost."""
     if is_application(system) and position.listed >= kinds.SHORT_LISTED_SEEDS:
-        return kinds.LATER_ENTRIES_S
+        return kinds.LATER_FAULTS_S
     is_cluster = not is_application(system) and not _is_single(plan, system)
     return _sizes(plan)[PLANNED_FAULTS].seconds * (kinds.CLUSTER_LIST_LENGTH if is_cluster else 1)
 
 
-def _entries_slower(plan: Scenario, system: System) -> float:
-    return ENTRIES_SLOWER if plan.simulated or is_application(system) else BESIDE_EPISODES_SLOWER
+def _planned_faults_slower(plan: Scenario, system: System) -> float:
+    return (
+        PLANNED_FAULTS_SLOWER
+        if plan.simulated or is_application(system)
+        else BESIDE_EPISODES_SLOWER
+    )
 
 
 def _first_episodes(order: Sequence[str], turn: int) -> tuple[str, ...]:
@@ -370,11 +374,13 @@ def _first_episodes(order: Sequence[str], turn: int) -> tuple[str, ...]:
     return tuple(order[(turn + ahead) % len(order)] for ahead in steps if ahead < len(order))
 
 
-def _with_deadline(plan: Scenario, system: System, position: Place, *, is_chosen: bool) -> Scenario:
+def _with_deadline(
+    plan: Scenario, system: System, position: SeedPosition, *, is_chosen: bool
+) -> Scenario:
     """Return `plan` with its time limit. This is the one place that decides how long a seed is."""
     length_s, left_s = plan.time_limit_s, max(position.left_s, LOAD_MIN_S)
     if not is_chosen and plan.kind == PLANNED_FAULTS:
-        length_s = _time_for_entries(plan, system, position, left_s)
+        length_s = _time_for_planned_faults(plan, system, position, left_s)
     elif not is_chosen:
         length_s = _sizes(plan)[plan.kind].seconds
         length_s *= min(kinds.GROWTH_MAX, 1 + position.number / kinds.GROWTH_SEEDS)
@@ -384,7 +390,7 @@ def _with_deadline(plan: Scenario, system: System, position: Place, *, is_chosen
     budget_s = max(length_s, left_s) if left_s < SECONDS_MAX else 0.0
     if plan.kind in (PLANNED_FAULTS, MESSAGES) or is_application(system):
         # With a lower limit of the user's, no seed would ever complete a long pause.
-        first_s = sum(_costs_s(plan, system)[:1]) * _entries_slower(plan, system)
+        first_s = sum(_costs_s(plan, system)[:1]) * _planned_faults_slower(plan, system)
         budget_s = min(max(length_s, first_s * is_chosen) + OVERRUN_S, budget_s or SECONDS_MAX)
     ends_early = plan.simulated and plan.kind != kinds.CRASH
     drawn = replace(plan.drawn, budget_s=budget_s, ends_early=ends_early)
@@ -392,16 +398,20 @@ def _with_deadline(plan: Scenario, system: System, position: Place, *, is_chosen
 
 
 def _costs_s(plan: Scenario, system: System) -> list[float]:
-    entries = planned_entries(resolve(plan, system)) if plan.drawn.entries else []
+    entries = planned_faults_of(resolve(plan, system)) if plan.drawn.entries else []
     return [entry.cost_s for entry in entries]
 
 
-def _time_for_entries(plan: Scenario, system: System, position: Place, left_s: float) -> float:
+def _time_for_planned_faults(
+    plan: Scenario, system: System, position: SeedPosition, left_s: float
+) -> float:
     """Return the time limit of a seed that ends sooner if its entries are done."""
     cost_s = sum(_costs_s(plan, system))
-    length_s = max(cost_s, _entry_seconds(plan, system, position)) * _entries_slower(plan, system)
+    length_s = max(cost_s, _planned_faults_s(plan, system, position)) * _planned_faults_slower(
+        plan, system
+    )
     if not position.listed:
-        left_s = max(LOAD_MIN_S, FIRST_ENTRIES_SHARE * left_s)
+        left_s = max(LOAD_MIN_S, FIRST_FAULTS_SHARE * left_s)
     return round(min(length_s, left_s, SECONDS_MAX), 1)
 
 
@@ -434,7 +444,9 @@ def _with_pace(plan: Scenario, system: System, draw: Stream) -> Scenario:
     return with_workloads(plan, names)
 
 
-def _with_settings(plan: Scenario, system: System, draw: Stream, position: Place) -> Scenario:
+def _with_settings(
+    plan: Scenario, system: System, draw: Stream, position: SeedPosition
+) -> Scenario:
     """Return `plan` with safe settings of the system, and perhaps large values or slow
     operations.
     """

@@ -15,7 +15,7 @@ from reprise.harness.errors import UserMistake
 Failing = TypeVar("Failing")
 Candidate = TypeVar("Candidate")
 
-Ended = Literal["complete", "late", "interrupted"]
+ShrinkEnding = Literal["complete", "late", "interrupted"]
 """How shrinking ended: nothing more can be left out, the budget is used up, or the user interrupted
 it.
 """
@@ -36,7 +36,7 @@ def descend(
     return failing
 
 
-def how_it_ends(shrink: Callable[[], object], found: Sized) -> Ended:
+def how_it_ends(shrink: Callable[[], object], found: Sized) -> ShrinkEnding:
     """Call `shrink`, which adds to `found` whatever has failed again, and return how it has ended.
 
     Without any such result, a used budget raises CannotShrink and an interruption is passed on.

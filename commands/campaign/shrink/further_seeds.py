@@ -24,12 +24,12 @@ from reprise.harness.errors import RunFailed, RunStuck
 from reprise.harness.records.failure_cause import Cause, fails_for
 from reprise.harness.scenario import Scenario
 
-Outcome = Literal["alike", "otherwise", "unknown", "valid", "fewer faults"]
+SeedOutcome = Literal["alike", "otherwise", "unknown", "valid", "fewer faults"]
 """The last is a valid run that lacks a fault or a crash point of the failure."""
-Outcomes = Counter[Outcome]
+Outcomes = Counter[SeedOutcome]
 
 
-def outcome_of(finished: Finished, cause: Cause, facts: Mapping[str, Any] = {}) -> Outcome:
+def outcome_of(finished: Finished, cause: Cause, facts: Mapping[str, Any] = {}) -> SeedOutcome:
     """Return how a run compares with a failure that had `cause` and these `facts`."""
     if fails_for(cause, finished.results, finished.history):
         return "alike"
@@ -48,7 +48,7 @@ def further_seeds(
     jobs: int,
     end_s: float,
     facts: Mapping[str, Any] = {},
-) -> Generator[tuple[Scenario, Outcome]]:
+) -> Generator[tuple[Scenario, SeedOutcome]]:
     """Yield the outcomes of `scenario` with these `seeds`, in their order; see `outcome_of`.
 
     No run goes on after `end_s` of the monotonic clock, or after the iterator is closed. Nodes
@@ -68,7 +68,7 @@ def _outcome(
     interrupt: Callable[[], None],
     *,
     facts: Mapping[str, Any],
-) -> Outcome:
+) -> SeedOutcome:
     interrupt()
     try:
         return outcome_of(simulate_system(scenario, interrupt=interrupt), cause, facts)

@@ -54,7 +54,7 @@ from reprise.commands.campaign.shrink.recorded_schedule import (
 from reprise.commands.campaign.shrink.result_folder import ShrunkFolder, summary_of
 from reprise.commands.campaign.shrink.seed_count import measure_rate, other_seeds, seeds_summary
 from reprise.commands.campaign.shrink.smaller_scenarios import smaller_scenarios
-from reprise.commands.campaign.shrink.wording import size_words
+from reprise.commands.campaign.shrink.wording import size_phrase
 from reprise.commands.campaign.systems.recorded_faults import written_down
 from reprise.commands.campaign.systems.repeats import Failure
 from reprise.commands.campaign.systems.simulation import simulate_system
@@ -99,7 +99,7 @@ class _Candidates:
         """Return the first candidate that fails alike. Raises OutOfTime."""
         new = filter(self._is_new, candidates)
         while batch := [*islice(new, min(self._jobs, AT_ONCE_MAX))]:
-            self._progress(len(self.known) - len(batch), size_words(self.size))
+            self._progress(len(self.known) - len(batch), size_phrase(self.size))
             began_s = time.monotonic()
             with closing(self._executor.map(self._run, batch)) as runs:
                 for candidate, run in zip(batch, runs, strict=True):

@@ -37,7 +37,7 @@ from reprise.commands.campaign.shrink.recorded_schedule import client_invocation
 from reprise.commands.campaign.shrink.regression_test import write_test
 from reprise.commands.campaign.shrink.seed_count import measure_rate, other_seeds, seeds_summary
 from reprise.commands.campaign.shrink.smaller_scenarios import size_of, smaller_scenarios
-from reprise.commands.campaign.shrink.trials import PROOF_MIN, Tally, Trials, is_proved
+from reprise.commands.campaign.shrink.trials import PROOF_MIN, ShrinkTrials, Tally, is_proved
 from reprise.commands.campaign.shrink.wording import load_lines, needed_lines, seed_lines
 from reprise.commands.campaign.systems.repeats import IN_PROGRESS, Failure, Repeater
 from reprise.harness.errors import RunFailed, UserMistake
@@ -50,7 +50,7 @@ from reprise.reports.wording import counted
 
 _OF_A_RUN = ("faults", "operations")
 
-Progress = Callable[[int, str], None]
+ShrinkProgress = Callable[[int, str], None]
 
 
 class _Ran(NamedTuple):
@@ -95,7 +95,11 @@ class _Shrinking:
     """Makes the runs that `trials` asks for, and has a failed one of each scenario."""
 
     def __init__(
-        self, failure: Failure, trials: Trials, progress: Progress, clock: Callable[[], float]
+        self,
+        failure: Failure,
+        trials: ShrinkTrials,
+        progress: ShrinkProgress,
+        clock: Callable[[], float],
     ) -> None:
         self._failure, self._trials, self._progress = failure, trials, progress
         self._folder = failure.run.path / IN_PROGRESS
@@ -216,7 +220,7 @@ def shrink_system(
     known: Known,
     *,
     budget_s: float,
-    progress: Progress,
+    progress: ShrinkProgress,
     jobs: int = 1,
     clock: Callable[[], float] = time.monotonic,
 ) -> dict[str, Any]:
@@ -237,7 +241,7 @@ def shrink_system(
         guesses = [*smaller_scenarios(scenario)]
     else:
         guesses = [*blamed_scenarios(scenario, history, clue), cut_scenario(scenario, clue)]
-    trials = Trials(scenario, guesses, earlier)
+    trials = ShrinkTrials(scenario, guesses, earlier)
     jobs = 1 if failure.scenario.world == "ssh" else jobs  # one set of hosts
     with deferring_interrupts(), closing(_Shrinking(failure, trials, progress, clock)) as shrinking:
         shrinking.run(budget_s, jobs)
@@ -257,7 +261,7 @@ def shrink_system(
 
 
 def _written(
-    failure: Failure, folder: RunFolder, result: Tally, trials: Trials, shrinking: _Shrinking
+    failure: Failure, folder: RunFolder, result: Tally, trials: ShrinkTrials, shrinking: _Shrinking
 ) -> dict[str, Any]:
     """Add the rate and the needed faults to the run in `folder`; return the summary."""
     scenario, proved = result.scenario, is_proved(result.failed, result.runs)
@@ -289,7 +293,7 @@ def _written(
     }
 
 
-def _why_nothing(trials: Trials, shrinking: _Shrinking, run: RunFolder) -> str:
+def _why_nothing(trials: ShrinkTrials, shrinking: _Shrinking, run: RunFolder) -> str:
     """Return why there is nothing smaller than `run`, and what to do."""
     failed = sum(tally.failed for tally in trials.tallies)
     tried = (
@@ -318,7 +322,7 @@ def _counted(run: RunFolder) -> dict[str, float]:
     return {"faults": fault_count(run.read_results()), "operations": operations}
 
 
-def _progress_words(trials: Trials) -> str:
+def _progress_words(trials: ShrinkTrials) -> str:
     """Return the size of the result so far. Only a run tells its faults and operations."""
     if (result := trials.result()) is None:
         return "nothing smaller has failed yet"

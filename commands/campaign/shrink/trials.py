@@ -65,7 +65,7 @@ class Tally(msgspec.Struct, eq=False):
         return self.missed > (1 if self.failed or self.running or self.was_taken else 0)
 
 
-class Trials:
+class ShrinkTrials:
     """What the runs have shown so far. `guesses` are tried first, and the first one is expected to
     fail. An `earlier` result is shrunk further.
     """

@@ -13,7 +13,7 @@ from reprise.harness.records.failure_cause import Cause
 from reprise.reports.wording import counted
 
 
-def size_words(size: tuple[int, int, int]) -> str:
+def size_phrase(size: tuple[int, int, int]) -> str:
     """Return the numbers of faults, operations and nodes as text."""
     faults, operations, nodes = size
     return f"operations {operations}, faults {faults}, nodes {nodes}"

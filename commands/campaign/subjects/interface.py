@@ -16,7 +16,7 @@ from typing import Any, Protocol
 from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
 from reprise.commands.campaign.repeating.interface import Repeating
 from reprise.commands.campaign.run.outcome import Finished
-from reprise.commands.campaign.run.places import PLACES, Needs, Say, ignore
+from reprise.commands.campaign.run.real_worlds import REAL_WORLDS, Needs, Say, ignore
 from reprise.commands.campaign.subjects.searching import Searching
 from reprise.harness.scenario import Scenario
 from reprise.harness.store import RunFolder
@@ -71,7 +71,7 @@ class Subject(Protocol):
         """Raise an error unless this machine can run `scenario` in its world, see `TryWorld`."""
         self.check(scenario)
         if not scenario.simulated:
-            PLACES[scenario.world].prepare(self.needs(scenario, ignore), SshAccess(), ignore)
+            REAL_WORLDS[scenario.world].prepare(self.needs(scenario, ignore), SshAccess(), ignore)
 
     # Run it.
 

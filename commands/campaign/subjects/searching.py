@@ -8,9 +8,9 @@ from typing import Any, Protocol
 
 from reprise.cluster.systems.system import System
 from reprise.commands.campaign.run.outcome import Finished
-from reprise.commands.campaign.seeds.life_plan import LifePlan
-from reprise.commands.campaign.seeds.seed_plan import Place
-from reprise.commands.campaign.systems.supported_workloads import Probe
+from reprise.commands.campaign.seeds.recording_plan import RecordingPlan
+from reprise.commands.campaign.seeds.seed_plan import SeedPosition
+from reprise.commands.campaign.systems.supported_workloads import ClientProbe
 from reprise.harness.errors import UserMistake
 from reprise.harness.scenario import Scenario
 from reprise.harness.store import RunFolder
@@ -24,7 +24,7 @@ class Searching(Protocol):
         """Return whether many seeds may be run in `world`."""
         return True
 
-    def workloads(self, scenario: Scenario, probe: Probe) -> list[str]:
+    def workloads(self, scenario: Scenario, probe: ClientProbe) -> list[str]:
         """Return the workloads of a search that names none."""
         raise UserMistake("no workload: name one, or give --scenario")
 
@@ -45,7 +45,9 @@ class Searching(Protocol):
         """
         return {}
 
-    def recording_plan(self, scenario: Scenario, workloads: Collection[str]) -> LifePlan | None:
+    def recording_plan(
+        self, scenario: Scenario, workloads: Collection[str]
+    ) -> RecordingPlan | None:
         """Return the runs that a search records for their crash states, if it has any."""
         return None
 
@@ -67,7 +69,7 @@ class Searching(Protocol):
         return {}
 
     def plan_seed(
-        self, scenario: Scenario, chosen: AbstractSet[str], position: Place, *, wide: bool
+        self, scenario: Scenario, chosen: AbstractSet[str], position: SeedPosition, *, wide: bool
     ) -> Scenario:
         """Return `scenario` with what its seed draws at this `position` of a search; the fields
         `chosen` by the user stay.

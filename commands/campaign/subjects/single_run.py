@@ -14,7 +14,7 @@ from reprise.commands.campaign.run.evidence import keeping_evidence, keeping_log
 from reprise.commands.campaign.run.interrupts import interruptible
 from reprise.commands.campaign.run.isolation import ensure_isolation
 from reprise.commands.campaign.run.outcome import Finished
-from reprise.commands.campaign.run.places import Say, ignore, prepare_place
+from reprise.commands.campaign.run.real_worlds import Say, ignore, prepare_real_world
 from reprise.commands.campaign.run.refusals import offering_another_world
 from reprise.commands.campaign.run.stages import LAST_EPISODES, LOAD, RECOVERY, report_stage
 from reprise.commands.campaign.run.storing import store_finished
@@ -41,11 +41,11 @@ def prepare(
     *,
     subject: Subject | None = None,
 ) -> None:
-    """Make the world of `scenario` ready, see `prepare_place`. A simulation needs nothing."""
+    """Make the world of `scenario` ready, see `prepare_real_world`. A simulation needs nothing."""
     if not scenario.simulated:
         subject = subject or subject_of(scenario.system)
         with offering_another_world(scenario, subject.try_world):
-            prepare_place(scenario.world, subject.needs(scenario, say), say, reach)
+            prepare_real_world(scenario.world, subject.needs(scenario, say), say, reach)
 
 
 def run_seed(

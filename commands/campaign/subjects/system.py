@@ -16,13 +16,13 @@ from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
 from reprise.commands.campaign.project.systems import SystemLoader, absolute_paths, name_of
 from reprise.commands.campaign.repeating.system import SystemRepeating
 from reprise.commands.campaign.run.outcome import Finished
-from reprise.commands.campaign.run.places import Needs, Say, prepare_images
+from reprise.commands.campaign.run.real_worlds import Needs, Say, prepare_images
 from reprise.commands.campaign.run.refusals import offering_another_world
 from reprise.commands.campaign.subjects.interface import Subject
 from reprise.commands.campaign.subjects.system_searching import SystemSearching
 from reprise.commands.campaign.systems.controlled_run import with_disk_control
+from reprise.commands.campaign.systems.crash_states.aimed_run import execute_scenario
 from reprise.commands.campaign.systems.faults import system_faults
-from reprise.commands.campaign.systems.lives.aimed_run import execute_scenario
 from reprise.commands.campaign.systems.options import system_with_options
 from reprise.commands.campaign.systems.resolved_run import ResolvedRun, resolve
 from reprise.commands.campaign.systems.validation import (

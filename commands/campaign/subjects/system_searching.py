@@ -10,20 +10,25 @@ from typing import Any
 from reprise.cluster.systems.system import System
 from reprise.commands.campaign.project.systems import SystemLoader, with_options
 from reprise.commands.campaign.run.outcome import Finished
-from reprise.commands.campaign.seeds.life_plan import LifePlan, plan_lives
-from reprise.commands.campaign.seeds.seed_plan import Place, listed_faults, listed_seeds, plan_seed
+from reprise.commands.campaign.seeds.recording_plan import RecordingPlan, plan_recordings
+from reprise.commands.campaign.seeds.seed_plan import (
+    SeedPosition,
+    listed_faults,
+    listed_seeds,
+    plan_seed,
+)
 from reprise.commands.campaign.subjects.searching import Searching
 from reprise.commands.campaign.systems.faults import faults_left_out
 from reprise.commands.campaign.systems.options import system_with_options
 from reprise.commands.campaign.systems.resolved_run import resolve
-from reprise.commands.campaign.systems.supported_workloads import Probe, supported_workloads
-from reprise.commands.campaign.systems.versions import set_versions
-from reprise.commands.campaign.systems.went_through import (
+from reprise.commands.campaign.systems.search_coverage import (
     draws_episodes,
     left_out,
     tests_a_database,
     went_through,
 )
+from reprise.commands.campaign.systems.supported_workloads import ClientProbe, supported_workloads
+from reprise.commands.campaign.systems.versions import set_versions
 from reprise.harness.errors import UserMistake, allowed_names
 from reprise.harness.history.joint import JOINABLE
 from reprise.harness.scenario import Scenario
@@ -37,7 +42,7 @@ class SystemSearching(Searching):
     def __init__(self, loader: SystemLoader) -> None:
         self._loader = loader
 
-    def workloads(self, scenario: Scenario, probe: Probe) -> list[str]:
+    def workloads(self, scenario: Scenario, probe: ClientProbe) -> list[str]:
         kind = self._loader.kind(scenario.system)
         return supported_workloads(scenario, kind, probe)
 
@@ -61,8 +66,10 @@ class SystemSearching(Searching):
     ) -> Mapping[str, float]:
         return listed_faults(scenario, self.system(scenario), seen, has_states=has_states)
 
-    def recording_plan(self, scenario: Scenario, workloads: Collection[str]) -> LifePlan | None:
-        return plan_lives(scenario, self.system(scenario), workloads)
+    def recording_plan(
+        self, scenario: Scenario, workloads: Collection[str]
+    ) -> RecordingPlan | None:
+        return plan_recordings(scenario, self.system(scenario), workloads)
 
     def listed_seeds(self, scenario: Scenario) -> tuple[int, int]:
         return listed_seeds(scenario, self.system(scenario))
@@ -95,7 +102,7 @@ class SystemSearching(Searching):
         return system
 
     def plan_seed(
-        self, scenario: Scenario, chosen: AbstractSet[str], position: Place, *, wide: bool
+        self, scenario: Scenario, chosen: AbstractSet[str], position: SeedPosition, *, wide: bool
     ) -> Scenario:
         return plan_seed(scenario, self.system(scenario), chosen, position)
 

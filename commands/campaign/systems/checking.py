@@ -15,7 +15,7 @@ from reprise.cluster.systems.services import named_groups, services_of, stores_o
 from reprise.cluster.systems.system import System
 from reprise.cluster.worlds.hosts.docker.compose_host import limit_of_power_losses
 from reprise.cluster.worlds.time_spent import SPENT
-from reprise.commands.campaign.project.keeping import Used
+from reprise.commands.campaign.project.keeping import UsedFiles
 from reprise.commands.campaign.project.systems import changed_options, name_of
 from reprise.commands.campaign.run.cutting_off import for_safety
 from reprise.commands.campaign.run.outcome import Finished, judge_run
@@ -82,7 +82,7 @@ def judge_system(
     if deployment and (advice := how_to_separate(system, finished.results, finished.history)):
         results = finished.results.replace(how_to_separate=advice)
         finished = msgspec.structs.replace(finished, results=results)
-    used = Used(
+    used = UsedFiles(
         commands=observed.commands,
         deployment=deployment,
         secrets=secrets_of_system(system),

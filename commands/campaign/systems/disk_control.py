@@ -12,8 +12,8 @@ from typing import Final
 from msgspec.structs import replace
 
 from reprise.cluster.systems.catalogue import is_known_program
+from reprise.commands.campaign.systems.crash_states.continued_run import MAINTAIN, Maintenance
 from reprise.commands.campaign.systems.joint_scenarios import with_workloads
-from reprise.commands.campaign.systems.lives.second_life import MAINTAIN, Maintenance
 from reprise.commands.campaign.systems.resolved_run import ResolvedRun
 from reprise.harness.checkers.run.availability import CATCH_UP
 from reprise.harness.checkers.run.disk_control import (

@@ -18,8 +18,8 @@ from reprise.commands.campaign.run.shared_plan import (
     random_packages,
     with_ending,
 )
-from reprise.commands.campaign.systems.everyday_list import list_for
 from reprise.commands.campaign.systems.fault_choice import VERB_OF_NEMESIS, check_faults
+from reprise.commands.campaign.systems.fault_list import list_for
 from reprise.commands.campaign.systems.resolved_run import ResolvedRun
 from reprise.commands.campaign.systems.restorable import why_no_restore
 from reprise.commands.campaign.systems.services import at_services, further_scopes, last_episodes
@@ -109,7 +109,7 @@ def system_faults(run: ResolvedRun, *ending: Nemesis) -> SystemFaults:
 def _episodes_of_entries(run: ResolvedRun) -> Generatorish:
     rate_hz, drawn = run.scenario.rate, run.scenario.drawn
     return planned_episodes(
-        planned_entries(run), rate_hz, is_repeat=drawn.is_repeat, tried=drawn.messages_tried
+        planned_faults_of(run), rate_hz, is_repeat=drawn.is_repeat, tried=drawn.messages_tried
     )
 
 
@@ -146,7 +146,7 @@ def everyday_list(run: ResolvedRun, seen: SeenSites) -> list[PlannedFault]:
     return list_for(system, scopes, stated.get("settle_s", system.settle_s), seen)
 
 
-def planned_entries(run: ResolvedRun) -> list[PlannedFault]:
+def planned_faults_of(run: ResolvedRun) -> list[PlannedFault]:
     """Return the entries of a seed. Raises UserMistake for one that it cannot have."""
     entries = []
     for name in run.scenario.drawn.entries:

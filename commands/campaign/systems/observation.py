@@ -16,7 +16,7 @@ from reprise.cluster.worlds.file_tree import files_below
 from reprise.cluster.worlds.network.packet_queue import REPORTED_GAPS
 from reprise.cluster.worlds.system.world import SystemWorld
 from reprise.commands.campaign.systems.compose_notes import RESTART_PORTS, UNCHECKED
-from reprise.commands.campaign.systems.everyday_list import is_of_dependency
+from reprise.commands.campaign.systems.fault_list import is_of_dependency
 from reprise.harness.checkers.run.cut_off import OpenWait
 from reprise.harness.checkers.run.disk_differences import DISK_DIFFERENCES
 from reprise.harness.checkers.run.late_jobs import CLOSED_PORTS, ENDED_LATE

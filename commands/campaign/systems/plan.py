@@ -21,7 +21,7 @@ from reprise.cluster.worlds.run_settings import RunSettings
 from reprise.cluster.worlds.run_signals import RunSignals
 from reprise.cluster.worlds.tape import Tape
 from reprise.commands.campaign.run.images import IMAGE_OPTIONS
-from reprise.commands.campaign.run.shared_plan import WARM_UP_NS, Planned, make_test
+from reprise.commands.campaign.run.shared_plan import WARM_UP_NS, PlannedTest, make_test
 from reprise.commands.campaign.systems.disk_control import control_test, has_control
 from reprise.commands.campaign.systems.faults import awaits_work, system_faults
 from reprise.commands.campaign.systems.joint_scenarios import PROMISE, with_workloads
@@ -103,7 +103,7 @@ AFTER_LEASE_NS = 3 * SECOND_NS
 """How long a seed waits for work to go on after its lease has ended."""
 
 
-class SystemPlan(Planned, frozen=True, kw_only=True):
+class SystemPlan(PlannedTest, frozen=True, kw_only=True):
     """The plan of a run. `aside` are the checkers that need the trace of the reference cluster."""
 
     settings: RunSettings

@@ -12,7 +12,7 @@ from typing import Any
 
 from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
 from reprise.cluster.worlds.system.world import SystemWorld
-from reprise.commands.campaign.run.places import make_hosts
+from reprise.commands.campaign.run.real_worlds import make_hosts
 from reprise.commands.campaign.systems.options import name_rule
 from reprise.commands.campaign.systems.resolved_run import ResolvedRun
 from reprise.commands.campaign.systems.versions import first_versions

@@ -28,9 +28,9 @@ from reprise.commands.campaign.run.evidence import keeping_evidence
 from reprise.commands.campaign.run.outcome import Finished
 from reprise.commands.campaign.run.replay import another_way, failure_of, other_release
 from reprise.commands.campaign.run.storing import store_finished
-from reprise.commands.campaign.systems.lives.aimed_run import execute_scenario
-from reprise.commands.campaign.systems.lives.resumed_run import execute_state
-from reprise.commands.campaign.systems.lives.states import ClusterState
+from reprise.commands.campaign.systems.crash_states.aimed_run import execute_scenario
+from reprise.commands.campaign.systems.crash_states.resumed_run import execute_state
+from reprise.commands.campaign.systems.crash_states.states import ClusterState
 from reprise.commands.campaign.systems.recorded_faults import written_down
 from reprise.harness.checkers.finding_order import summary as summary_of
 from reprise.harness.errors import RunFailed, UserMistake
@@ -266,7 +266,7 @@ def rate_summary(run: RunFolder, cause: Cause, failed: int, runs: int) -> dict[s
     }
 
 
-def rate_words(summary: Mapping[str, Any]) -> str:
+def rate_phrase(summary: Mapping[str, Any]) -> str:
     """Return `rate_summary` as text."""
     now = (
         f"failed in {summary['failed']} of {summary['runs']} "
@@ -302,7 +302,7 @@ def fix_line(summary: Mapping[str, Any], *, all_passed: bool = False) -> str:
     return f"  result:    {result} (exit code 2: not reproduced); search again to confirm"
 
 
-def place_lines(repeat: RunFolder) -> list[str]:
+def log_and_report_lines(repeat: RunFolder) -> list[str]:
     """Return the lines that say where the logs and the page of a repeat are."""
     return [f"  logs:      {repeat.path / 'nodes'}", f"  report:    {repeat.report}"]
 
@@ -327,8 +327,8 @@ def describe_repeats(summary: Mapping[str, Any]) -> str:
         *([f"  {unknown} proved nothing: {summary['why_unknown']}"] if unknown else []),
         *([f"  another version: it was {before}, and is {program}"] if before != program else []),
         *([f"  {lost} more did not start"] if lost else []),
-        *([f"  {rate_words(summary)}", fix_line(summary)] if summary["changed_files"] else []),
-        *place_lines(RunFolder(Path(summary["run"]))),
+        *([f"  {rate_phrase(summary)}", fix_line(summary)] if summary["changed_files"] else []),
+        *log_and_report_lines(RunFolder(Path(summary["run"]))),
         f"  run once:  {CALLED} run --scenario {scenario}",
         *([f"  shrink:    {CALLED} shrink {run}"] if summary["again"] else []),
     ]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 
 from reprise.cluster.systems.system import has_backups
-from reprise.commands.campaign.systems.everyday_list import is_application
+from reprise.commands.campaign.systems.fault_list import is_application
 from reprise.commands.campaign.systems.resolved_run import ResolvedRun
 from reprise.harness.checkers.checker import Checker, Run, Verdict
 from reprise.harness.checkers.run.majority import MajorityServes

@@ -44,7 +44,7 @@ from reprise.cluster.worlds.tape import Tape
 from reprise.commands.campaign.project.copies import relative_paths
 from reprise.commands.campaign.project.extensions import project_folders, registered_files
 from reprise.commands.campaign.project.files import hash_of
-from reprise.commands.campaign.project.keeping import Used
+from reprise.commands.campaign.project.keeping import UsedFiles
 from reprise.commands.campaign.project.libraries import SYSTEM_FILE, library_hashes, program_hashes
 from reprise.commands.campaign.project.moves import as_now, folders_seen
 from reprise.commands.campaign.project.systems import absolute_paths, is_file
@@ -78,7 +78,7 @@ from reprise.harness.scenario import Scenario, dump_scenario
 from reprise.harness.store import RunFolder
 from reprise.harness.user_imports import importable_beside
 
-Recorded = Mapping[str, Sequence[int]] | None
+RecordedTape = Mapping[str, Sequence[int]] | None
 
 
 class _Obstacle:
@@ -107,7 +107,7 @@ def _real_time_instead() -> str:
 
 def run_simulator(
     run: ResolvedRun,
-    recorded: Recorded = None,
+    recorded: RecordedTape = None,
     interrupt: Callable[[], None] | None = None,
     *,
     load: bool = True,
@@ -150,7 +150,7 @@ def _modules_for(scenario: Scenario) -> str:
 
 def _simulate(
     run: ResolvedRun,
-    recorded: Recorded,
+    recorded: RecordedTape,
     interrupt: Callable[[], None] | None,
     *,
     load: bool,
@@ -245,7 +245,7 @@ def _report(scenario: Scenario, simulated_ns: int, load_ns: int) -> None:
 def simulate_system(
     scenario: Scenario,
     *,
-    recorded: Recorded = None,
+    recorded: RecordedTape = None,
     interrupt: Callable[[], None] | None = None,
     folder: RunFolder | None = None,
     twice: bool = False,
@@ -311,7 +311,9 @@ def simulate_system(
     return msgspec.structs.replace(finished, results=results, cpu_parts=ending.cpu_parts, used=used)
 
 
-def _with_opened(used: Used, ending: SimulationEnd, moves: tuple[Move, ...], began_ns: int) -> Used:
+def _with_opened(
+    used: UsedFiles, ending: SimulationEnd, moves: tuple[Move, ...], began_ns: int
+) -> UsedFiles:
     opened = [path for path in (*ending.executed, *ending.opened) if path.startswith("/")]
     commands = [as_now(command, moves) for command in used.commands]
     return msgspec.structs.replace(

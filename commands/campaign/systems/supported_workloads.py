@@ -37,7 +37,7 @@ from reprise.workloads.antithesis import TEST_COMMANDS
 from reprise.workloads.on_systems import ON_SYSTEMS, variant_for
 
 
-class Probe(msgspec.Struct, frozen=True, kw_only=True):
+class ClientProbe(msgspec.Struct, frozen=True, kw_only=True):
     """How to start a system once, only to look at its client.
 
     `prepare` makes the world ready; a start that fails stays in `store`; it is cut off at `until`
@@ -58,7 +58,7 @@ class ProbeTooSlow(RunFailed):
         self.summary = summary
 
 
-def supported_workloads(scenario: Scenario, kind: type[System], probe: Probe) -> list[str]:
+def supported_workloads(scenario: Scenario, kind: type[System], probe: ClientProbe) -> list[str]:
     """Return the workloads of `kind`, the system of `scenario`. Raises UserMistake for none.
 
     If only a real client can tell, the system is started once. Raises RunFailed and ProbeTooSlow.
@@ -101,7 +101,7 @@ def _beside(named: Sequence[str], system: System, methods: Collection[str]) -> I
                 yield workload
 
 
-def _probed(scenario: Scenario, probe: Probe) -> frozenset[str]:
+def _probed(scenario: Scenario, probe: ClientProbe) -> frozenset[str]:
     (check_system if scenario.simulated else probe.prepare)(scenario)
     name, times = folder_name(f"start-{Path(scenario.system).stem}"), StageTimes()
     ask = _in_simulation if scenario.simulated else _in_real_time

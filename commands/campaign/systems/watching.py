@@ -22,7 +22,7 @@ from reprise.cluster.worlds.hosts.namespaces.opened_files import SWITCH, OpenedF
 from reprise.cluster.worlds.linux.open_watch import is_unnoticed
 from reprise.cluster.worlds.system.world import SystemWorld
 from reprise.cluster.worlds.tape import Tape
-from reprise.commands.campaign.project.keeping import Used, project_of
+from reprise.commands.campaign.project.keeping import UsedFiles, project_of
 from reprise.commands.campaign.project.libraries import program_hashes
 from reprise.commands.campaign.project.systems import is_file
 from reprise.commands.campaign.run.cutting_off import OutOfTime
@@ -97,7 +97,7 @@ def _needs_files(run: ResolvedRun) -> bool:
     scenario = run.scenario
     if scenario.world != "local" or deployment_in(run.system) or os.environ.get(SWITCH):
         return False
-    return is_file(scenario.system) or bool(project_of(scenario, Used(), Path(os.devnull)))
+    return is_file(scenario.system) or bool(project_of(scenario, UsedFiles(), Path(os.devnull)))
 
 
 def _watch(run: ResolvedRun) -> list[str]:

@@ -15,7 +15,7 @@ from reprise.cluster.atomic_files import write_atomically
 from reprise.cluster.python_path import ROOT
 from reprise.commands.campaign.run.store_check import check_store
 from reprise.commands.cli.exit_codes import Exit
-from reprise.commands.cli.help_page import Group
+from reprise.commands.cli.help_page import CommandGroup
 from reprise.commands.cli.options import jobs_option, output_options, scheduler_option, store_option
 from reprise.commands.cli.output import print_json
 from reprise.commands.cli.parameter_types import DURATION, LIST, unknown_name
@@ -29,7 +29,7 @@ if TYPE_CHECKING:
     from reprise.commands.campaign.search.reference.bug_score import BugScore, Score
 
 
-@click.group(name="bugs", cls=Group, example="bugs list")
+@click.group(name="bugs", cls=CommandGroup, example="bugs list")
 def command() -> None:
     """List the seeded bugs, or measure how many of them the harness finds."""
 

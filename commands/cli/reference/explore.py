@@ -19,7 +19,7 @@ from reprise.commands.campaign.subjects.known_names import known
 from reprise.commands.cli.exit_codes import exit_for
 from reprise.commands.cli.headline import headline
 from reprise.commands.cli.options import (
-    Request,
+    CommandRequest,
     bug_option,
     no_zeros_option,
     output_options,
@@ -192,7 +192,7 @@ def _describe_crashes(explored: Schedules, scenario: Scenario, run: str) -> str:
     return "\n".join(lines)
 
 
-def _scenario_from(values: dict[str, Any]) -> tuple[Request, Scenario]:
+def _scenario_from(values: dict[str, Any]) -> tuple[CommandRequest, Scenario]:
     """Return the scenario to explore: in simulation, with seed 0 by default."""
     from reprise.commands.cli.scenarios import scenarios_from
 

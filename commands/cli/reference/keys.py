@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import click
 
-from reprise.commands.cli.help_page import Group
+from reprise.commands.cli.help_page import CommandGroup
 from reprise.commands.cli.reference.file_owner import take_owner
 from reprise.harness.errors import UserMistake
 
@@ -48,7 +48,7 @@ key_file_option = click.option(
 )
 
 
-@click.group(name="keys", cls=Group, example="keys status --nodes n1=127.0.0.1:7000")
+@click.group(name="keys", cls=CommandGroup, example="keys status --nodes n1=127.0.0.1:7000")
 def command() -> None:
     """Administer the data keys of a running cluster.
 

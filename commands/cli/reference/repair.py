@@ -13,7 +13,7 @@ from typing import Any, Final
 
 import click
 
-from reprise.commands.cli.help_page import Group
+from reprise.commands.cli.help_page import CommandGroup
 from reprise.commands.cli.reference.file_owner import take_owner
 from reprise.commands.cli.reference.keys import NodesType, key_file_option
 from reprise.harness.errors import UserMistake
@@ -24,7 +24,7 @@ _YES: Final = click.option(
 )
 
 
-@click.group(name="repair", cls=Group, example="repair set-epoch store/latest/nodes/n1/data")
+@click.group(name="repair", cls=CommandGroup, example="repair set-epoch store/latest/nodes/n1/data")
 def command() -> None:
     """Repair the data folder DATA_DIR of a stopped node that cannot start.
 

@@ -90,7 +90,7 @@ class Script(Executor):
         self.summary = self.error = None
 
     def start(self, task, call) -> None:
-        is_run = isinstance(call.args[0], runner.Order)
+        is_run = isinstance(call.args[0], runner.AttemptOrder)
         self.started += [task.attempt.number] if is_run else []
         run = next(self._runs, Run()) if is_run else Run("again", 0.5)
         self.running[call], self._under_way[call] = task, (run, self.now_s)
@@ -193,10 +193,10 @@ def searched(folder, subject, runs, *, jobs=2, interrupt_s=inf, **options) -> Sc
         for module in (job, loop, many_seeds, runner):
             patch.setattr(module, "time", clock)
         patch.setattr(many_seeds, "executor_for", lambda *_, **__: script)
-        patch.setattr(runner.Runner, "_simulate", script.run)
-        patch.setattr(runner.Runner, "_run_in_real_time", script.run)
-        patch.setattr(runner.Runner, "store_again", script.keep)
-        patch.setattr(runner.Runner, "store_unchecked", script.keep_unchecked)
+        patch.setattr(runner.AttemptRunner, "_simulate", script.run)
+        patch.setattr(runner.AttemptRunner, "_run_in_real_time", script.run)
+        patch.setattr(runner.AttemptRunner, "store_again", script.keep)
+        patch.setattr(runner.AttemptRunner, "store_unchecked", script.keep_unchecked)
         patch.setattr(loop, "confirm", script.confirm)
         patch.setattr(loop, "losses_that_matter", lambda *_: "")
         patch.setattr("reprise.reports.loading.write_report", lambda _: None)

@@ -12,7 +12,7 @@ import pytest
 from reprise.commands.campaign.bisect import rules
 from reprise.commands.campaign.bisect.bisection import bisect
 from reprise.commands.campaign.bisect.clone import cloned, commit_range
-from reprise.commands.campaign.bisect.commit_runs import Question
+from reprise.commands.campaign.bisect.commit_runs import CommitRequest
 from reprise.commands.campaign.bisect.commit_tester import CommitTester
 from reprise.commands.campaign.bisect.rules import mark_of
 from reprise.commands.campaign.run.cutting_off import OutOfTime
@@ -132,7 +132,7 @@ def test_a_commit_that_twice_uses_up_the_time_is_skipped(repository, tmp_path):
         def _build(self, log):
             raise OutOfTime
 
-    request = Question(run="", cause=Cause("set", "lost"), root="")
+    request = CommitRequest(run="", cause=Cause("set", "lost"), root="")
     places = {"original": repository, "build_folder": tmp_path, "logs": tmp_path}
     with cloned(repository, good, bad) as clone:
         tester = Tester(clone=clone, work=None, request=request, end_s=inf, **places)
@@ -164,9 +164,9 @@ def test_a_commit_is_not_skipped_for_misses_that_the_bad_commit_has_too():
     bad = Runs(hits=3, clean=2, with_fewer_faults=25)
     fields = {"run": "", "cause": Cause("set", "lost"), "root": "", "clean_needed": 5}
     ratio = bad.runs_per_useful_run
-    question = Question(**fields, runs_per_useful_run=ratio)
+    question = CommitRequest(**fields, runs_per_useful_run=ratio)
 
-    assert Question(**fields).is_answered_by(Runs(with_fewer_faults=6))
+    assert CommitRequest(**fields).is_answered_by(Runs(with_fewer_faults=6))
     assert not question.is_answered_by(Runs(with_fewer_faults=35))
     assert mark_of(Runs(clean=5, with_fewer_faults=40), 5, ratio) == "good"
     assert mark_of(Runs(with_fewer_faults=36), 5, ratio) == "skip"
@@ -185,7 +185,7 @@ def test_the_runs_of_later_commits_know_how_often_the_bad_commit_has_missed(repo
             )
             return 0
 
-    request = Question(run="", cause=Cause("set", "lost"), root="")
+    request = CommitRequest(run="", cause=Cause("set", "lost"), root="")
     places = {"original": repository, "build_folder": tmp_path, "logs": tmp_path}
     with cloned(repository, good, bad) as clone:
         tester = Tester(clone=clone, work=None, request=request, end_s=inf, **places)
@@ -265,7 +265,7 @@ def test_a_commit_whose_large_file_is_lost_is_skipped(lfs_checkout, tmp_path):
     shutil.rmtree(tmp_path / "hub/.git/lfs")
     good, bad = commit_range(lfs_checkout, "HEAD~1", "HEAD")
     unused = {"work": None, "build_folder": None, "end_s": inf}
-    unused["request"] = Question(run="", cause=Cause("set", "lost"), root="")
+    unused["request"] = CommitRequest(run="", cause=Cause("set", "lost"), root="")
 
     with cloned(lfs_checkout, good, bad) as clone:
         tester = CommitTester(clone=clone, original=lfs_checkout, logs=tmp_path, **unused)

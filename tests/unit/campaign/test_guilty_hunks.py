@@ -12,7 +12,7 @@ from reprise.commands.campaign.run.cutting_off import OutOfTime
 from reprise.harness.records import bisection
 from reprise.harness.records.bisection import Cure, Runs
 from reprise.harness.records.changes import Hunk, hunk_between, lines_today
-from reprise.reports.guilt import cure_sentence
+from reprise.reports.bisection_text import cure_sentence
 
 EDITS = tuple(Edit("f", range(at, at + 1), range(at, at + 1)) for at in range(0, 120, 10))
 

@@ -15,7 +15,7 @@ from reprise.cluster.trace import Backtrace, ExitExcused, Logged, Repaired, Stop
 from reprise.cluster.worlds.system.log_search import find_matches
 from reprise.cluster.worlds.system.node import backtrace_of
 from reprise.commands.campaign.explore.program.accepted import Accepted, complete_entries
-from reprise.commands.campaign.explore.program.workplace import Ending
+from reprise.commands.campaign.explore.program.workplace import StepEnding
 from reprise.harness.checkers.acceptance import Acceptance
 from reprise.harness.checkers.checker import Run
 from reprise.harness.checkers.run.logged_errors import LoggedErrors
@@ -173,7 +173,7 @@ def test_a_name_is_no_token(name):
 
 def test_explore_tells_roots_apart_and_renews_an_older_entry(tmp_path):
     """Until then that entry accepts what it did."""
-    symptom = Ending(1, log_of(passes_on), 1.0).symptom
+    symptom = StepEnding(1, log_of(passes_on), 1.0).symptom
     about = {"entry": "reordered: log", "signature": symptom.cause}
     cause = CrashCause(kind=REORDERED, symptom="", story=[], advice="", **about)
     cause.message, cause.rough_message = symptom.message, symptom.rough_message

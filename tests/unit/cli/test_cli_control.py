@@ -22,7 +22,7 @@ from reprise.cluster.worlds.platforms import CONTROL_INSTEAD
 from reprise.commands.campaign.control.own_files import library_files, program_files
 from reprise.commands.campaign.control.ownership import hand_over, writing_for
 from reprise.commands.campaign.control.request import (
-    Request,
+    ContainerRequest,
     kept_variables,
     passed_variables,
     run_options,
@@ -66,7 +66,7 @@ def test_variables_of_the_image_reach_no_compose_file() -> None:
 
 def test_no_folder_of_the_user_can_lie_in_a_volume() -> None:
     """Docker would delete its files with the volume."""
-    request = Request(arguments=[], variables={}, folders=[], user=1, group=2)
+    request = ContainerRequest(arguments=[], variables={}, folders=[], user=1, group=2)
     options = run_options(request, working_folder="/p", socket="/s", volume="v", volume_path="/v")
 
     places = re.findall(r"(?:--volume=|source=/?v,target=)([^, ]+)", " ".join(options))
@@ -80,7 +80,9 @@ def test_no_folder_of_the_user_can_lie_in_a_volume() -> None:
 def test_docker_gets_any_folder_and_no_variable() -> None:
     """Other users can read its arguments."""
     folder = '/Users/me/a, "b":c'
-    request = Request(arguments=[], variables={"KEY": "secret"}, folders=[folder], user=1, group=2)
+    request = ContainerRequest(
+        arguments=[], variables={"KEY": "secret"}, folders=[folder], user=1, group=2
+    )
 
     options = run_options(request, working_folder=folder, socket="/s", volume="v", volume_path="/v")
 

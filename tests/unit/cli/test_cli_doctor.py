@@ -14,7 +14,7 @@ import pytest
 from reprise.cluster.worlds.errors import WorldMissing
 from reprise.cluster.worlds.linux.cleanup import start_ticks
 from reprise.commands.campaign.doctor import examination, parts, probe_process
-from reprise.commands.campaign.doctor.probe_process import Outcome, Probe, run_probes
+from reprise.commands.campaign.doctor.probe_process import MachineProbe, ProbeOutcome, run_probes
 from reprise.commands.cli import main
 
 pytestmark = pytest.mark.slow
@@ -29,16 +29,16 @@ def refused(_folder: Path) -> str:
 
 
 @pytest.fixture
-def probes(monkeypatch: pytest.MonkeyPatch) -> dict[str, Probe]:
+def probes(monkeypatch: pytest.MonkeyPatch) -> dict[str, MachineProbe]:
     """The table of probes, in which all work at once."""
-    table = dict.fromkeys(examination.PROBES, Probe(working))
+    table = dict.fromkeys(examination.PROBES, MachineProbe(working))
     monkeypatch.setattr(examination, "PROBES", table)
     return table
 
 
 def test_the_ways_in_come_first(probes, capsys) -> None:
     """One that does not work has its reason and remedy; what our tests need is left out."""
-    probes["compose file"] = Probe(refused)
+    probes["compose file"] = MachineProbe(refused)
 
     assert main(["doctor"]) == 0
 
@@ -57,7 +57,7 @@ def test_the_ways_in_come_first(probes, capsys) -> None:
 
 def test_missing_thing_comes_with_its_remedy(probes, capsys, monkeypatch) -> None:
     """What is missing is followed by the command that installs it, and is no error."""
-    probes |= {"systems": Probe(parts.systems), "report tests": Probe(parts.browser)}
+    probes |= {"systems": MachineProbe(parts.systems), "report tests": MachineProbe(parts.browser)}
     monkeypatch.setattr("shutil.which", lambda _program, **_: None)
 
     assert main(["doctor", "--tests"]) == 0
@@ -70,7 +70,7 @@ def test_missing_thing_comes_with_its_remedy(probes, capsys, monkeypatch) -> Non
 @pytest.mark.parametrize("world", ["sim", "local"])
 def test_broken_world_is_an_error(probes, capsys, world: str) -> None:
     """The main job needs both. JSON has a row for each part."""
-    probes[world] = Probe(refused)
+    probes[world] = MachineProbe(refused)
 
     assert main(["doctor", "--json"]) == 254
 
@@ -89,7 +89,7 @@ def test_a_missing_library_is_named_with_its_extra(monkeypatch) -> None:
     monkeypatch.setattr(parts, "is_installed", lambda _library: False)
     monkeypatch.setattr("sys.prefix", "/elsewhere")
 
-    outcomes = run_probes({"ssh": Probe(parts.ssh), "systems": Probe(parts.systems)})
+    outcomes = run_probes({"ssh": MachineProbe(parts.ssh), "systems": MachineProbe(parts.systems)})
 
     assert "[worlds]" in outcomes["ssh"].remedy
     assert "[systems]" in outcomes["systems"].remedy
@@ -109,18 +109,20 @@ def test_a_probe_that_raises_crashes_or_hangs_ends_only_itself(monkeypatch, tmp_
 
     outcomes = run_probes(
         {
-            "raises": Probe(lambda _folder: {}["key"]),
-            "crashes": Probe(crashing),
-            "hangs": Probe(lambda _folder: signal.raise_signal(signal.SIGSTOP), timeout_s=0.2),
-            "works": Probe(working),
+            "raises": MachineProbe(lambda _folder: {}["key"]),
+            "crashes": MachineProbe(crashing),
+            "hangs": MachineProbe(
+                lambda _folder: signal.raise_signal(signal.SIGSTOP), timeout_s=0.2
+            ),
+            "works": MachineProbe(working),
         }
     )
 
     assert outcomes == {
-        "raises": Outcome(False, "KeyError: 'key'"),
-        "crashes": Outcome(False, "the probe has crashed"),
-        "hangs": Outcome(False, "the probe has not ended within 0.2 s"),
-        "works": Outcome(True, "fine"),
+        "raises": ProbeOutcome(False, "KeyError: 'key'"),
+        "crashes": ProbeOutcome(False, "the probe has crashed"),
+        "hangs": ProbeOutcome(False, "the probe has not ended within 0.2 s"),
+        "works": ProbeOutcome(True, "fine"),
     }
     assert not start_ticks(int((tmp_path / "pid").read_text()))
     assert [path.name for path in tmp_path.iterdir()] == ["pid"]

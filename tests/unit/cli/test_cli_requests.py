@@ -13,7 +13,7 @@ from reprise.commands.campaign.search import job
 from reprise.commands.campaign.search.planner import SearchMode
 from reprise.commands.cli import main
 from reprise.commands.cli.options import (
-    Request,
+    CommandRequest,
     known,
     output_options,
     request_from,
@@ -25,7 +25,7 @@ from reprise.harness.errors import UserMistake
 
 
 @pytest.fixture
-def request_of() -> Callable[..., Request]:
+def request_of() -> Callable[..., CommandRequest]:
     """``request_of("registry", "--seed", "3")``: the request that ``reprise run`` would get."""
 
     @click.command()
@@ -33,24 +33,24 @@ def request_of() -> Callable[..., Request]:
     @click.option("--world", "worlds", type=LIST, default=())
     @scenario_options
     @output_options
-    def command(**values: Any) -> Request:
+    def command(**values: Any) -> CommandRequest:
         return request_from(values)
 
-    def parse(*arguments: str) -> Request:
-        request: Request = command.main(list(arguments), standalone_mode=False)
+    def parse(*arguments: str) -> CommandRequest:
+        request: CommandRequest = command.main(list(arguments), standalone_mode=False)
         return request
 
     return parse
 
 
-def test_no_option_sets_no_field(request_of: Callable[..., Request]) -> None:
+def test_no_option_sets_no_field(request_of: Callable[..., CommandRequest]) -> None:
     """Without arguments neither workload nor seed nor world is decided here."""
     request = request_of()
 
     assert (request.workload, request.seed, request.worlds, request.changes) == (None, None, (), {})
 
 
-def test_options_become_fields_of_the_scenario(request_of: Callable[..., Request]) -> None:
+def test_options_become_fields_of_the_scenario(request_of: Callable[..., CommandRequest]) -> None:
     """Every option that describes a scenario arrives in it, typed."""
     request = request_of(
         "registry",
@@ -96,7 +96,7 @@ def test_options_become_fields_of_the_scenario(request_of: Callable[..., Request
 
 
 def test_clients_per_node_count_the_nodes_of_their_world(
-    request_of: Callable[..., Request],
+    request_of: Callable[..., CommandRequest],
 ) -> None:
     """``2n`` is ten clients on the usual five simulated nodes, and six on the usual three
     processes.
@@ -108,7 +108,9 @@ def test_clients_per_node_count_the_nodes_of_their_world(
     assert [(scenario.nodes, scenario.concurrency) for scenario in scenarios] == [(5, 10), (3, 6)]
 
 
-def test_options_win_over_the_file(request_of: Callable[..., Request], tmp_path: Path) -> None:
+def test_options_win_over_the_file(
+    request_of: Callable[..., CommandRequest], tmp_path: Path
+) -> None:
     """A scenario file says everything, and an option changes one thing of it."""
     file = tmp_path / "scenario.toml"
     file.write_text('workload = "registry"\nseed = 5\nrate = 9.0\n[options]\nkeys = 1\nputs = 2\n')
@@ -132,7 +134,7 @@ def test_options_win_over_the_file(request_of: Callable[..., Request], tmp_path:
     ],
 )
 def test_unknown_names_are_refused(
-    request_of: Callable[..., Request], arguments: list[str], words: str
+    request_of: Callable[..., CommandRequest], arguments: list[str], words: str
 ) -> None:
     """A name that does not exist is a mistake of the user, told with what was probably meant."""
     with pytest.raises(UserMistake) as mistake:
@@ -153,7 +155,7 @@ def test_unknown_names_are_refused(
     ],
 )
 def test_options_have_the_bounds_of_a_file(
-    request_of: Callable[..., Request], arguments: list[str], words: str
+    request_of: Callable[..., CommandRequest], arguments: list[str], words: str
 ) -> None:
     """What no scenario file may say cannot be chosen by an option either."""
     with pytest.raises(UserMistake) as mistake:
@@ -163,7 +165,7 @@ def test_options_have_the_bounds_of_a_file(
 
 
 def test_store_that_cannot_be_is_refused_before_the_work(
-    request_of: Callable[..., Request], tmp_path: Path
+    request_of: Callable[..., CommandRequest], tmp_path: Path
 ) -> None:
     """A file in the way of the store is found when the request is read, not after the runs."""
     (tmp_path / "file").touch()
@@ -173,7 +175,7 @@ def test_store_that_cannot_be_is_refused_before_the_work(
 
 
 def test_workload_and_scenario_exclude_each_other(
-    request_of: Callable[..., Request], tmp_path: Path
+    request_of: Callable[..., CommandRequest], tmp_path: Path
 ) -> None:
     """Two places that name the workload are one too many."""
     file = tmp_path / "scenario.toml"
@@ -192,7 +194,7 @@ def test_refused_run_leaves_no_trace(tmp_path: Path, monkeypatch: pytest.MonkeyP
 
 
 @pytest.mark.slow
-def test_every_known_name_is_allowed(request_of: Callable[..., Request]) -> None:
+def test_every_known_name_is_allowed(request_of: Callable[..., CommandRequest]) -> None:
     """What `known` lists can be asked for."""
     names = known()
 

@@ -7,7 +7,7 @@ import pytest
 from reprise.cluster.worlds.world import DiskCrash
 from reprise.commands.campaign.explore.operation_crashes import CrashFinding, OperationCrashes
 from reprise.commands.campaign.run import sign_of_life
-from reprise.commands.campaign.run.sign_of_life import Silence, showing_life
+from reprise.commands.campaign.run.sign_of_life import SilenceTimer, showing_life
 from reprise.commands.cli import explore_system, main
 from reprise.commands.cli.check_file import print_check
 from reprise.commands.cli.fitting import (
@@ -110,7 +110,7 @@ def test_a_check_counts_all_findings_however_many_fit(capsys):
 def test_only_a_long_silence_gets_a_line():
     """Any output ends it, and a bar that moves is none."""
     now = [0.0]
-    silence = Silence(lambda: now[0])
+    silence = SilenceTimer(lambda: now[0])
 
     def line_at(time_s):
         now[0] = time_s

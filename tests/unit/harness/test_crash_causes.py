@@ -17,7 +17,7 @@ from reprise.commands.campaign.explore.cause_stories import Stories
 from reprise.commands.campaign.explore.causes import find_causes
 from reprise.commands.campaign.explore.checked_states import CheckedStates
 from reprise.commands.campaign.explore.program.accepted import Accepted, complete_entries
-from reprise.commands.campaign.explore.program.workplace import Ending
+from reprise.commands.campaign.explore.program.workplace import StepEnding
 from reprise.commands.campaign.explore.symptom import LINE_MAX, Symptom
 from reprise.harness.records.crash_causes import NOT_ATOMIC, NOT_SYNCED, REORDERED
 
@@ -280,12 +280,12 @@ def test_a_failure_that_is_met_while_reducing_gets_its_own_cause():
 )
 def test_the_message_of_a_check_is_its_error_and_how_it_ended(code, log, message):
     """The time limit differs between machines, so it is no part of it."""
-    assert Ending(code, log, 7.0).symptom.message == message
+    assert StepEnding(code, log, 7.0).symptom.message == message
 
 
 def test_a_long_error_is_quoted_in_part():
     """The log has all of it."""
-    assert Ending(1, "x" * 10_000, 1.0).symptom.words == "x" * LINE_MAX + "..."
+    assert StepEnding(1, "x" * 10_000, 1.0).symptom.words == "x" * LINE_MAX + "..."
 
 
 def test_names_that_are_made_up_do_not_tell_causes_apart():

@@ -15,7 +15,7 @@ import pytest
 
 from reprise.commands.campaign.reference.simulation import simulate
 from reprise.commands.campaign.run.cutting_off import OutOfTime, give_up_at
-from reprise.commands.campaign.run.executor import Inline, Processes, Remote, Threads
+from reprise.commands.campaign.run.executor import Inline, Processes, RemoteExecutor, Threads
 from reprise.commands.campaign.run.interrupts import (
     deferring_interrupts,
     interruptible,
@@ -59,7 +59,7 @@ def test_remote_calls_that_still_wait_for_a_worker_have_not_begun() -> None:
     futures = [Future() for _ in range(4)]
     futures[1].set_exception(BrokenProcessPool())
     futures[2].set_result("failure")
-    executor = Remote(SimpleNamespace(jobs=1, submit=lambda call: call(), shutdown=dict))
+    executor = RemoteExecutor(SimpleNamespace(jobs=1, submit=lambda call: call(), shutdown=dict))
     for task in range(4):
         executor.start(task, partial(futures.__getitem__, task))
 

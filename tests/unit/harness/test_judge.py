@@ -3,7 +3,7 @@
 import pytest
 from msgspec.structs import replace
 
-from reprise.commands.campaign.bisect.commit_runs import Question, count_seed, try_seed
+from reprise.commands.campaign.bisect.commit_runs import CommitRequest, count_seed, try_seed
 from reprise.commands.campaign.judge.goals import Fix, Goal, Goals, a_night_later
 from reprise.commands.campaign.judge.run_record import ERROR, REPLACED, RunRecord, record_of
 from reprise.commands.campaign.judge.second_tries import after_second_try, needs_second_try
@@ -94,7 +94,7 @@ def test_a_bisection_counts_a_run_as_clean_only_if_the_judge_does(outcome):
     finished = Finished(scenario=SCENARIO, results=found, history=[], trace=[], draws={})
 
     seed = try_seed(lambda _: finished, BUG, results("failed"), SCENARIO)
-    count_seed(runs, seed, Question(run="", cause=BUG, root=""), results("failed"))
+    count_seed(runs, seed, CommitRequest(run="", cause=BUG, root=""), results("failed"))
 
     assert (runs.total, runs.clean, runs.hits) == (1, outcome == "passed", outcome == "failed")
 
@@ -120,7 +120,7 @@ def test_a_run_with_only_the_other_cause_is_clean_if_the_checker_has_decided(
     finished = Finished(scenario=SCENARIO, results=found, history=[], trace=[], draws={})
 
     seed = try_seed(lambda _: finished, BUG, both, SCENARIO)
-    count_seed(runs, seed, Question(run="", cause=BUG, root=""), both)
+    count_seed(runs, seed, CommitRequest(run="", cause=BUG, root=""), both)
 
     assert (runs.total, runs.clean, runs.with_other_causes) == (1, is_clean, is_clean)
 

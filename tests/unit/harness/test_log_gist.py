@@ -8,7 +8,7 @@ from reprise.cluster.backtraces import LoggedCrash
 from reprise.cluster.error_line import signed_message
 from reprise.commands.campaign.explore.program.accepted import Accepted, complete_entries
 from reprise.commands.campaign.explore.program.stored_causes import fails_alike
-from reprise.commands.campaign.explore.program.workplace import Ending
+from reprise.commands.campaign.explore.program.workplace import StepEnding
 from reprise.harness.checkers.accept_entries import escaped
 from reprise.harness.checkers.acceptance import Acceptance
 from reprise.harness.checkers.checker import Run, Verdict
@@ -128,7 +128,7 @@ def explored(ending):
 
 def test_an_exploration_signs_with_the_reason_too(tmp_path):
     """An entry accepts one of two failures, and a replay tells them apart."""
-    endings = [Ending(1, erlang(reason), 1.0) for reason in ("bad_checksum", "no_space")]
+    endings = [StepEnding(1, erlang(reason), 1.0) for reason in ("bad_checksum", "no_space")]
     causes = [*map(explored, endings)]
     message = causes[0].message
     (file := tmp_path / "known.txt").write_text(

@@ -11,7 +11,7 @@ from reprise.cluster.worlds.hosts.docker.system_image import ImageSource
 from reprise.commands.campaign.nightly import exploration
 from reprise.commands.campaign.nightly.contents import Gatherer, PlanBuild
 from reprise.commands.campaign.nightly.loading import build_and_load
-from reprise.commands.campaign.project.keeping import Used, project_of
+from reprise.commands.campaign.project.keeping import UsedFiles, project_of
 from reprise.harness.records.crash_causes import FOR_LACK_OF_TIME, Exploration
 from reprise.harness.records.night_contents import Contents
 from reprise.harness.records.night_evidence import TestedProgram
@@ -41,7 +41,7 @@ def root(tmp_path) -> Path:
 
 def night(root: Path, opened: list[str], *known: Contents, image="", began_ns=0) -> Contents:
     watched = [str(root / name) for name in opened]
-    used = Used(watched=watched, is_observed=bool(opened), began_ns=began_ns)
+    used = UsedFiles(watched=watched, is_observed=bool(opened), began_ns=began_ns)
     scenario = Scenario(workload="set", system=str(root / "chaos/db.toml"))
     gatherer = Gatherer(known, [root / "store"])
     gatherer.add_run(

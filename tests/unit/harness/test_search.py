@@ -24,10 +24,10 @@ from reprise.commands.campaign.search import budget
 from reprise.commands.campaign.search.attempt import Attempt
 from reprise.commands.campaign.search.determinism_check import NotDeterministic
 from reprise.commands.campaign.search.job import run_seeds
-from reprise.commands.campaign.search.many_seeds import Search, SearchState, search
+from reprise.commands.campaign.search.many_seeds import SearchResult, SearchState, search
 from reprise.commands.campaign.search.planner import PLAIN, SearchMode
 from reprise.commands.campaign.search.reruns import confirm
-from reprise.commands.campaign.search.runner import Order, Runner
+from reprise.commands.campaign.search.runner import AttemptOrder, AttemptRunner
 from reprise.commands.cli.options import known
 from reprise.harness.records.coverage_files import read_coverage
 from reprise.harness.run_result import RunResult
@@ -41,7 +41,7 @@ BROKEN = msgspec.structs.replace(SHORT, workload="queue", bug="K-13")
 """An element comes out twice: nearly every seed shows it."""
 
 
-def searched(scenario: Scenario, mode: SearchMode, **fields: Any) -> Search:
+def searched(scenario: Scenario, mode: SearchMode, **fields: Any) -> SearchResult:
     """A search of 40 runs that keeps nothing."""
     given = {
         "seeds": 40,
@@ -118,7 +118,7 @@ def test_a_search_goes_on_where_it_was_ended() -> None:
         kept.append(attempt.number)
         return "kept"
 
-    def half(seeds: int) -> Search:
+    def half(seeds: int) -> SearchResult:
         memory = SearchState(tuple(reported), 0.0, lambda record, _spent_s: reported.append(record))
         return searched(BROKEN, WIDE, seeds=seeds, memory=memory, keep=keep)
 
@@ -275,9 +275,9 @@ def test_a_violation_before_the_cut_is_found(monkeypatch) -> None:
 @pytest.mark.slow
 def test_a_worker_stores_a_new_failure_which_is_then_confirmed(tmp_path) -> None:
     """It does not wait for its search, which may be killed, nor for the check of determinism."""
-    runner = Runner(Store(tmp_path), "now")
+    runner = AttemptRunner(Store(tmp_path), "now")
     attempts = (Attempt(0, msgspec.structs.replace(BROKEN, seed=seed)) for seed in range(40))
-    results = (runner.run(Order(attempt, is_checked=True)) for attempt in attempts)
+    results = (runner.run(AttemptOrder(attempt, is_checked=True)) for attempt in attempts)
 
     failure = next(result for result in results if result.record.is_failure)
 

@@ -9,7 +9,7 @@ from reprise.commands.campaign.search.shipping.inventory import (
     system_of,
     take_inventory,
 )
-from reprise.commands.campaign.search.shipping.messages import Reply, Usage
+from reprise.commands.campaign.search.shipping.messages import SandboxReply, Usage
 from reprise.commands.campaign.search.shipping.sender import Sender
 from reprise.harness.scenario import Scenario
 
@@ -59,12 +59,12 @@ def test_code_that_changes_on_a_worker_voids_its_reply(scenario: Scenario, part:
     [name] = [name for name in hashes if name.endswith(part)]
     expected = "" if part == "notes.log" else f"its {name} is other, here it is {hashes[name]}"
 
-    assert sender.objection(Reply(hashes=hashes | {name: "other"}), sender.key) == expected
+    assert sender.objection(SandboxReply(hashes=hashes | {name: "other"}), sender.key) == expected
 
 
 def test_a_build_that_only_the_worker_has_is_refused(scenario: Scenario, tmp_path: Path) -> None:
     """The user's build may have failed."""
-    reply = Reply(hashes=hashes_of(scenario))
+    reply = SandboxReply(hashes=hashes_of(scenario))
     (tmp_path / "server").unlink()
     sender = Sender(scenario)
 
@@ -75,7 +75,7 @@ def test_a_file_that_a_run_reads_is_sent_if_it_differs(scenario: Scenario, tmp_p
     """Further replies from the earlier shipment do not count either."""
     sender, file = Sender(scenario), str(tmp_path / "unnamed.conf")
     reply, first = (
-        Reply(usage=Usage(opened=frozenset([file])), hashes=hashes_of(scenario)),
+        SandboxReply(usage=Usage(opened=frozenset([file])), hashes=hashes_of(scenario)),
         sender.key,
     )
 

@@ -15,7 +15,7 @@ from reprise.cluster.worlds.tape import Stream
 from reprise.commands.campaign.search.planner import MIXED, fresh_attempt
 from reprise.commands.campaign.systems.faults import episode_scope, faults_left_out, system_faults
 from reprise.commands.campaign.systems.resolved_run import resolve
-from reprise.commands.campaign.systems.went_through import left_out
+from reprise.commands.campaign.systems.search_coverage import left_out
 from reprise.harness.checkers.checker import Run
 from reprise.harness.checkers.run.rejoin import Rejoin, broken_at
 from reprise.harness.errors import UserMistake

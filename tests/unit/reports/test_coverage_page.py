@@ -11,7 +11,7 @@ from reprise.harness.checkers.signature import Cause
 from reprise.harness.records.cause_groups import group_of_one
 from reprise.harness.records.coverage import Cell
 from reprise.harness.records.coverage_files import Coverage
-from reprise.reports.coverage_page import Column, growth, matrix, render_coverage_page
+from reprise.reports.coverage_page import CoverageColumn, growth, matrix, render_coverage_page
 
 STRUCK: Cell = ("crash", "wal.after_fsync", "kill", "leader", "serving", 3)
 
@@ -35,7 +35,7 @@ def coverage(**fields: object) -> Coverage:
 
 def test_the_matrix_has_every_crash_point_and_its_empty_fields() -> None:
     """What was never struck is there as well."""
-    columns = [Column("leader", "serving"), Column("follower", "serving")]
+    columns = [CoverageColumn("leader", "serving"), CoverageColumn("follower", "serving")]
     rows = matrix(coverage().cells, columns)
 
     assert [row.point for row in rows] == list(CATALOGUE)
@@ -48,7 +48,9 @@ def test_one_field_says_which_strikes_and_operations_it_stands_for() -> None:
     """The number is that of the most frequent."""
     cells = [(STRUCK, 7), ((*STRUCK[:2], "power", *STRUCK[3:5], -1), 9)]
     [mark] = next(
-        row for row in matrix(cells, [Column("leader", "serving")]) if row.point == STRUCK[1]
+        row
+        for row in matrix(cells, [CoverageColumn("leader", "serving")])
+        if row.point == STRUCK[1]
     ).marks
 
     assert mark.runs == 9

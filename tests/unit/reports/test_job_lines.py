@@ -19,8 +19,8 @@ from reprise.harness.checkers.stored_traits import as_stored
 from reprise.harness.records.finding_summaries import finding_summaries
 from reprise.harness.run_result import Summary
 from reprise.reports.failure_words import failure_of
+from reprise.reports.guarantee_status import GuaranteeBreach, finding_of, link_to_run, standing_of
 from reprise.reports.job_lines import job_guarantees, job_standing
-from reprise.reports.standing import Breach, finding_of, link_to_run, standing_of
 
 ROOT = Path(__file__).parents[3]
 FACTS = {
@@ -109,7 +109,7 @@ def test_a_broken_guarantee_says_what_went_wrong():
 
 def test_a_cause_of_an_earlier_night_casts_no_doubt_on_valid_runs():
     """It still has a line of its own."""
-    old = Breach(finding_of(Cause("agreement", "I6")), is_old=True)
+    old = GuaranteeBreach(finding_of(Cause("agreement", "I6")), is_old=True)
 
     lines = standing_of([failed().replace(valid=True)], [old]).lines
 

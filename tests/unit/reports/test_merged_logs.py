@@ -14,11 +14,11 @@ from reprise.harness.store import RunFolder
 from reprise.reports.byte_text import line_text
 from reprise.reports.findings import cards
 from reprise.reports.loading import read_run
-from reprise.reports.merged_logs import ROOM, Logs, logged_lines, merged_logs, with_time_of_line
+from reprise.reports.merged_logs import ROOM, PageLogs, logged_lines, merged_logs, with_time_of_line
 from reprise.reports.page import render
 
 
-def logs_of(run: RunFolder) -> Logs:
+def logs_of(run: RunFolder) -> PageLogs:
     data = read_run(run)
     return merged_logs(data.logs, cards(data.results.evidence, data.context), data.trace, {})
 

@@ -5,14 +5,14 @@ from log_traces import appended, applied, event, kill_and_replay, started
 
 from reprise.cluster.trace import Event, FalseClaim, Fault, Halted, Installed, Stopped, Truncated
 from reprise.reports.catalogue import raft_logs
-from reprise.reports.reference.replica_logs import Phase, State, kept_states, replica_logs
+from reprise.reports.reference.replica_logs import LogState, Phase, kept_states, replica_logs
 
 
-def state_after(*trace: Event) -> State:
+def state_after(*trace: Event) -> LogState:
     return replica_logs(trace)["n1", 0].states[-1]
 
 
-def marks(state: State) -> tuple[int, ...]:
+def marks(state: LogState) -> tuple[int, ...]:
     return state.snapshot, state.applied, state.committed, state.durable, state.last
 
 
@@ -83,7 +83,7 @@ def test_one_group_halts_and_the_other_goes_down_with_the_process() -> None:
 
 def test_a_long_log_keeps_the_states_around_the_story_and_the_starts() -> None:
     """It has a sample of the others."""
-    states = [State(at_us=10 * number, process=number // 777) for number in range(1000)]
+    states = [LogState(at_us=10 * number, process=number // 777) for number in range(1000)]
 
     kept = kept_states(states, [3335], limit=40)
 

@@ -22,11 +22,11 @@ from reprise.cluster.trace import (
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.reports import columns as columns_room
 from reprise.reports import replica_lanes as lanes_room
-from reprise.reports.columns import Row, columns, rows
+from reprise.reports.columns import OperationRow, columns, rows
 from reprise.reports.facts import single_facts, tables
 from reprise.reports.fault_spans import collect_fault_spans
 from reprise.reports.findings import Context, cards
-from reprise.reports.replica_lanes import Span, lanes
+from reprise.reports.replica_lanes import LaneSpan, lanes
 from reprise.reports.wording import (
     _PHRASES,
     compact,
@@ -165,10 +165,10 @@ class TestLanes:
         (lane,) = lanes(trace, ["n1"], 10 * MS)
 
         assert [
-            Span(0, 1_000, "down", 0),
-            Span(1_000, 2_000, "follower", 0),
-            Span(2_000, 3_000, "candidate", 1),
-            Span(3_000, 10_000, "leader", 1),
+            LaneSpan(0, 1_000, "down", 0),
+            LaneSpan(1_000, 2_000, "follower", 0),
+            LaneSpan(2_000, 3_000, "candidate", 1),
+            LaneSpan(3_000, 10_000, "leader", 1),
         ] == lane.spans
 
     def test_halted_stays_halted_until_the_next_start(self) -> None:
@@ -291,7 +291,7 @@ class TestColumns:
         ]
 
         assert [
-            Row(
+            OperationRow(
                 start_us=1_000,
                 end_us=3_000,
                 process=1,
@@ -348,8 +348,8 @@ class TestColumns:
         assert data["count"] <= 20
 
 
-def _row(number: int, kind: str) -> Row:
-    return Row(
+def _row(number: int, kind: str) -> OperationRow:
+    return OperationRow(
         start_us=10 * number,
         end_us=10 * number + 5,
         process=0,

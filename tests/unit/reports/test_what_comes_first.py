@@ -25,7 +25,7 @@ from reprise.harness.checkers.stored_traits import as_stored
 from reprise.harness.records.cause_groups import group_of_one
 from reprise.harness.run_result import RunResult, Summary
 from reprise.harness.scenario import Scenario
-from reprise.reports.findings import Context, Line, cards
+from reprise.reports.findings import CardLine, Context, cards
 from reprise.reports.guarantees import guarantees
 from reprise.reports.page import ReportData, render
 from reprise.reports.story_chart import story_chart
@@ -151,7 +151,7 @@ def test_a_long_wait_for_the_last_read_does_not_squeeze_a_story(
     [card] = cards([{"what": "lost", "time_ns": read_s * 10**9}], Context(history=[], trace=[]))
     signs = {10: "invoke", 11: "ok", 12: "stopped", read_s - 1: "invoke", read_s: "ok"}
     lines = [
-        Line(at_us=at_s * 10**6, offset="", who="n1", sign=sign, text="", here=at_s == read_s)
+        CardLine(at_us=at_s * 10**6, offset="", who="n1", sign=sign, text="", here=at_s == read_s)
         for at_s, sign in signs.items()
     ]
 

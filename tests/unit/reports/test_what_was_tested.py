@@ -142,7 +142,7 @@ def test_the_next_night_knows_which_draws_have_brought_a_snapshot_transfer(tmp_p
     """A recorded life has found that out."""
     make = partial(Checklist, lambda _: {"system: kill": 1}, first=1, every=1, is_repeatable=False)
     tonight, facts = make(), {"everyday_faults_done": {"system follower: snapshot transfer": 1}}
-    tonight.learn_from_life(1, RunRecord(0, True, "", facts, 0.0))
+    tonight.learn_from_recording(1, RunRecord(0, True, "", facts, 0.0))
 
     list_progress(step_of(tmp_path, "1"), "a", 0)[1](tonight.for_next_search())
 

@@ -29,14 +29,17 @@ from reprise.commands.campaign.judge.verdict import judge
 from reprise.commands.campaign.search.checklist import AGES
 from reprise.commands.campaign.search.planner import Planner, SearchMode
 from reprise.commands.campaign.search.state_turns import OnlyStates, StateTurns
-from reprise.commands.campaign.seeds.life_plan import plan_lives
+from reprise.commands.campaign.seeds.recording_plan import plan_recordings
 from reprise.commands.campaign.seeds.seed_plan import listed_faults
-from reprise.commands.campaign.systems.lives import aimed_run, resumed_run
-from reprise.commands.campaign.systems.lives.life import Life, Stage
-from reprise.commands.campaign.systems.lives.losses import goal_of, way_and_kind
-from reprise.commands.campaign.systems.lives.moments import moments_by_kind
-from reprise.commands.campaign.systems.lives.states import Crash, build_states
-from reprise.commands.campaign.systems.lives.survey import Survey
+from reprise.commands.campaign.systems.crash_states import aimed_run, resumed_run
+from reprise.commands.campaign.systems.crash_states.crash_variants import goal_of, variant_and_kind
+from reprise.commands.campaign.systems.crash_states.moments import moments_by_kind
+from reprise.commands.campaign.systems.crash_states.recording import (
+    ClusterRecording,
+    RecordingStage,
+)
+from reprise.commands.campaign.systems.crash_states.states import PlannedCrash, build_states
+from reprise.commands.campaign.systems.crash_states.survey import Survey
 from reprise.harness.checkers.acceptance import Sighting
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.history.operation import Operation
@@ -55,12 +58,12 @@ from reprise.reports.tested import gap_phrases, states_phrase
 MS = 1_000_000
 NODES = ("n1", "n2", "n3")
 GIVEN = Scenario(workload="append", system="etcd", world="local", nodes=3)
-PLAN = plan_lives(GIVEN, Etcd(), ["register", "append", "lock"])
+PLAN = plan_recordings(GIVEN, Etcd(), ["register", "append", "lock"])
 STAGES = [
-    Stage(UNDER_LOAD, 0, 1000 * MS),
-    Stage(CRASH_OF_ALL, 1000 * MS, 2000 * MS),
-    Stage(NEW_MEMBER, 2000 * MS, 3000 * MS, "n2"),
-    Stage(CATCHING_UP, 3000 * MS, 4000 * MS, "n3", ("snapshots installed",)),
+    RecordingStage(UNDER_LOAD, 0, 1000 * MS),
+    RecordingStage(CRASH_OF_ALL, 1000 * MS, 2000 * MS),
+    RecordingStage(NEW_MEMBER, 2000 * MS, 3000 * MS, "n2"),
+    RecordingStage(CATCHING_UP, 3000 * MS, 4000 * MS, "n3", ("snapshots installed",)),
 ]
 BUG = Cause("nodes", "differs")
 INSTALL = "return of a follower: create snap* | write snap*"
@@ -90,7 +93,7 @@ def life_with(*, obstacle="", zeros=True, **of_disks):
     snapshots = {"n1": [220, 520, 820], "n2": [230], "n3": [3520]}
     scenario = replace(PLAN.scenario(0, seed=1), zeros=zeros)
     planned = [stage.name for stage in STAGES]
-    return Life(
+    return ClusterRecording(
         scenario=replace(
             scenario, faults=[fault for fault in scenario.faults if fault.value["stage"] in planned]
         ),
@@ -120,7 +123,7 @@ def life_with(*, obstacle="", zeros=True, **of_disks):
 
 
 def state_at(at_ms, loss="kill", **more):
-    crash = Crash(at_ms * MS, "n1", UNDER_LOAD, "any", loss, **more)
+    crash = PlannedCrash(at_ms * MS, "n1", UNDER_LOAD, "any", loss, **more)
     return build_states(life_with(), [crash])[0]
 
 
@@ -219,7 +222,7 @@ def test_each_kind_is_tried_once_and_equal_states_are_not_repeated():
 
 
 def ways_of(orders):
-    return [way_and_kind(order.goals[0])[0] for order in orders]
+    return [variant_and_kind(order.goals[0])[0] for order in orders]
 
 
 @pytest.mark.parametrize("zeros", [True, False])
@@ -244,8 +247,8 @@ def test_the_second_recording_comes_before_the_dear_states_of_the_first():
     """None of these is forgotten, or tried twice."""
     turns, ways = StateTurns(PLAN, None, OnlyStates(power=False)), []
     for number in range(9):
-        if turns.next_life(number, number, inf):
-            turns.take_life(life_with(), 20)
+        if turns.next_recording(number, number, inf):
+            turns.take_recording(life_with(), 20)
             ways.append("recording")
         while turns.has_states and (attempt := turns.next_state()):
             turns.survey.learn(ended(attempt.state))
@@ -259,8 +262,8 @@ def test_the_second_recording_comes_before_the_dear_states_of_the_first():
 def test_an_exploration_without_a_budget_tries_dear_states_only_in_its_first_minutes():
     """It tries the others however long they take."""
     turns, orders = StateTurns(replace(PLAN, draws={}), None, OnlyStates(power=True)), []
-    turns.next_life(1, 1, inf)
-    turns.take_life(life_with(), 20)
+    turns.next_recording(1, 1, inf)
+    turns.take_recording(life_with(), 20)
     turns.spend(300.0, [RECORDING])
 
     while attempt := turns.next_state():
@@ -273,13 +276,13 @@ def test_an_exploration_without_a_budget_tries_dear_states_only_in_its_first_min
 def test_a_recording_that_is_stuck_before_its_control_is_made_again_without_that_stage():
     """A gap names the stage."""
     turns = StateTurns(PLAN, 180.0)
-    _, first = turns.next_life(1, 1, 180.0)
-    turns.take_life(replace(life_with(), scenario=first.scenario, stages=STAGES[:1]), 100.0)
+    _, first = turns.next_recording(1, 1, 180.0)
+    turns.take_recording(replace(life_with(), scenario=first.scenario, stages=STAGES[:1]), 100.0)
 
-    turn, second = turns.next_life(2, 2, 80.0)
+    turn, second = turns.next_recording(2, 2, 80.0)
     names = [fault.value["stage"] for fault in second.scenario.faults]
-    stages = [*STAGES, *(Stage(name, 9000 * MS, 9000 * MS) for name in names)]
-    turns.take_life(replace(life_with(), scenario=second.scenario, stages=stages), 20.0)
+    stages = [*STAGES, *(RecordingStage(name, 9000 * MS, 9000 * MS) for name in names)]
+    turns.take_recording(replace(life_with(), scenario=second.scenario, stages=stages), 20.0)
 
     assert (turn, NEW_LEADER in names, turns.has_states) == (0, False, True)
     assert turns.survey.gaps == [
@@ -462,7 +465,7 @@ def test_states_that_may_be_untrue_are_left_out_and_the_list_stays(recorded, pow
 
     assert {order.state.crash.loss for order in tried(turns.survey)} == losses
     assert gap in turns.counts([]).gaps[0]
-    assert not turns.replace_entries
+    assert not turns.replace_planned_faults
 
 
 @pytest.mark.parametrize(
@@ -495,8 +498,8 @@ def test_short_nights_try_all_kinds_before_any_twice():
     kinds = len(moments_by_kind(life_with()))
     for _ in range(3):
         planner = Planner(GIVEN, None, mode, (), listed=progress, budget_s=600)
-        turn, _ = planner.states.next_life(1, 1, 600)
-        planner.states.take_life(life_with(), 20)
+        turn, _ = planner.states.next_recording(1, 1, 600)
+        planner.states.take_recording(life_with(), 20)
         records = [*tried(planner.states.survey, most=kinds).values()]
         nights.append((turn, {record.goals[0] for record in records}))
         progress = msgspec.json.decode(msgspec.json.encode(planner.for_next_night(records)))
@@ -518,8 +521,8 @@ def test_a_night_begins_with_the_recording_and_the_crashes_that_are_oldest():
     ages |= {"recording 1": 1, "recording 2": 5, "recording 3": 2}
     turns = StateTurns(PLAN, None, OnlyStates(power=False), ages)
 
-    turn, _ = turns.next_life(1, 1, inf)
-    turns.take_life(life_with(), 20)
+    turn, _ = turns.next_recording(1, 1, inf)
+    turns.take_recording(life_with(), 20)
 
     assert turn == 1
     assert [order.goals[0] for order in tried(turns.survey)][:2] == [goals[0], goals[-1]]
@@ -537,10 +540,10 @@ def test_lives_vary_all_draws_together_and_then_the_workload():
 def test_states_get_half_of_a_budget_and_come_before_the_next_recording():
     """Random episodes keep the rest."""
     turns = StateTurns(PLAN, 180.0)
-    assert turns.next_life(1, 1, 180.0)
-    assert not turns.next_life(2, 2, 180.0)
-    turns.take_life(life_with(), 20.0)
-    assert not turns.next_life(2, 2, 160.0)
+    assert turns.next_recording(1, 1, 180.0)
+    assert not turns.next_recording(2, 2, 180.0)
+    turns.take_recording(life_with(), 20.0)
+    assert not turns.next_recording(2, 2, 160.0)
 
     turns.spend(99.0, [RECORDING, *[CRASH_STATE] * 8, SEED])
     turns.survey.learn(ended(turns.next_state().state))
@@ -554,7 +557,7 @@ def test_a_short_search_says_that_it_has_no_states_and_keeps_its_list():
     """The recording alone would take its share."""
     turns = StateTurns(PLAN, 60.0)
 
-    assert (turns.next_life(1, 1, inf), turns.replace_entries) == (None, False)
+    assert (turns.next_recording(1, 1, inf), turns.replace_planned_faults) == (None, False)
     assert turns.counts([]).gaps == ["no crash states: they need --budget 70s or more"]
 
 
@@ -562,9 +565,9 @@ def test_a_short_search_says_that_it_has_no_states_and_keeps_its_list():
 def test_the_first_minute_belongs_to_the_seeds_unless_the_search_is_long(budget_s, begin_s):
     """The recording is one of them."""
     turns = StateTurns(PLAN, budget_s)
-    assert turns.next_life(1, 1, budget_s)
+    assert turns.next_recording(1, 1, budget_s)
     turns.spend(20.0, [RECORDING, SEED])
-    turns.take_life(life_with(), 20.0)
+    turns.take_recording(life_with(), 20.0)
 
     for _ in range(begin_s - 20):
         assert not turns.has_states

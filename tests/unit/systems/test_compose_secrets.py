@@ -13,7 +13,7 @@ from reprise.cluster.systems.compose import loading
 from reprise.cluster.systems.compose.dockerignore import DockerIgnore
 from reprise.cluster.systems.compose.surroundings import CHOOSE_SERVICES, Surroundings
 from reprise.commands.campaign.project.copies import choose_copy
-from reprise.commands.campaign.project.keeping import Used, keep_project
+from reprise.commands.campaign.project.keeping import UsedFiles, keep_project
 from reprise.harness.records.project import read_project
 from reprise.harness.scenario import Scenario, dump_scenario
 from reprise.harness.store import RunFolder, Store
@@ -68,7 +68,7 @@ def stored(project: Path) -> RunFolder:
     run = Store(project.with_name("store")).create("set", "20261129T220159.897Z")
     scenario = Scenario(workload="set", system=str(project / "compose.yaml"))
     run.write_scenario(dump_scenario(scenario))
-    used = Used(deployment=loading.load_deployment(project / "compose.yaml"))
+    used = UsedFiles(deployment=loading.load_deployment(project / "compose.yaml"))
     keep_project(scenario, used, run, copies=True)
     loading.forget_deployments()
     return run

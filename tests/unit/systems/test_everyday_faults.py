@@ -20,7 +20,7 @@ from reprise.commands.campaign.search.attempt_result import AttemptResult
 from reprise.commands.campaign.search.checklist import AGES, MISSES_MAX, TRIES_MAX, Checklist
 from reprise.commands.campaign.search.planner import Planner, SearchMode
 from reprise.commands.campaign.subjects.catalogue import subject_of
-from reprise.commands.campaign.systems.faults import everyday_list, planned_entries
+from reprise.commands.campaign.systems.faults import everyday_list, planned_faults_of
 from reprise.commands.campaign.systems.resolved_run import resolve
 from reprise.harness.checkers.checker import Run
 from reprise.harness.checkers.run.episode_effects import (
@@ -220,7 +220,7 @@ def test_the_name_of_an_entry_is_all_that_its_seed_needs(system, nodes, is_repea
     drawn = Drawn(kind=PLANNED_FAULTS, entries=tuple(names))
     run = resolve(Scenario(world="local", nemesis=["episodes"], drawn=drawn, **fields))
 
-    entries = planned_entries(run)
+    entries = planned_faults_of(run)
 
     assert [entry.name for entry in entries] == names
     assert any(odd in name for name in names)
@@ -484,7 +484,7 @@ def test_one_of_several_workers_is_paused_twice(system, pauses):
     fields = {"system": str(known / system), "nodes": 1}
     run = resolve(Scenario(workload="jobs", nemesis=["episodes"], drawn=drawn, **fields))
 
-    steps = draw_planned_fault(planned_entries(run)[0], "worker-1", 20, Stream("entry", 1))
+    steps = draw_planned_fault(planned_faults_of(run)[0], "worker-1", 20, Stream("entry", 1))
 
     assert steps.count("await-busy") == pauses
 

@@ -70,7 +70,7 @@ def test_a_kill_moves_to_a_known_time_between_the_same_changes():
     assert not life.mapped_file()
     assert len({kill.kind for kill in kills}) > 3
     assert all(5 * MS <= kill.at_ns % (50 * MS) <= 40 * MS for kill in kills)
-    assert turns.replace_entries
+    assert turns.replace_planned_faults
 
 
 def test_a_kind_without_a_known_time_is_left_to_real_kills():
@@ -85,7 +85,7 @@ def test_a_kind_without_a_known_time_is_left_to_real_kills():
             "(if it holds no data, name it in files_without_data)"
         )
     ]
-    assert not turns.replace_entries
+    assert not turns.replace_planned_faults
 
 
 def test_the_gap_names_a_second_mapped_file_too():

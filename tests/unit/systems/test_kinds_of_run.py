@@ -19,13 +19,13 @@ from reprise.cluster.systems.system import System
 from reprise.cluster.worlds.tape import Stream
 from reprise.commands.campaign.search.joint_workloads import WorkloadTurns, joined
 from reprise.commands.campaign.search.planner import SearchMode, fresh_attempt
-from reprise.commands.campaign.seeds.seed_plan import Place, in_turns, plan_seed
+from reprise.commands.campaign.seeds.seed_plan import SeedPosition, in_turns, plan_seed
 from reprise.commands.campaign.shrink.smaller_scenarios import smaller_scenarios
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.systems.fault_choice import check_faults
 from reprise.commands.campaign.systems.faults import episode_scope, system_faults
 from reprise.commands.campaign.systems.resolved_run import resolve
-from reprise.commands.campaign.systems.went_through import went_through
+from reprise.commands.campaign.systems.search_coverage import went_through
 from reprise.harness.checkers.checker_result import CheckerResult
 from reprise.harness.errors import UserMistake
 from reprise.harness.scenario import Scenario, dump_scenario
@@ -190,7 +190,7 @@ def test_names_that_a_system_uses_for_itself_stay_its_own() -> None:
     assert further_nodes(Own) == ()
     for seed in range(30):
         given = Scenario(workload="append+set", system="redis", world="local", nodes=1, seed=seed)
-        drawn = plan_seed(given, Own(), frozenset(), Place(seed))
+        drawn = plan_seed(given, Own(), frozenset(), SeedPosition(seed))
         assert not {"burst", "keys"} & drawn.options.keys()
 
 
@@ -319,7 +319,8 @@ def test_only_a_cluster_without_a_leader_has_whole_runs_of_crashes_at_messages()
     given = [Scenario(seed=number, **size) for number in range(25)]
 
     kinds = [
-        plan_seed(seeded, Leaderless(), frozenset(), Place(seeded.seed)).kind for seeded in given
+        plan_seed(seeded, Leaderless(), frozenset(), SeedPosition(seeded.seed)).kind
+        for seeded in given
     ]
 
     assert kinds.count("messages") == 6

@@ -6,7 +6,7 @@ import pytest
 
 from reprise.cluster.systems.attributes import check_values
 from reprise.commands.campaign.search.planner import Planner, SearchMode
-from reprise.commands.campaign.seeds.seed_plan import Place
+from reprise.commands.campaign.seeds.seed_plan import SeedPosition
 from reprise.commands.campaign.systems.faults import everyday_list
 from reprise.commands.campaign.systems.resolved_run import resolve
 from reprise.harness.scenario import Drawn, Scenario
@@ -85,7 +85,9 @@ def test_the_seed_that_transfers_a_large_state_has_large_values():
     """Otherwise no snapshot would have a second chunk."""
     search = planner(**ETCD)
 
-    plan = search.searching.plan_seed(search.scenario, set(), Place(5, due={LARGE: 7}), wide=False)
+    plan = search.searching.plan_seed(
+        search.scenario, set(), SeedPosition(5, due={LARGE: 7}), wide=False
+    )
 
     assert plan.options["value_bytes"] == 16384
 

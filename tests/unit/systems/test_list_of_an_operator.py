@@ -7,13 +7,13 @@ from msgspec.structs import replace
 
 from reprise.cluster.systems.described import described
 from reprise.cluster.systems.system import System, has_backups
-from reprise.commands.campaign.seeds.life_plan import plan_lives
-from reprise.commands.campaign.seeds.seed_plan import Place, plan_seed
+from reprise.commands.campaign.seeds.recording_plan import plan_recordings
+from reprise.commands.campaign.seeds.seed_plan import SeedPosition, plan_seed
 from reprise.commands.campaign.systems.faults import everyday_list
 from reprise.commands.campaign.systems.resolved_run import resolve
 from reprise.commands.campaign.systems.restorable import why_no_restore
+from reprise.commands.campaign.systems.search_coverage import left_out
 from reprise.commands.campaign.systems.validation import check_system
-from reprise.commands.campaign.systems.went_through import left_out
 from reprise.harness.errors import UserMistake
 from reprise.harness.scenario import At, Drawn, ExactFault, Scenario
 from reprise.nemesis.episodes.planned_fault_steps import draw_planned_fault
@@ -101,7 +101,7 @@ def test_a_recording_ends_with_the_upgrade_unless_the_cluster_is_meant_to_be_mix
     """It has its crash states in both cases."""
     given = replace(STORE, options=options)
 
-    plan = plan_lives(given, resolve(given).system, ["append"])
+    plan = plan_recordings(given, resolve(given).system, ["append"])
 
     assert not plan.obstacle
     assert [fault.value["stage"] for fault in plan.scenario(0, seed=1).faults][-2:] == last
@@ -109,7 +109,7 @@ def test_a_recording_ends_with_the_upgrade_unless_the_cluster_is_meant_to_be_mix
 
 def test_a_seed_with_a_promise_leaves_the_restore_to_another():
     """Its rules do not know what a restore may take back."""
-    place = Place(5, due={RESTORE: 9, "system: slow joiner": 15})
+    place = SeedPosition(5, due={RESTORE: 9, "system: slow joiner": 15})
     promise = replace(STORE, workload="jobs")
 
     plans = [
@@ -124,7 +124,7 @@ def test_a_seed_begins_with_its_restore_and_ends_with_its_upgrade():
     upgrade, versions = "system: upgrade after a whole life", replace(STORE, options=TWO)
     due = dict.fromkeys(["system: burst", RESTORE, upgrade, "system: slow joiner"], 1)
 
-    plan = plan_seed(versions, resolve(versions).system, set(), Place(5, due=due))
+    plan = plan_seed(versions, resolve(versions).system, set(), SeedPosition(5, due=due))
 
     assert plan.drawn.entries == (RESTORE, "system: burst", upgrade)
 

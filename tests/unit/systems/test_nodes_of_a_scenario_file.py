@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from reprise.commands.campaign.nightly.loading import build_and_load
-from reprise.commands.campaign.run.places import ignore
+from reprise.commands.campaign.run.real_worlds import ignore
 from reprise.commands.cli import run
 from reprise.commands.cli.options import request_from
 from reprise.commands.cli.scenarios import scenarios_from

@@ -14,7 +14,7 @@ import pytest
 
 from reprise.commands.campaign.project import keeping
 from reprise.commands.campaign.project.copies import choose_copy, relative_paths
-from reprise.commands.campaign.project.keeping import Used, keep_project
+from reprise.commands.campaign.project.keeping import UsedFiles, keep_project
 from reprise.commands.campaign.project.libraries import library_hashes
 from reprise.commands.campaign.project.lookup import find_project
 from reprise.commands.campaign.project.systems import absolute_paths
@@ -47,7 +47,7 @@ def stored(root: Path, *words: str, opened=(), run: Path | None = None) -> RunFo
     scenario = Scenario(workload="set", system=str(root / "db.toml"))
     folder.write_scenario(dump_scenario(scenario))
     command = [word.format(root) for word in words]
-    used = Used(commands=[command], opened=[str(root / name) for name in opened])
+    used = UsedFiles(commands=[command], opened=[str(root / name) for name in opened])
     keep_project(scenario, used, folder, copies=True)
     return folder
 

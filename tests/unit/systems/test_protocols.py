@@ -24,7 +24,7 @@ from reprise.cluster.weakness import known_as
 from reprise.cluster.worlds.hosts.docker.system_hosts import ContainerHosts
 from reprise.commands.campaign.systems.known_client import known_methods
 from reprise.commands.campaign.systems.options import system_with_options
-from reprise.commands.campaign.systems.went_through import left_out, went_through
+from reprise.commands.campaign.systems.search_coverage import left_out, went_through
 from reprise.harness.scenario import Scenario
 
 LOSS = "set: acknowledged-survives (lost); after: a power loss"

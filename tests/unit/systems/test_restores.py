@@ -18,7 +18,7 @@ from reprise.harness.checkers.traits import Traits
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.history.paired import pair
 from reprise.harness.history.restored import RestoreWindow, taken_back
-from reprise.reports.finding_context import Context
+from reprise.reports.finding_context import FindingContext
 from reprise.reports.findings import cards
 from reprise.workloads.acknowledged import Acknowledged
 from reprise.workloads.system_promises import PROMISES, isolation, with_further_rules
@@ -105,7 +105,9 @@ def test_the_story_of_a_later_finding_has_the_restore():
     run = run_of(history((10, "write", ["k", 1]), (310, "read", ["k", None])))
     verdict = across_restores(PROMISES["register"]["linearizable"]()).check(run)
 
-    [card] = cards(verdict.evidence, Context(history=run.history, trace=run.trace, system=True))
+    [card] = cards(
+        verdict.evidence, FindingContext(history=run.history, trace=run.trace, system=True)
+    )
 
     [line] = [line for line in card.lines if line.sign == "restored"]
     assert line.text == "was wiped, and got the backup that n1 had saved"

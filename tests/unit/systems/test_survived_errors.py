@@ -11,7 +11,7 @@ from reprise.cluster.systems.log_errors import LOG_ERRORS
 from reprise.cluster.trace import Stopped
 from reprise.cluster.worlds.system.log_search import find_matches
 from reprise.cluster.worlds.system.node import backtrace_of
-from reprise.commands.campaign.explore.program.workplace import Ending
+from reprise.commands.campaign.explore.program.workplace import StepEnding
 from reprise.harness.checkers.acceptance import Acceptance
 from reprise.harness.checkers.evidence import finding
 from reprise.harness.checkers.exits import ExitSigner
@@ -160,7 +160,7 @@ def test_a_check_that_has_caught_an_error_does_not_share_the_rough_signature_of_
     """An exploration accepts causes by these too."""
     logs = ("rolled back\n", traceback("check", DIED) + "rolled back\n")
 
-    assert len({Ending(1, log, 1.0).symptom.rough_message for log in logs}) == len(logs)
+    assert len({StepEnding(1, log, 1.0).symptom.rough_message for log in logs}) == len(logs)
 
 
 @pytest.mark.parametrize(

@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from msgspec.structs import replace
 
-from reprise.commands.campaign.shrink.trials import PROOF_MIN, Tally, Trials, is_proved
+from reprise.commands.campaign.shrink.trials import PROOF_MIN, ShrinkTrials, Tally, is_proved
 from reprise.harness.scenario import At, ExactFault, Scenario
 
 KILLS = [ExactFault(f="kill", when=At(time_s=at_s)) for at_s in (1, 4, 7)]
@@ -13,14 +13,14 @@ GUESS = replace(ORIGINAL, faults=KILLS[:1], time_limit_s=2, rate=5)
 RUN_S = 45
 
 
-def begun(trials: Trials, left_s: float, jobs: int) -> list[Tally]:
+def begun(trials: ShrinkTrials, left_s: float, jobs: int) -> list[Tally]:
     """The runs that begin at once."""
     return [tally for _ in range(jobs) if (tally := trials.begin(left_s))]
 
 
-def tried(fails: Callable[[Scenario], bool], budget_s: float, jobs: int) -> Trials:
+def tried(fails: Callable[[Scenario], bool], budget_s: float, jobs: int) -> ShrinkTrials:
     """The trials after rounds of runs that all take the same time."""
-    trials = Trials(ORIGINAL, [GUESS])
+    trials = ShrinkTrials(ORIGINAL, [GUESS])
     while runs := begun(trials, budget_s, jobs):
         budget_s -= RUN_S
         for tally in runs:
@@ -30,14 +30,14 @@ def tried(fails: Callable[[Scenario], bool], budget_s: float, jobs: int) -> Tria
 
 def test_the_first_guess_gets_a_whole_proof_at_once() -> None:
     """Further jobs stay free: their larger scenarios would be of no use once it is taken."""
-    assert [trial.scenario for trial in begun(Trials(ORIGINAL, [GUESS]), 120, 8)] == [
+    assert [trial.scenario for trial in begun(ShrinkTrials(ORIGINAL, [GUESS]), 120, 8)] == [
         GUESS
     ] * PROOF_MIN
 
 
 def test_other_scenarios_get_one_run_each_until_one_fails() -> None:
     """Most of them pass."""
-    assert len({*begun(Trials(ORIGINAL, []), 120, 4)}) == 4
+    assert len({*begun(ShrinkTrials(ORIGINAL, []), 120, 4)}) == 4
 
 
 def test_runs_that_confirm_a_scenario_count_towards_its_proof() -> None:
@@ -63,7 +63,7 @@ def test_a_wrong_guess_is_followed_by_all_other_scenarios() -> None:
 
 def test_a_run_that_passes_early_does_not_refuse_what_is_still_running() -> None:
     """One that fails may take much longer, and one that is cut off says nothing."""
-    trials = Trials(ORIGINAL, [GUESS])
+    trials = ShrinkTrials(ORIGINAL, [GUESS])
     guess, *_ = begun(trials, 120, 3)
 
     trials.end(guess, alike=False, took_s=10)

@@ -13,7 +13,7 @@ from reprise.cluster.masking.written import (
 )
 from reprise.cluster.worlds.linux.portable_files import make_portable
 from reprise.commands.campaign.project.copies import choose_copy
-from reprise.commands.campaign.project.keeping import Used, keep_project
+from reprise.commands.campaign.project.keeping import UsedFiles, keep_project
 from reprise.commands.campaign.run.outcome import stored_text
 from reprise.commands.campaign.subjects.known_names import known
 from reprise.harness.records.project import read_project
@@ -113,7 +113,7 @@ def failed_run(root: Path, files: dict[str, str], closed: str = "", **options) -
     run.write_scenario(stored_text(scenario))
     run.scenario.chmod(0o644)
     opened = [str(root / "project" / name) for name in files]
-    keep_project(scenario, Used(opened=opened), run, copies=True)
+    keep_project(scenario, UsedFiles(opened=opened), run, copies=True)
     return run
 
 

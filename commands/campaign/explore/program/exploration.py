@@ -43,10 +43,10 @@ from reprise.commands.campaign.explore.program.accepted import (
 )
 from reprise.commands.campaign.explore.program.first_run import TRACED, FirstRun
 from reprise.commands.campaign.explore.program.step_secrets import without_values
-from reprise.commands.campaign.explore.program.steps import Steps, words_for
-from reprise.commands.campaign.explore.program.trials import Trial, Trials
-from reprise.commands.campaign.explore.program.workers import Workers
-from reprise.commands.campaign.explore.program.workplace import new_place
+from reprise.commands.campaign.explore.program.steps import ProgramSteps, describe_step
+from reprise.commands.campaign.explore.program.trials import Trial, WorkerTasks
+from reprise.commands.campaign.explore.program.workers import ExplorationWorkers
+from reprise.commands.campaign.explore.program.workplace import new_work_folder
 from reprise.commands.campaign.judge.checked_disks import judge_disks
 from reprise.harness.records.crash_causes import (
     FOR_LACK_OF_TIME,
@@ -74,14 +74,14 @@ _ACCEPTS_ANYTHING = (
 _LATE_S = 3.0
 """How long causes are still reduced after the budget, or after Ctrl-C."""
 
-Progress = Callable[[int, str], None]
+ExplorationProgress = Callable[[int, str], None]
 """Gets the number of states that were tried, and a remark."""
 
 
-class Request(msgspec.Struct, frozen=True, kw_only=True):
+class ExplorationRequest(msgspec.Struct, frozen=True, kw_only=True):
     """What to explore; `command` does the same again."""
 
-    steps: Steps
+    steps: ProgramSteps
     name: str
     command: str
     budget_s: float
@@ -102,13 +102,13 @@ class Explorer:
     that forks them, so no other thread should run then.
     """
 
-    def __init__(self, request: Request, folder: Path) -> None:
+    def __init__(self, request: ExplorationRequest, folder: Path) -> None:
         self._request, self._folder = request, folder
         self._began_s = time.monotonic()
-        self._place = new_place()
+        self._place = new_work_folder()
         (folder / "scratch").mkdir()
         ext4 = request.disk_rule == "ext4"
-        trials = Trials(
+        trials = WorkerTasks(
             request.steps,
             self._place,
             folder / "scratch",
@@ -117,8 +117,8 @@ class Explorer:
             only_kills=request.only_kills,
         )
         self._write_state, self._shown = trials.write_state, trials.workplace.shown
-        self.workers = Workers(trials, len(os.sched_getaffinity(0)))
-        self._progress: Progress = lambda *_: None
+        self.workers = ExplorationWorkers(trials, len(os.sched_getaffinity(0)))
+        self._progress: ExplorationProgress = lambda *_: None
         self._result = Exploration(
             valid=True, name=request.name, operations=0, states=0, tried={}, failures=0, causes=[]
         )
@@ -134,17 +134,17 @@ class Explorer:
         self._checked: CheckedStates
         self._stories: Stories
 
-    def explore(self, progress: Progress, secrets: RunSecrets) -> Exploration:
+    def explore(self, progress: ExplorationProgress, secrets: RunSecrets) -> Exploration:
         """Record and try; after Ctrl-C, return what was found until then. Raises UserMistake."""
         self._progress = progress
-        first: FirstRun = self.workers.ask(Trials.first_run, self._request.budget_s)
-        self.workers.ask_all(Trials.use, first)
+        first: FirstRun = self.workers.ask(WorkerTasks.first_run, self._request.budget_s)
+        self.workers.ask_all(WorkerTasks.use, first)
         self._mask_passwords_of_files(first, secrets)
         has_images = not first.unrecorded and not first.outside_read
         if has_images:
-            self.workers.ask(Trials.require_copy)
+            self.workers.ask(WorkerTasks.require_copy)
         if has_images and self._request.depth > 1:
-            self.workers.ask(Trials.require_second_run)
+            self.workers.ask(WorkerTasks.require_second_run)
         recording, ext4 = first.recording, self._request.disk_rule == "ext4"
         with opened_disk(recording, ext4=ext4, zeros=self._request.zeros) as disk:
             self._forget_states(disk)
@@ -171,10 +171,10 @@ class Explorer:
 
         steps, scratch = self._request.steps, self._folder / "scratch"
         secrets.add(stored_causes.secrets_in_files(steps, first.sources, scratch))
-        self.workers.ask_all(Trials.mask, secrets.known)
+        self.workers.ask_all(WorkerTasks.mask, secrets.known)
 
     def _forget_states(self, disk: ReplayedDisk) -> None:
-        check = partial(self.workers.each, Trials.check)
+        check = partial(self.workers.each, WorkerTasks.check)
         self._checked = CheckedStates(disk, check, only_kills=self._request.only_kills)
 
     def _use_one_core(self, reason: str) -> None:
@@ -210,7 +210,7 @@ class Explorer:
             result.left_out.append(f"other losses, {FOR_LACK_OF_TIME}")
         self._name_causes()
         go_on = self._for_a_share(_FOR_FURTHER_LOSSES if request.depth > 1 else 1.0)
-        if left := len(later_errors) - self._run(Trials.error_run, later_errors, go_on):
+        if left := len(later_errors) - self._run(WorkerTasks.error_run, later_errors, go_on):
             result.left_out.append(f"{left:,} other errors of the same calls, {FOR_LACK_OF_TIME}")
         if request.depth > 1:
             self._try_second_runs()
@@ -225,7 +225,7 @@ class Explorer:
         self._checked.try_all(torn[:_EARLY_SECOND_RUNS], self._go_on)
         self._name_causes()
         images = self._images_to_run_again()[:_EARLY_SECOND_RUNS]
-        self._run(Trials.second_run, images, self._for_a_share(_BEFORE_SECOND_RUNS))
+        self._run(WorkerTasks.second_run, images, self._for_a_share(_BEFORE_SECOND_RUNS))
 
     def _images_to_run_again(self) -> list[CrashState]:
         recording, passed = self._checked.disk.recording, self._checked.passed
@@ -249,7 +249,7 @@ class Explorer:
                 usual.append(short[number])
                 other.append(msgspec.structs.replace(short[number], error=errno.ENOSPC))
         go_on = self._for_a_share(1 - _FOR_FURTHER_LOSSES if self._request.depth > 1 else 1.0)
-        if left := len(usual) - self._run(Trials.error_run, usual, go_on):
+        if left := len(usual) - self._run(WorkerTasks.error_run, usual, go_on):
             self._result.unknown.append(
                 f"the budget ended before {left:,} of {len(usual):,} errors were tried; {_LONGER}"
             )
@@ -263,7 +263,7 @@ class Explorer:
         return other
 
     def _try_second_runs(self) -> None:
-        self._run(Trials.second_run, self._images_to_run_again(), self._go_on)
+        self._run(WorkerTasks.second_run, self._images_to_run_again(), self._go_on)
         if not self._run_again:
             self._result.unknown.append("no second run was crashed; give a longer --budget")
         if left := len(self._images_to_run_again()):
@@ -276,7 +276,7 @@ class Explorer:
         self, method: Callable[..., Trial], tasks: Iterable[Any], go_on: Callable[[], bool]
     ) -> int:
         """Hand out further runs; return how many were tried to their end."""
-        is_second, done = method is Trials.second_run, 0
+        is_second, done = method is WorkerTasks.second_run, 0
         for task, trial in self._trials(method, deque(tasks), go_on):
             done += trial.complete
             self._missed += trial.missed
@@ -330,7 +330,7 @@ class Explorer:
         if trial.problem or recording.outside or recording.binds:
             return False
         return all(
-            cause.kind != NO_RECOVERY and self.workers.ask(Trials.fails_again, cause)
+            cause.kind != NO_RECOVERY and self.workers.ask(WorkerTasks.fails_again, cause)
             for cause in trial.causes.values()
             if cause.image
         )
@@ -359,9 +359,9 @@ class Explorer:
             if not reduced.minimal:  # it is likely to lose what a known cause does
                 reduced.signature = by_message.get(reduced.symptom.message, reduced.signature)
             if reduced.signature not in self._known:
-                if confirms and not self.workers.ask(Trials.check, reduced.state):
+                if confirms and not self.workers.ask(WorkerTasks.check, reduced.state):
                     raise _Disturbed
-                causes[at] = self.workers.ask(Trials.keep, reduced.state, causes[at])
+                causes[at] = self.workers.ask(WorkerTasks.keep, reduced.state, causes[at])
         if self._request.accepted and any(reduced.guessed for reduced in found):
             self._result.unknown.append(f"the cause of some failures is not known; {_LONGER}")
         self._checked.failures.clear()
@@ -430,10 +430,10 @@ class Explorer:
 
     def _judge_the_check(self, first: FirstRun) -> None:
         remarks, start = self._result.remarks, first.recording.start
-        if self.workers.ask(Trials.accepts, None):
-            self._accepts_anything = self.workers.ask(Trials.accepts_garbage)
+        if self.workers.ask(WorkerTasks.accepts, None):
+            self._accepts_anything = self.workers.ask(WorkerTasks.accepts_garbage)
             remarks.append("--check also accepts an empty disk, so it proves little")
-        elif self._request.steps.prepare and self.workers.ask(Trials.accepts, start):
+        elif self._request.steps.prepare and self.workers.ask(WorkerTasks.accepts, start):
             remarks.append(
                 "--check also accepts the whole output with none of its writes, so it proves little"
             )
@@ -443,7 +443,7 @@ class Explorer:
             self._use_one_core(f"each check uses {self._shown(first.claimed[0])}")
 
     def _note_outside(self, first: FirstRun) -> None:
-        files = sorted({*first.outside_read}.union(*self.workers.ask_all(Trials.outside_read)))
+        files = sorted({*first.outside_read}.union(*self.workers.ask_all(WorkerTasks.outside_read)))
         if files:
             self._result.unknown.insert(
                 0,
@@ -520,7 +520,7 @@ class Explorer:
             only_kills=request.only_kills,
             unknown=verdict.reasons,
             left_out=[*dict.fromkeys(result.left_out)],
-            steps={name: masked(words_for(step)) for name, step in steps.items() if step},
+            steps={name: masked(describe_step(step)) for name, step in steps.items() if step},
             command=masked(request.command),
             wall_s=round(time.monotonic() - self._began_s, 2),
             run=str(self._folder),
@@ -531,7 +531,7 @@ class Explorer:
         step = steps.run if cause.kind == NO_RECOVERY else steps.check
         return StoredCause(
             cause=cause,
-            check=without_values(step) if isinstance(step, str) else words_for(step),
+            check=without_values(step) if isinstance(step, str) else describe_step(step),
             check_is="command" if isinstance(step, str) else "function",
             folder=str(Path.cwd()),
             place=self._place,

@@ -16,8 +16,8 @@ from reprise.cluster.worlds.disks.recorded_operations import FileRecording, TooL
 from reprise.cluster.worlds.disks.recording.accesses import AccessWatch
 from reprise.cluster.worlds.disks.recording.calls import COPY_ACROSS, CURES, MOVE_ACROSS
 from reprise.commands.campaign.explore.program.late_imports import import_all, noting_imports
-from reprise.commands.campaign.explore.program.steps import Steps, filled
-from reprise.commands.campaign.explore.program.workplace import Ending, Workplace
+from reprise.commands.campaign.explore.program.steps import ProgramSteps, filled
+from reprise.commands.campaign.explore.program.workplace import StepEnding, Workplace
 from reprise.harness.errors import UserMistake
 
 SLOWER, HANG_MIN_S = 20, 10.0
@@ -81,18 +81,20 @@ class FirstRun(msgspec.Struct, kw_only=True):
         return [file for file in listed if file in removed or os.path.lexists(file)]
 
 
-Watch = Callable[[Collection[str]], tuple[Ending, AccessWatch]]
+WatchedCall = Callable[[Collection[str]], tuple[StepEnding, AccessWatch]]
 """Checks an image, with listings of folders as if these files had not been made or removed."""
 
 
-def needed_names(listed: list[str], ending: Ending, watch: Watch) -> list[str]:
+def needed_names(listed: list[str], ending: StepEnding, watch: WatchedCall) -> list[str]:
     """Return the `listed` files if to undo them changes the verdict of a check with this ending."""
     if not listed or ending.code is None:
         return []
     return listed if bool(watch(listed)[0].symptom) != bool(ending.symptom) else []
 
 
-def first_run(workplace: Workplace, steps: Steps, scratch: Path, budget_s: float) -> FirstRun:
+def first_run(
+    workplace: Workplace, steps: ProgramSteps, scratch: Path, budget_s: float
+) -> FirstRun:
     """Prepare, record, and check the undamaged result. Raises UserMistake."""
     workplace.lay_out(CrashImage())
     if steps.prepare:
@@ -115,7 +117,7 @@ def first_run(workplace: Workplace, steps: Steps, scratch: Path, budget_s: float
     (imports := scratch / "imports").touch()
     limit_s = max(HANG_MIN_S, budget_s)
 
-    def watched(undone: Collection[str] = ()) -> tuple[Ending, AccessWatch]:
+    def watched(undone: Collection[str] = ()) -> tuple[StepEnding, AccessWatch]:
         workplace.lay_out(image, scratch / LOADED)
         return workplace.watch(steps.check, limit_s, output, undone)
 
@@ -157,7 +159,9 @@ def hang_s(usual_s: float) -> float:
     return max(HANG_MIN_S, SLOWER * usual_s)
 
 
-def _recorded(workplace: Workplace, steps: Steps, scratch: Path, budget_s: float) -> FileRecording:
+def _recorded(
+    workplace: Workplace, steps: ProgramSteps, scratch: Path, budget_s: float
+) -> FileRecording:
     try:
         recording, ending = workplace.record(steps.run, str(scratch / "first"), budget_s)
     except TooLong as limit:
@@ -184,7 +188,7 @@ def _cures(refused: list[str]) -> list[str]:
     return [f"Reprise refused {what}: {CURES[what]}" for what in refused]
 
 
-def _is_exempt(file: str, steps: Steps, work_folder: str) -> bool:
+def _is_exempt(file: str, steps: ProgramSteps, work_folder: str) -> bool:
     given = [filled(pattern, work_folder) for pattern in steps.exempt]
     patterns = [
         pattern if pattern.startswith("*") else os.path.realpath(pattern) for pattern in given

@@ -1,4 +1,4 @@
-"""Check what the user asks of an exploration, and make its `Request`."""
+"""Check what the user asks of an exploration, and make its `ExplorationRequest`."""
 
 from __future__ import annotations
 
@@ -13,8 +13,8 @@ import msgspec
 from reprise.cluster.command_name import CALLED, stored_command
 from reprise.cluster.worlds.platforms import CONTROL_INSTEAD, linux_obstacle
 from reprise.commands.campaign.explore.program.accepted import Accepted
-from reprise.commands.campaign.explore.program.exploration import Request
-from reprise.commands.campaign.explore.program.steps import Step, Steps, words_for
+from reprise.commands.campaign.explore.program.exploration import ExplorationRequest
+from reprise.commands.campaign.explore.program.steps import ProgramStep, ProgramSteps, describe_step
 from reprise.harness.errors import UserMistake
 
 BUDGET_S: Final = 120.0
@@ -27,9 +27,9 @@ _STARTERS: Final = re.compile(
 
 def request_for(
     *,
-    run: Step | None,
-    check: Step | None,
-    prepare: Step | None,
+    run: ProgramStep | None,
+    check: ProgramStep | None,
+    prepare: ProgramStep | None,
     depth: int | None,
     errors: bool,
     zeros: bool,
@@ -39,7 +39,7 @@ def request_for(
     accept: Path | None,
     accept_all: bool,
     exempt: Sequence[str],
-) -> Request:
+) -> ExplorationRequest:
     """Return what the options of the command ask for. Raises UserMistake."""
     if accept_all and not accept:
         raise UserMistake("--accept-all needs --accept FILE, the file to write")
@@ -50,7 +50,7 @@ def request_for(
     if options.keys() - {"names"} or rule not in _DISK_RULES:
         raise UserMistake("with --run, the only options are -o names=ext4 and -o names=posix")
     require_machine()
-    request = Request(
+    request = ExplorationRequest(
         steps=steps,
         name=_name_of(steps.run),
         command="",
@@ -65,7 +65,7 @@ def request_for(
     return msgspec.structs.replace(request, command=_command_for(request))
 
 
-def _checked_steps(exempt: Sequence[str], **given: Step | None) -> Steps:
+def _checked_steps(exempt: Sequence[str], **given: ProgramStep | None) -> ProgramSteps:
     for name, step in given.items():
         if not step and name != "prepare":
             raise UserMistake(f"explore: --{name} is missing; see {CALLED} explore --help")
@@ -73,7 +73,9 @@ def _checked_steps(exempt: Sequence[str], **given: Step | None) -> Steps:
             raise UserMistake(f"{name}: give a command or a function, not {type(step).__name__}")
         if step and isinstance(step, str) and "{data}" not in step:
             raise UserMistake(f"--{name} does not name {{data}}, the folder for its files")
-    return Steps(exempt=tuple(exempt), **{name: step for name, step in given.items() if step})
+    return ProgramSteps(
+        exempt=tuple(exempt), **{name: step for name, step in given.items() if step}
+    )
 
 
 def require_machine() -> None:
@@ -84,17 +86,17 @@ def require_machine() -> None:
         raise UserMistake(f"explore --run needs an x86-64 processor, not {platform.machine()}")
 
 
-def _name_of(run: Step) -> str:
+def _name_of(run: ProgramStep) -> str:
     """Return the name of the program: the first word that does not just start another."""
     if not isinstance(run, str):
-        return Path(words_for(run).rpartition(":")[0]).stem.strip("<>") or "function"
+        return Path(describe_step(run).rpartition(":")[0]).stem.strip("<>") or "function"
     words = [Path(word.strip("'\"")).name for word in run.split() if "{data}" not in word]
     names = [word for word in words if re.fullmatch(r"\w[\w.+-]*", word, re.ASCII)]
     own = [name for name in names if not _STARTERS.fullmatch(name)]
     return Path((own or names or ["program"])[0]).stem
 
 
-def _command_for(request: Request) -> str:
+def _command_for(request: ExplorationRequest) -> str:
     """Return the command that explores the same; ``""`` if there are functions."""
     arguments = ["explore"]
     for name in ("prepare", "run", "check"):

@@ -11,14 +11,14 @@ from reprise.cluster.masking.recognition import passwords_of
 from reprise.cluster.masking.variables import is_public
 from reprise.cluster.masking.written import passwords_written_in
 from reprise.cluster.systems.secrets_around import secrets_around
-from reprise.commands.campaign.explore.program.steps import Steps
+from reprise.commands.campaign.explore.program.steps import ProgramSteps
 from reprise.harness.errors import UserMistake
 
 _TYPED = "REPRISE_SECRET_CHECK"
 _REFERENCE = re.compile(r"\{variable:([^{}]+)\}")
 
 
-def secrets_of_steps(steps: Steps) -> Secrets:
+def secrets_of_steps(steps: ProgramSteps) -> Secrets:
     """Return the secrets that the steps inherit, and the passwords in their commands."""
     commands = [step for step in (steps.prepare, steps.run, steps.check) if isinstance(step, str)]
     return secrets_around().joined(Secrets(tuple(passwords_of({}, commands))))

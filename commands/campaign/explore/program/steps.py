@@ -19,27 +19,27 @@ import msgspec
 from reprise.cluster.worlds.linux import linux_calls
 from reprise.cluster.worlds.linux.orphans import adopt_orphans, kill_children, wait_for
 
-Step = str | Callable[..., Any]
+ProgramStep = str | Callable[..., Any]
 _SHELL = "/bin/sh"
 _RESET = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP, signal.SIGALRM)
 _IGNORED_BY_PYTHON = (signal.SIGPIPE, signal.SIGXFSZ)
 _NUMBER_BYTES = 8
 
 
-class Steps(msgspec.Struct, frozen=True, kw_only=True):
+class ProgramSteps(msgspec.Struct, frozen=True, kw_only=True):
     """What the user has given. Functions get the folder, and `check` also the text of the output.
 
     A function may have the attribute ``enter``, which is called in its process before it.
     """
 
-    run: Step
-    check: Step
-    prepare: Step = ""
+    run: ProgramStep
+    check: ProgramStep
+    prepare: ProgramStep = ""
     exempt: tuple[str, ...] = ()
     """Files, folders or patterns outside the folder that hold no data of the program."""
 
 
-def words_for(step: Step) -> str:
+def describe_step(step: ProgramStep) -> str:
     """Return a command as it is, and a function as ``FILE:NAME``."""
     if isinstance(step, str):
         return step
@@ -146,7 +146,7 @@ class Forks:
 
 
 def become(
-    step: Step,
+    step: ProgramStep,
     work_folder: str,
     streams: tuple[int, int],
     environment: Mapping[str, str],

@@ -21,14 +21,14 @@ from reprise.cluster.systems.secrets_around import passwords_beside
 from reprise.cluster.worlds.masked_folder import masking
 from reprise.commands.campaign.explore.program.first_run import HANG_MIN_S
 from reprise.commands.campaign.explore.program.step_secrets import secrets_of_steps, with_values
-from reprise.commands.campaign.explore.program.steps import Step, Steps, words_for
-from reprise.commands.campaign.explore.program.trials import Trials
-from reprise.commands.campaign.explore.program.workers import Workers
-from reprise.commands.campaign.explore.program.workplace import Ending, new_place
+from reprise.commands.campaign.explore.program.steps import ProgramStep, ProgramSteps, describe_step
+from reprise.commands.campaign.explore.program.trials import WorkerTasks
+from reprise.commands.campaign.explore.program.workers import ExplorationWorkers
+from reprise.commands.campaign.explore.program.workplace import StepEnding, new_work_folder
 from reprise.commands.campaign.project.copies import ProgramCopy, original_or_kept
 from reprise.commands.campaign.project.files import is_readable
 from reprise.commands.campaign.project.keeping import (
-    Used,
+    UsedFiles,
     passwords_in_project,
     project_of,
     store_project,
@@ -48,7 +48,9 @@ _CANNOT_START = re.compile(
 """What interpreters say then. This serves for causes that were stored without undamaged files."""
 
 
-def keep_with_causes(steps: Steps, read: Sequence[str], shared: Path, causes: list[Path]) -> None:
+def keep_with_causes(
+    steps: ProgramSteps, read: Sequence[str], shared: Path, causes: list[Path]
+) -> None:
     """Give each folder of a cause all that the folder `shared` has, and the user's files: those
     that the steps name, and those that the check has `read`.
     """
@@ -70,16 +72,16 @@ def keep_with_causes(steps: Steps, read: Sequence[str], shared: Path, causes: li
         link_tree(shared, folder)
 
 
-def secrets_in_files(steps: Steps, read: Sequence[str], scratch: Path) -> Secrets:
+def secrets_in_files(steps: ProgramSteps, read: Sequence[str], scratch: Path) -> Secrets:
     """Return the passwords in the files that `keep_with_causes` would keep."""
     return _secrets_in(_project_of_steps(steps, read, scratch), scratch)
 
 
-def _project_of_steps(steps: Steps, read: Sequence[str], run: Path) -> Project | None:
+def _project_of_steps(steps: ProgramSteps, read: Sequence[str], run: Path) -> Project | None:
     named = [file for step in (steps.check, steps.run, steps.prepare) for file in _files_in(step)]
     named += [file for file in read if Path(file).is_relative_to(Path.cwd())]
     scenario = Scenario(workload="", options={"files": named})
-    return project_of(scenario, Used(secrets=secrets_of_steps(steps), opened=read), run)
+    return project_of(scenario, UsedFiles(secrets=secrets_of_steps(steps), opened=read), run)
 
 
 def _secrets_in(project: Project | None, scratch: Path) -> Secrets:
@@ -89,7 +91,7 @@ def _secrets_in(project: Project | None, scratch: Path) -> Secrets:
     return Secrets((*in_project, *passwords_beside(Path.cwd())))
 
 
-def check_again(folder: Path, stored: StoredCause) -> tuple[Ending, ProgramCopy]:
+def check_again(folder: Path, stored: StoredCause) -> tuple[StepEnding, ProgramCopy]:
     """Check the image in `folder`; return the outcome, and the copy of the program that has run.
 
     It changes the current folder. Raises UserMistake if the check cannot run.
@@ -98,20 +100,22 @@ def check_again(folder: Path, stored: StoredCause) -> tuple[Ending, ProgramCopy]
         raise UserMistake(f"{folder} is damaged: its data or its output is missing")
     project = read_project(folder)
     copy = original_or_kept(folder, project) if project else ProgramCopy()
-    steps = Steps(run="", check=_check_in(copy, stored))
+    steps = ProgramSteps(run="", check=_check_in(copy, stored))
     hang_s = stored.cause.hang_s
     limit_s = max(HANG_MIN_S, hang_s) if hang_s else _HANG_MAX_S
     with tempfile.TemporaryDirectory() as scratch:
-        Path(scratch, "kept").touch()  # `Trials` removes empty folders around its own
-        trials = Trials(steps, new_place(stored.place), Path(scratch, "unused"), ext4=True)
+        Path(scratch, "kept").touch()  # `WorkerTasks` removes empty folders around its own
+        trials = WorkerTasks(
+            steps, new_work_folder(stored.place), Path(scratch, "unused"), ext4=True
+        )
         # A copy prints the stand-in where the original has printed a password.
         secrets = secrets_of_steps(steps).joined(Secrets((STAND_IN,)))
         secrets = secrets.joined(_secrets_in(project, Path(scratch)))
-        with masking(folder, secrets, ()), Workers(trials, 1) as workers:
+        with masking(folder, secrets, ()), ExplorationWorkers(trials, 1) as workers:
             how = (limit_s, stored.cause.kind != NO_RECOVERY)
-            ending: Ending = workers.ask(Trials.check_kept, folder, *how)
+            ending: StepEnding = workers.ask(WorkerTasks.check_kept, folder, *how)
             if ending.symptom and (folder / UNDAMAGED / "data").is_dir():
-                undamaged = workers.ask(Trials.check_kept, folder / UNDAMAGED, *how)
+                undamaged = workers.ask(WorkerTasks.check_kept, folder / UNDAMAGED, *how)
                 undamaged.require("the check cannot run here, as it fails on undamaged files too")
             elif _has_not_started(ending) and not (
                 stored.cause.message and fails_alike(stored.cause, ending)
@@ -120,7 +124,7 @@ def check_again(folder: Path, stored: StoredCause) -> tuple[Ending, ProgramCopy]
     return ending, copy
 
 
-def fails_alike(cause: CrashCause, ending: Ending) -> bool:
+def fails_alike(cause: CrashCause, ending: StepEnding) -> bool:
     """Return whether a check has ended with the failure of `cause`.
 
     A cause without a message stands for any hang, or for any other failure.
@@ -132,14 +136,14 @@ def fails_alike(cause: CrashCause, ending: Ending) -> bool:
     return bool(symptom.hang_s) == bool(cause.hang_s)
 
 
-def _has_not_started(ending: Ending) -> bool:
+def _has_not_started(ending: StepEnding) -> bool:
     line = error_line_of(ending.log)
     has_start_error = bool(_CANNOT_START.search(line)) and "{data}" not in line
     return has_start_error or ending.code in (126, 127)
 
 
-def _files_in(step: Step) -> list[str]:
-    words = [words_for(step).rpartition(":")[0]]
+def _files_in(step: ProgramStep) -> list[str]:
+    words = [describe_step(step).rpartition(":")[0]]
     if isinstance(step, str):
         words = re.findall(r"[\w./+-]+", step)
         with suppress(ValueError):
@@ -147,7 +151,7 @@ def _files_in(step: Step) -> list[str]:
     return [str(Path(word).absolute()) for word in words if is_readable(Path(word))]
 
 
-def _check_in(copy: ProgramCopy, stored: StoredCause) -> Step:
+def _check_in(copy: ProgramCopy, stored: StoredCause) -> ProgramStep:
     """Go to the folder in which the check of this copy runs, and return the check."""
     check, here = with_values(stored.check), Path(stored.folder)
     if copy.is_moved and copy.project and copy.root:
@@ -168,7 +172,7 @@ def _check_in(copy: ProgramCopy, stored: StoredCause) -> Step:
     return check if stored.check_is == "command" else _function_of(check)
 
 
-def _function_of(check: str) -> Step:
+def _function_of(check: str) -> ProgramStep:
     file, _, name = check.rpartition(":")
     if not name.isidentifier() or not Path(file).is_file():
         raise UserMistake(
@@ -178,7 +182,7 @@ def _function_of(check: str) -> Step:
     path = Path(file).absolute()
     sys.path[:0] = [str(path.parent), str(Path.cwd())]
     try:
-        function: Step = runpy.run_path(str(path), run_name=path.stem)[name]
+        function: ProgramStep = runpy.run_path(str(path), run_name=path.stem)[name]
     except Exception as error:  # noqa: BLE001 - the user's file
         raise UserMistake(f"the check {check} cannot be loaded: {error!r}") from None
     return function

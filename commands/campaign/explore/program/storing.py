@@ -8,7 +8,7 @@ import msgspec
 
 from reprise.cluster.atomic_files import write_atomically
 from reprise.cluster.worlds.masked_folder import masking
-from reprise.commands.campaign.explore.program.exploration import Explorer, Request
+from reprise.commands.campaign.explore.program.exploration import ExplorationRequest, Explorer
 from reprise.commands.campaign.explore.program.step_secrets import secrets_of_steps
 from reprise.commands.campaign.run.progress import ShowProgress
 from reprise.commands.campaign.run.store_check import check_store
@@ -22,7 +22,9 @@ _WRITTEN_BY_STEPS = (
 )
 
 
-def explore_and_store(request: Request, store: Path, progress: ShowProgress) -> Exploration:
+def explore_and_store(
+    request: ExplorationRequest, store: Path, progress: ShowProgress
+) -> Exploration:
     """Explore, and store the result with its page."""
     check_store(store)
     folder = Store(store).new_folder(folder_name(f"explore-{request.name}"), start_time_now())

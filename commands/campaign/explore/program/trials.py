@@ -49,8 +49,8 @@ from reprise.commands.campaign.explore.program.first_run import (
     needed_names,
 )
 from reprise.commands.campaign.explore.program.late_imports import import_all
-from reprise.commands.campaign.explore.program.steps import Steps
-from reprise.commands.campaign.explore.program.workplace import Ending, Workplace, copy_into
+from reprise.commands.campaign.explore.program.steps import ProgramSteps
+from reprise.commands.campaign.explore.program.workplace import StepEnding, Workplace, copy_into
 from reprise.commands.campaign.explore.symptom import Symptom
 from reprise.harness.errors import UserMistake
 from reprise.harness.records.crash_causes import CrashCause
@@ -72,12 +72,12 @@ class Trial(msgspec.Struct):
     """Signature -> a second one. Causes that share either are one."""
 
 
-class Trials:
+class WorkerTasks:
     """The tasks of one exploration. Recordings and new images go into the folder `scratch`."""
 
     def __init__(
         self,
-        steps: Steps,
+        steps: ProgramSteps,
         work_folder: str,
         scratch: Path,
         *,
@@ -150,7 +150,7 @@ class Trials:
         """Return the run's files outside the folder on which a check has depended."""
         return self._outside_read
 
-    def check_kept(self, folder: Path, limit_s: float, with_output: bool) -> Ending:  # noqa: FBT001
+    def check_kept(self, folder: Path, limit_s: float, with_output: bool) -> StepEnding:  # noqa: FBT001
         """Check a copy of the image that `keep` has stored."""
 
         def lay_out() -> None:
@@ -238,7 +238,7 @@ class Trials:
 
     def _record(
         self, state: CrashState, fault: WriteFault = NO_FAULT
-    ) -> tuple[FileRecording, Ending]:
+    ) -> tuple[FileRecording, StepEnding]:
         beside = self._scratch / (PREPARED if fault.number else LOADED)
         self.workplace.lay_out(image_of(self._disk, state), beside)
         file, run_s = str(self._scratch / f"run-{os.getpid()}"), hang_s(self._first.run_s)
@@ -280,13 +280,13 @@ class Trials:
                 self._keep(disk, reduced.state, cause) if is_new else cause
             )
 
-    def _check(self, disk: ReplayedDisk, state: CrashState) -> Ending:
+    def _check(self, disk: ReplayedDisk, state: CrashState) -> StepEnding:
         ending, outside = self._check_image(image_of(disk, state), disk.output)
         self._outside_read.update(outside)
         # Such files are as after the whole run, so a failure says nothing about this crash.
-        return Ending(0, "", 0) if outside else ending
+        return StepEnding(0, "", 0) if outside else ending
 
-    def _check_image(self, image: CrashImage, output: bytes) -> tuple[Ending, list[str]]:
+    def _check_image(self, image: CrashImage, output: bytes) -> tuple[StepEnding, list[str]]:
         """Also return the files outside the folder on which the check has depended."""
         check, limit_s = self._steps.check, hang_s(self._first.check_s)
         if not self._first.watches:
@@ -294,7 +294,7 @@ class Trials:
             if not (ending := self.workplace.carry_out(check, limit_s, output)).lacks_a_call:
                 return ending, []
 
-        def watched(undone: Collection[str] = ()) -> tuple[Ending, AccessWatch]:
+        def watched(undone: Collection[str] = ()) -> tuple[StepEnding, AccessWatch]:
             self.workplace.lay_out(image, self._loaded)
             return self.workplace.watch(check, limit_s, output, undone)
 
@@ -306,11 +306,13 @@ class Trials:
 
     def _keep(self, disk: ReplayedDisk, state: CrashState, cause: CrashCause) -> CrashCause:
         # One hang has cost enough time.
-        ending = Ending(None, "", 0) if cause.hang_s else self._check(disk, state)
+        ending = StepEnding(None, "", 0) if cause.hang_s else self._check(disk, state)
         self._store(disk, state, cause, ending)
         return cause
 
-    def _store(self, disk: ReplayedDisk, state: CrashState, cause: CrashCause, end: Ending) -> None:
+    def _store(
+        self, disk: ReplayedDisk, state: CrashState, cause: CrashCause, end: StepEnding
+    ) -> None:
         self._kept += 1
         folder = self._scratch / f"cause-{os.getpid()}-{self._kept}"
         self.write_state(disk, state, folder)

@@ -1,4 +1,4 @@
-"""A forked process for each core, each with a `Trials` object in a workplace of its own."""
+"""A forked process for each core, each with a `WorkerTasks` object in a workplace of its own."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ from multiprocessing import Pipe
 from multiprocessing.connection import Connection, wait
 from typing import Any, NoReturn, Self, TypeVar
 
-from reprise.commands.campaign.explore.program.trials import Trials
+from reprise.commands.campaign.explore.program.trials import WorkerTasks
 from reprise.commands.campaign.explore.program.workplace import make_private
 from reprise.harness.errors import HarnessError, RunFailed
 
@@ -22,10 +22,10 @@ _AT_PARENTS_DEATH, _DETACH = 1, 2
 _ENDING = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
 
-class Workers:
+class ExplorationWorkers:
     """Up to `jobs` workers; one, if this machine cannot give each a private folder."""
 
-    def __init__(self, trials: Trials, jobs: int) -> None:
+    def __init__(self, trials: WorkerTasks, jobs: int) -> None:
         self._trials = trials
         self.private = _can_be_private(trials.workplace.place)
         self.jobs = jobs if self.private else 1
@@ -62,12 +62,12 @@ class Workers:
         self._trials.remove_files()
 
     def ask(self, method: Callable[..., Any], *arguments: Any) -> Any:
-        """Let one worker call a `method` of `Trials`; return the result, or raise its error."""
+        """Let one worker call a `method` of `WorkerTasks`; return the result, or raise its error."""
         [(_, result)] = self.each(method, [arguments], lambda task: task)
         return result
 
     def ask_all(self, method: Callable[..., Any], *arguments: Any) -> list[Any]:
-        """Let every worker call a `method` of `Trials`; return the results."""
+        """Let every worker call a `method` of `WorkerTasks`; return the results."""
         for connection in self._workers:
             connection.send((method.__name__, arguments))
         return [*map(_receive, self._workers)]
@@ -137,7 +137,7 @@ def _can_be_private(work_folder: str) -> bool:
     return worked
 
 
-def _serve(trials: Trials, connection: Connection, parent: int, *, private: bool) -> NoReturn:
+def _serve(trials: WorkerTasks, connection: Connection, parent: int, *, private: bool) -> NoReturn:
     libc = ctypes.CDLL(None)
 
     def end(*_: object) -> NoReturn:

@@ -41,7 +41,7 @@ from reprise.cluster.worlds.disks.recording.tracer import install_filter
 from reprise.cluster.worlds.linux import abi, linux_calls
 from reprise.cluster.worlds.linux.orphans import adopt_orphans, kill_children
 from reprise.cluster.worlds.platforms import why_no_ptrace
-from reprise.commands.campaign.explore.program.steps import Commands, Forks, Step, become
+from reprise.commands.campaign.explore.program.steps import Commands, Forks, ProgramStep, become
 from reprise.commands.campaign.explore.symptom import Symptom, shortened
 from reprise.harness.checkers.signature import signed_error
 from reprise.harness.errors import UserMistake
@@ -55,7 +55,7 @@ _PLAIN_TERMINAL = {"TERM": "dumb", "NO_COLOR": "1", "PAGER": "cat"}
 """A program that has a terminal must neither colour its output nor wait for a key."""
 
 
-class Ending(msgspec.Struct, frozen=True):
+class StepEnding(msgspec.Struct, frozen=True):
     """How a step has ended. `code` is negative for a signal, and None after `limit_s`."""
 
     code: int | None
@@ -99,7 +99,7 @@ class Ending(msgspec.Struct, frozen=True):
             raise UserMistake(f"{mistake}: {symptom.words}")
 
 
-def new_place(wanted: str = "") -> str:
+def new_work_folder(wanted: str = "") -> str:
     """Make the folder for workers: `wanted` if that is possible, else a new one."""
     if _PLAIN_PATH.fullmatch(wanted) and Path(wanted).name.startswith(_PREFIX):
         with suppress(OSError):
@@ -132,7 +132,7 @@ class Workplace:
         self.place, self.data = work_folder, f"{work_folder}/data"
         self._child, self._log = 0, -1
         self._starter: Commands | Forks | None = None
-        self._started: tuple[Step, bool] | None = None
+        self._started: tuple[ProgramStep, bool] | None = None
         """The step of the starter, and whether that is a check."""
         self._owns_children = False
 
@@ -175,7 +175,9 @@ class Workplace:
         if self._owns_children:
             kill_children()
 
-    def carry_out(self, step: Step, limit_s: float, output: bytes | None = None) -> Ending:
+    def carry_out(
+        self, step: ProgramStep, limit_s: float, output: bytes | None = None
+    ) -> StepEnding:
         """Run a step on ``data``; a check gets the `output`."""
         if output is not None:
             Path(self.place, "output").write_bytes(output)
@@ -201,11 +203,15 @@ class Workplace:
         code, self._child = starter.exit_code(), 0
         if self._owns_children and isinstance(starter, Commands):  # `Forks` has done it
             kill_children()
-        return Ending(code if ended else None, self._tail() if code else "", limit_s)
+        return StepEnding(code if ended else None, self._tail() if code else "", limit_s)
 
     def watch(
-        self, step: Step, limit_s: float, output: bytes | None = None, undone: Collection[str] = ()
-    ) -> tuple[Ending, AccessWatch]:
+        self,
+        step: ProgramStep,
+        limit_s: float,
+        output: bytes | None = None,
+        undone: Collection[str] = (),
+    ) -> tuple[StepEnding, AccessWatch]:
         """Do the same, more slowly, and also return what the step has used.
 
         Its listings of folders are as if the files `undone` had not been made or removed.
@@ -222,13 +228,13 @@ class Workplace:
 
     def record(
         self,
-        step: Step,
+        step: ProgramStep,
         file: str,
         limit_s: float,
         *,
         printed: bytes = b"",
         fault: WriteFault = NO_FAULT,
-    ) -> tuple[FileRecording, Ending]:
+    ) -> tuple[FileRecording, StepEnding]:
         """Run a step on ``data``, and record it with its bytes in `file`. Raises TooLong.
 
         `printed` is the output of an earlier run.
@@ -267,7 +273,7 @@ class Workplace:
         calls: CallRecorder | AccessWatch,
         start: Callable[[Callable[[], None]], None],
         limit_s: float,
-    ) -> Ending:
+    ) -> StepEnding:
         """Fork, and `start` a step in the child. That calls its argument just before the step."""
         late, end_s = False, time.monotonic() + limit_s
         traced, may_begin = os.pipe()
@@ -306,7 +312,7 @@ class Workplace:
             self.kill_step()
             calls.tracer.kill_all()
             self._child = 0
-        return Ending(None if late else code, self._tail(), limit_s)
+        return StepEnding(None if late else code, self._tail(), limit_s)
 
     def _end_starter(self) -> None:
         if isinstance(self._starter, Forks):

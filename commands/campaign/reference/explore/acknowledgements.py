@@ -49,7 +49,7 @@ class _GroupPromises:
         self.cutovers = 0
 
 
-class Promises:
+class Acknowledgements:
     """The promises of all nodes so far."""
 
     def __init__(self) -> None:

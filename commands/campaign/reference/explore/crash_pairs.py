@@ -50,7 +50,7 @@ CALM: dict[str, Any] = {
 _BOTH_CRASH = "two crashes in one run"
 
 
-class Step(msgspec.Struct, frozen=True):
+class CrashPointPass(msgspec.Struct, frozen=True):
     """The `nth` pass of a crash point on one node, counted from the start of the run."""
 
     node: str
@@ -82,7 +82,7 @@ class _Counter:
     """Records the steps of each node; see `WorldObserver`."""
 
     def __init__(self, occurrences: int) -> None:
-        self.steps: dict[str, list[Step]] = {}
+        self.steps: dict[str, list[CrashPointPass]] = {}
         self._occurrences = occurrences
         self._passed: dict[tuple[str, str], int] = {}
 
@@ -92,7 +92,7 @@ class _Counter:
             return
         nth = self._passed[node, point] = self._passed.get((node, point), 0) + 1
         if nth <= self._occurrences:
-            self.steps.setdefault(node, []).append(Step(node, point, nth))
+            self.steps.setdefault(node, []).append(CrashPointPass(node, point, nth))
 
     def said(self, group: int, message: Message) -> None:
         """Messages are not needed."""
@@ -173,7 +173,7 @@ def _goal_name(number: int) -> str:
     return f"schedule {number}"
 
 
-def _steps(short: Scenario, occurrences: int) -> dict[str, list[Step]]:
+def _steps(short: Scenario, occurrences: int) -> dict[str, list[CrashPointPass]]:
     """Run `short` without crashes and return the steps of each node, in order."""
     counter = _Counter(occurrences)
     tape = Tape(short.seed)
@@ -182,13 +182,13 @@ def _steps(short: Scenario, occurrences: int) -> dict[str, list[Step]]:
 
 
 def _schedules(
-    within: dict[str, list[Step]],
-) -> Iterator[tuple[tuple[Step, str], tuple[Step, str]]]:
+    within: dict[str, list[CrashPointPass]],
+) -> Iterator[tuple[tuple[CrashPointPass, str], tuple[CrashPointPass, str]]]:
     for first, second in combinations(within, 2):
         yield from product(product(within[first], ACTIONS), product(within[second], ACTIONS))
 
 
-def _faults(crashes: tuple[tuple[Step, str], ...]) -> list[ExactFault]:
+def _faults(crashes: tuple[tuple[CrashPointPass, str], ...]) -> list[ExactFault]:
     """Return the faults of a schedule: both crash points are armed at once, and crashed nodes
     restarted until the load ends.
     """

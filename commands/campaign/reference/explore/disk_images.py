@@ -27,7 +27,7 @@ from reprise.cluster.worlds.reference.simulator.disk_images import PowerLossImag
 from reprise.cluster.worlds.reference.simulator.observed_world import ObservedWorld
 from reprise.cluster.worlds.reference.simulator.recovery_check import check_recovery
 from reprise.cluster.worlds.tape import Tape
-from reprise.commands.campaign.reference.explore.acknowledgements import Promises
+from reprise.commands.campaign.reference.explore.acknowledgements import Acknowledgements
 from reprise.commands.campaign.reference.plan import make_plan
 from reprise.commands.campaign.reference.simulation import simulate_plan
 from reprise.harness.checkers.reference.durability.disk_images import (
@@ -93,7 +93,7 @@ class _Capturer:
 
     def __init__(self, passes: int) -> None:
         self.captures: list[DiskCapture] = []
-        self.promises = Promises()
+        self.promises = Acknowledgements()
         self._last = 1 << (passes - 1)
         self._passed: dict[tuple[str, int, str, int], int] = {}
 

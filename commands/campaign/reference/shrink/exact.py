@@ -18,7 +18,7 @@ from typing import Any
 
 import msgspec
 
-from reprise.commands.campaign.reference.code_places import with_code_places
+from reprise.commands.campaign.reference.code_locations import with_code_locations
 from reprise.commands.campaign.reference.recorded_run import recorded_plan, schedule_of
 from reprise.commands.campaign.reference.shrink.candidates import Candidates, fails_alike, needs_bug
 from reprise.commands.campaign.reference.shrink.closest_passing_run import find_closest_passing_run
@@ -39,7 +39,7 @@ from reprise.commands.campaign.shrink.seed_count import (
     other_seeds,
     seeds_summary,
 )
-from reprise.commands.campaign.shrink.wording import size_words
+from reprise.commands.campaign.shrink.wording import size_phrase
 from reprise.harness.records.failure_cause import Cause
 from reprise.harness.records.shrunk import Shrunk
 from reprise.harness.scenario import Known, Scenario, load_scenario
@@ -95,7 +95,7 @@ def shrink(
         jobs=jobs,
         bugs_own=seeded,
         over=lambda: over(1 - PROOF_SHARE),
-        progress=lambda tried: progress(tried, size_words(failing[-1].size if failing else size)),
+        progress=lambda tried: progress(tried, size_phrase(failing[-1].size if failing else size)),
     )
     failing: list[RecordedSchedule] = []
     reduce = partial(_reduce, schedule, clue, candidates, failing.append, plan.scenario.world)
@@ -126,7 +126,7 @@ def shrink(
         sibling=sibling[0] if sibling else None,
     )
     folder.write(
-        with_code_places(finished), shrunk, sibling[1] if sibling else None, measurement.others
+        with_code_locations(finished), shrunk, sibling[1] if sibling else None, measurement.others
     )
     seeds = seeds_summary(finished.scenario, measurement.others)
     return {**summary_of(shrunk, folder), **seeds, "interrupted": interrupted}

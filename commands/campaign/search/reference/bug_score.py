@@ -23,7 +23,7 @@ from reprise.cluster.decoding import prepared
 from reprise.cluster.reference.bugs.bug import Bug, BugScenario
 from reprise.cluster.reference.bugs.catalogue import get
 from reprise.commands.campaign.run.cutting_off import OutOfTime
-from reprise.commands.campaign.run.executor import Workers, executor_for
+from reprise.commands.campaign.run.executor import RemoteWorkers, executor_for
 from reprise.commands.campaign.search.attempt import Attempt, finish
 from reprise.commands.campaign.search.planner import MIXED, fresh_attempt
 from reprise.harness.scenario import Scenario
@@ -143,7 +143,7 @@ def score(
     jobs: int,
     progress: Callable[[BugScore], None],
     blind: Mapping[str, Any] | None = None,
-    workers: Workers | None = None,
+    workers: RemoteWorkers | None = None,
 ) -> Score:
     """Search for each of `bugs` that has a scenario, `jobs` at a time or on `workers`; `progress`
     is called with each result. A `blind` score uses `search_blind`, with runs of this size.

@@ -25,7 +25,7 @@ from reprise.cluster.systems.services import all_nodes, make_services
 from reprise.cluster.systems.system import Node, System
 from reprise.cluster.worlds.system.programs import command_of, which
 from reprise.commands.campaign.project.files import hash_of, is_installed, is_ours, is_readable
-from reprise.commands.campaign.project.keeping import Used, project_of
+from reprise.commands.campaign.project.keeping import UsedFiles, project_of
 from reprise.commands.campaign.project.packages import package_hash
 from reprise.commands.campaign.project.references import libraries_of, paths_in, script_of
 from reprise.commands.campaign.run.images import image_sources
@@ -101,7 +101,7 @@ def take_inventory(scenario: Scenario, system: System | None, usage: Usage) -> I
     """Return what `scenario` consists of, as far as its files and `usage` show."""
     deployment = deployment_in(system) if system else None
     commands = [] if deployment else sorted(usage.commands)  # else their paths are in images
-    used = Used(
+    used = UsedFiles(
         commands=commands, opened=[] if deployment else sorted(usage.opened), deployment=deployment
     )
     project = project_of(scenario, used, Path(os.devnull))

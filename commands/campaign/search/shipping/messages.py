@@ -16,7 +16,7 @@ class Usage(NamedTuple):
         return Usage(self.commands | other.commands, self.opened | other.opened)
 
 
-class File(NamedTuple):
+class ShippedFile(NamedTuple):
     """A file of the project. One that is secret or too large has no `content`."""
 
     hash: str
@@ -27,7 +27,7 @@ class File(NamedTuple):
 class Shipment(NamedTuple):
     """All that a worker needs for the seeds of a search."""
 
-    files: dict[str, File]
+    files: dict[str, ShippedFile]
     """By their whole paths."""
     scenario: bytes
     """Pickled: a sandbox mounts before it imports much, because libraries start threads."""
@@ -39,7 +39,7 @@ class Shipment(NamedTuple):
     folder: str
 
 
-class Reply(NamedTuple):
+class SandboxReply(NamedTuple):
     """How a call ended in a sandbox, what it used, and the worker's `hashes` of that."""
 
     value: object = None

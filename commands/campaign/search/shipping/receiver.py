@@ -19,7 +19,7 @@ from multiprocessing import Pipe
 from pathlib import Path
 
 from reprise.cluster.python_path import IMPORT_FOLDER
-from reprise.commands.campaign.search.shipping.messages import Reply, Shipment
+from reprise.commands.campaign.search.shipping.messages import SandboxReply, Shipment
 
 _START = (
     f"import sys; sys.path.append({str(IMPORT_FOLDER)!r}); "
@@ -46,10 +46,10 @@ class _Sandbox:
                 start_new_session=True,
             )
 
-    def ask(self, request: bytes) -> Reply:
+    def ask(self, request: bytes) -> SandboxReply:
         try:
             self._connection.send_bytes(request)
-            reply: Reply = self._connection.recv()
+            reply: SandboxReply = self._connection.recv()
         except (EOFError, OSError):
             raise SandboxGone(
                 f"the process for its seeds exited with {self._process.wait()}"
@@ -70,7 +70,7 @@ class _Sandbox:
                 Path(folder).rmdir()
 
 
-async def receive(key: str, shipment: Shipment) -> Reply:
+async def receive(key: str, shipment: Shipment) -> SandboxReply:
     """Start a sandbox, and return what it has. Dask calls this in the worker's event loop."""
     release([key])
     sandbox = _sandboxes[key] = _Sandbox()
@@ -78,7 +78,7 @@ async def receive(key: str, shipment: Shipment) -> Reply:
     return await asyncio.to_thread(sandbox.ask, pickle.dumps(shipment))
 
 
-def call_in_sandbox(key: str, call: bytes) -> tuple[str, Reply | SandboxGone]:
+def call_in_sandbox(key: str, call: bytes) -> tuple[str, SandboxReply | SandboxGone]:
     """Make a pickled call; return the address of this worker, and the reply."""
     worker = sys.modules["distributed"].get_worker().address
     if (sandbox := _sandboxes.get(key)) is None:

@@ -23,7 +23,12 @@ from pathlib import Path
 from typing import Any, Final
 
 from reprise.commands.campaign.project.files import hash_of, is_installed
-from reprise.commands.campaign.search.shipping.messages import File, Reply, Shipment, Usage
+from reprise.commands.campaign.search.shipping.messages import (
+    SandboxReply,
+    Shipment,
+    ShippedFile,
+    Usage,
+)
 
 _IDLE_S: Final = 900.0
 """Without a call for so long the process ends: a search that was killed releases nothing."""
@@ -43,7 +48,7 @@ def main() -> None:
     try:
         _provide(shipment.files, Path(shipment.folder), Path(sys.argv[2]))
     except Unusable as error:
-        connection.send(Reply(error=error))
+        connection.send(SandboxReply(error=error))
         return
     with suppress(OSError):
         os.chdir(shipment.folder)
@@ -63,7 +68,7 @@ def _end_with_input() -> None:
     os._exit(1)
 
 
-def _provide(files: Mapping[str, File], folder: Path, scratch: Path) -> None:
+def _provide(files: Mapping[str, ShippedFile], folder: Path, scratch: Path) -> None:
     """Let this process see `files`, and the user's current `folder`. Raises Unusable."""
     sent = {path: file for path, file in _differing(files).items() if file.content is not None}
     try:
@@ -83,7 +88,7 @@ def _provide(files: Mapping[str, File], folder: Path, scratch: Path) -> None:
         )
 
 
-def _differing(files: Mapping[str, File]) -> dict[Path, File]:
+def _differing(files: Mapping[str, ShippedFile]) -> dict[Path, ShippedFile]:
     return {
         Path(name): file
         for name, file in files.items()
@@ -91,7 +96,7 @@ def _differing(files: Mapping[str, File]) -> dict[Path, File]:
     }
 
 
-def _mount(files: Mapping[Path, File], folder: Path, scratch: Path) -> None:
+def _mount(files: Mapping[Path, ShippedFile], folder: Path, scratch: Path) -> None:
     from reprise.cluster.worlds.hosts.simulator.moved_folders import bind, cover_folder
     from reprise.cluster.worlds.linux import abi
     from reprise.cluster.worlds.linux.cleanup import runtime_directory
@@ -154,15 +159,15 @@ class _Program:
         self._system = system_of(scenario)
         self._stated = stated_usage(scenario, self._system).joined(shipment.usage)
 
-    def reply(self, call: Callable[[], object]) -> Reply:
+    def reply(self, call: Callable[[], object]) -> SandboxReply:
         from reprise.commands.campaign.search.shipping.inventory import take_inventory
 
         self._commands.clear()
         try:
-            reply = Reply(value=call())
+            reply = SandboxReply(value=call())
         except Exception as error:  # noqa: BLE001 - raised again where the result is read
             error.add_note(traceback.format_exc())
-            reply = Reply(error=error)
+            reply = SandboxReply(error=error)
         self._opened = {*filter(self._may_be_of_project, self._opened.copy())}
         usage = Usage(frozenset(self._commands), frozenset(self._opened))
         if self._stated is None:

@@ -29,7 +29,12 @@ from reprise.commands.campaign.search.shipping.inventory import (
     system_of,
     take_inventory,
 )
-from reprise.commands.campaign.search.shipping.messages import File, Reply, Shipment, Usage
+from reprise.commands.campaign.search.shipping.messages import (
+    SandboxReply,
+    Shipment,
+    ShippedFile,
+    Usage,
+)
 from reprise.commands.campaign.systems.resolved_run import resolve
 from reprise.harness.errors import HarnessError
 from reprise.harness.records.project import Project
@@ -66,7 +71,7 @@ class Sender:
             self._usage = self._usage.joined(_usage_of_a_start(replace(scenario, world="sim")))
         self._pack(*take_inventory(scenario, self._system, self._usage))
 
-    def objection(self, reply: Reply, key: str) -> str:
+    def objection(self, reply: SandboxReply, key: str) -> str:
         """Return why a reply from a sandbox of the shipment `key` does not count, or ``""``.
 
         If more files would help, there is a new shipment afterwards.
@@ -108,13 +113,13 @@ class Sender:
         )
 
 
-def _files_of(project: Project, *, with_content: bool) -> dict[str, File]:
+def _files_of(project: Project, *, with_content: bool) -> dict[str, ShippedFile]:
     """Return the files of `project`, with the content of those that are not private."""
     files, sent = {}, names_to_copy(project) if with_content else []
     for name, found in project.files.items():
         original = Path(project.root, name)
         content = original.read_bytes() if name in sent else None
-        files[str(original)] = File(found, os.access(original, os.X_OK), content)
+        files[str(original)] = ShippedFile(found, os.access(original, os.X_OK), content)
     return files
 
 

@@ -7,7 +7,7 @@ from collections.abc import Set as AbstractSet
 from typing import Any, Final
 
 from reprise.cluster.worlds.tape import Tape
-from reprise.commands.campaign.reference.code_places import explained
+from reprise.commands.campaign.reference.code_locations import explained
 from reprise.commands.campaign.reference.first_difference import SeededRun, describe_difference
 from reprise.commands.campaign.reference.guarantees import (
     GUARANTEES,
@@ -21,7 +21,7 @@ from reprise.commands.campaign.reference.swarm_config import draw_configuration
 from reprise.commands.campaign.reference.world_abilities import named_nemeses
 from reprise.commands.campaign.run.outcome import Finished, fact_total
 from reprise.commands.campaign.run.shared_plan import node_names
-from reprise.commands.campaign.seeds.seed_plan import Place
+from reprise.commands.campaign.seeds.seed_plan import SeedPosition
 from reprise.commands.campaign.subjects.searching import Searching
 from reprise.harness.scenario import PROFILE, Scenario
 from reprise.workloads.catalogue import WORKLOADS
@@ -53,7 +53,7 @@ class ReferenceSearching(Searching):
         return (*WORKLOADS[scenario.workload].nemeses, *(OF_PROFILES if profiles else ()))
 
     def plan_seed(
-        self, scenario: Scenario, chosen: AbstractSet[str], position: Place, *, wide: bool
+        self, scenario: Scenario, chosen: AbstractSet[str], position: SeedPosition, *, wide: bool
     ) -> Scenario:
         tape = Tape(scenario.seed)
         if wide:

@@ -10,7 +10,7 @@ from typing import Any, Final
 
 from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
 from reprise.cluster.worlds.tape import Tape
-from reprise.commands.campaign.reference.code_places import executed_lines, explained
+from reprise.commands.campaign.reference.code_locations import executed_lines, explained
 from reprise.commands.campaign.reference.guarantees import (
     prefers_mounted_disks,
     standing_alone,
@@ -24,7 +24,7 @@ from reprise.commands.campaign.reference.repeating import ReferenceRepeating
 from reprise.commands.campaign.reference.requirements import check_requirements
 from reprise.commands.campaign.reference.simulation import simulate
 from reprise.commands.campaign.run.outcome import Finished
-from reprise.commands.campaign.run.places import PLACES, Needs, Say
+from reprise.commands.campaign.run.real_worlds import REAL_WORLDS, Needs, Say
 from reprise.commands.campaign.subjects.interface import Subject
 from reprise.commands.campaign.subjects.reference.searching import ReferenceSearching
 from reprise.harness.scenario import Scenario
@@ -89,7 +89,9 @@ class ReferenceCluster(Subject):
         return folder_name(scenario.name or Path(scenario.workload).stem)
 
     def describe_nodes(self, scenario: Scenario) -> str:
-        nodes_are = "simulated nodes" if scenario.simulated else PLACES[scenario.world].nodes_are
+        nodes_are = (
+            "simulated nodes" if scenario.simulated else REAL_WORLDS[scenario.world].nodes_are
+        )
         return f"{scenario.nodes} {nodes_are}"
 
     def load_real_s(self, scenario: Scenario) -> float:

@@ -22,7 +22,7 @@ from reprise.cluster.worlds.hosts.ssh.agent_pool import link_fault_obstacle
 from reprise.cluster.worlds.hosts.ssh.clock_alignment import HostClock, Translator
 from reprise.cluster.worlds.hosts.ssh.file_follower import FileFollower
 from reprise.cluster.worlds.hosts.ssh.link_rules import device_of, render_shut
-from reprise.commands.campaign.run.places import reach_from_environment
+from reprise.commands.campaign.run.real_worlds import reach_from_environment
 from reprise.commands.campaign.run.storing import command_of
 from reprise.harness.errors import UserMistake
 from reprise.harness.scenario import Scenario

@@ -6,8 +6,12 @@ from collections import deque
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
-from reprise.commands.campaign.systems.lives.life import Life
-from reprise.commands.campaign.systems.lives.states import ClusterState, Crash, build_states
+from reprise.commands.campaign.systems.crash_states.recording import ClusterRecording
+from reprise.commands.campaign.systems.crash_states.states import (
+    ClusterState,
+    PlannedCrash,
+    build_states,
+)
 
 _BUILT_MAX, _BUILT_BYTES = 100, 1 << 31
 """So many states are built at once; fewer if their sizes would add up to more."""
@@ -25,25 +29,25 @@ NEW_AND_CHEAP: Final = Turn(float("-inf"))
 """The earliest of all turns."""
 
 
-class Planned(NamedTuple):
+class QueuedCrash(NamedTuple):
     """A crash, with its turn and the goal that it is for."""
 
     turn: Turn
     goal: str
-    crash: Crash
+    crash: PlannedCrash
 
 
 class StateQueue:
     """Builds the states of `life` a batch at a time."""
 
-    def __init__(self, recording: Life, planned: Iterable[Planned]) -> None:
+    def __init__(self, recording: ClusterRecording, planned: Iterable[QueuedCrash]) -> None:
         self.recording = recording
         self.planned = deque(sorted(planned, key=lambda crash: crash.turn))
         self.digests: set[str] = set()
         """Those of the states that were handed out."""
         self._built: deque[ClusterState] = deque()
 
-    def take(self) -> tuple[Planned, ClusterState]:
+    def take(self) -> tuple[QueuedCrash, ClusterState]:
         """Return the next crash, and its state."""
         if not self._built:
             size = sum(len(disk.data) for disk in self.recording.disks.values())

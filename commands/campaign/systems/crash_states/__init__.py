@@ -10,7 +10,7 @@
 `state_queue`      pure: the states of one recording that are still to be tried
 `survey`           pure: which state is tried next, and the goals that the recordings have shown
 `resumed_run`      starts the nodes on one state, and judges that run
-`second_life`      what some states go through after their recovery
+`continued_run`      what some states go through after their recovery
 `stored_state`     the folder ``state`` of such a run, for ``replay``
 `aimed_run`        one run that records, and tries the states of one stage: the test of a fix
 =================  =================================================================================

@@ -20,7 +20,10 @@ from reprise.cluster.ledger import legible
 from reprise.cluster.trace import Started
 from reprise.cluster.worlds.disks.file_kinds import kind_of_path
 from reprise.cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN, FileOperation
-from reprise.commands.campaign.systems.lives.life import Life, Stage
+from reprise.commands.campaign.systems.crash_states.recording import (
+    ClusterRecording,
+    RecordingStage,
+)
 from reprise.nemesis.episodes.random_names import kinds_of_random_names
 from reprise.nemesis.episodes.recording_stages import CATCHING_UP, SITUATIONS, UNDER_LOAD
 
@@ -33,7 +36,7 @@ _RANDOM_NAMES_MIN: Final = 10
 _OF_CONTENT: Final = ("write", "truncate")
 
 
-class Moment(NamedTuple):
+class CrashMoment(NamedTuple):
     """The time after the operation `first` - 1 of `node`, and before its next change `last`."""
 
     node: str
@@ -65,11 +68,13 @@ class _Change(NamedTuple):
     label: str
 
 
-def moments_by_kind(recording: Life, only_stage: str = "") -> dict[MomentKind, list[Moment]]:
+def moments_by_kind(
+    recording: ClusterRecording, only_stage: str = ""
+) -> dict[MomentKind, list[CrashMoment]]:
     """Return the moments of `recording`, or of one stage, with the rare kinds first."""
     changes = _changes(recording)
     routine = _routine_labels(changes)
-    found: defaultdict[MomentKind, list[Moment]] = defaultdict(list)
+    found: defaultdict[MomentKind, list[CrashMoment]] = defaultdict(list)
     for node, own in changes.items():
         for kind, moment in _moments_of(recording, node, own, routine):
             if only_stage in ("", moment.stage):
@@ -77,7 +82,7 @@ def moments_by_kind(recording: Life, only_stage: str = "") -> dict[MomentKind, l
     return {kind: found[kind] for kind in _rare_first(found)}
 
 
-def _rare_first(found: Mapping[MomentKind, Sequence[Moment]]) -> list[MomentKind]:
+def _rare_first(found: Mapping[MomentKind, Sequence[CrashMoment]]) -> list[MomentKind]:
     """Let each change have its turn before any has a second one, in another context."""
     turns: Counter[tuple[str, ...]] = Counter()
     ranks = {}
@@ -89,7 +94,7 @@ def _rare_first(found: Mapping[MomentKind, Sequence[Moment]]) -> list[MomentKind
     return sorted(found, key=ranks.__getitem__)
 
 
-def _changes(recording: Life) -> dict[str, list[_Change]]:
+def _changes(recording: ClusterRecording) -> dict[str, list[_Change]]:
     """Return what each node has changed. A file without a name is gone after any crash."""
     changing = {
         node: [
@@ -129,8 +134,8 @@ def _routine_labels(changes: Mapping[str, Sequence[_Change]]) -> set[str]:
 
 
 def _moments_of(
-    recording: Life, node: str, changes: Sequence[_Change], routine: set[str]
-) -> Iterator[tuple[MomentKind, Moment]]:
+    recording: ClusterRecording, node: str, changes: Sequence[_Change], routine: set[str]
+) -> Iterator[tuple[MomentKind, CrashMoment]]:
     steps = deque(change for change in changes if change.label not in routine)
     last_name = last_step = None
     for before, after in pairwise(changes):
@@ -157,14 +162,14 @@ def _moments_of(
         else:
             kind = MomentKind(situation, "", "", after.label, "between")
         first, last = before.index_in_recording + 1, after.index_in_recording
-        yield kind, Moment(node, stage.name, first, last)
+        yield kind, CrashMoment(node, stage.name, first, last)
 
 
 def _are_near(earlier: _Change | None, later: _Change) -> bool:
     return earlier is not None and later.operation.at_ns - earlier.operation.at_ns < _NEAR_NS
 
 
-def _routine_kind(stage: Stage, node: str, before: str, after: str) -> MomentKind:
+def _routine_kind(stage: RecordingStage, node: str, before: str, after: str) -> MomentKind:
     """Where a node only goes on with the load, one moment stands for the whole stage."""
     if stage.name == UNDER_LOAD or (stage.name, stage.node) == (CATCHING_UP, node):
         return MomentKind(stage.name, "", before, after, "both")

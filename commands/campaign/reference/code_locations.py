@@ -18,7 +18,7 @@ import msgspec
 from reprise.commands.campaign.reference.differing_rows import with_differing_rows
 from reprise.commands.campaign.reference.step_watch import (
     NODE_CODE,
-    Step,
+    CodeStep,
     StepWatch,
     without_breakpoints,
 )
@@ -35,18 +35,18 @@ _Calls = tuple[tuple[str, int, str], ...]
 def explained(finished: Finished) -> Finished:
     """Return the run with those details of its findings that only a stored run is worth."""
     with without_breakpoints():
-        return with_code_places(with_differing_rows(finished))
+        return with_code_locations(with_differing_rows(finished))
 
 
 @without_breakpoints()
-def with_code_places(finished: Finished) -> Finished:
+def with_code_locations(finished: Finished) -> Finished:
     """Return a failed run with its places, unless a second run is not the same."""
     if finished.results.valid is not False or finished.results.is_cut_off:
         return finished
     numbers: dict[_Calls, int] = {(): 0}
     stack_of_step: list[int] = []
 
-    def note(step: Step) -> None:
+    def note(step: CodeStep) -> None:
         calls = tuple(
             (frame.f_code.co_filename, line, frame.f_code.co_name)
             for frame, line in step.frames[:FRAMES_MAX]

@@ -1,4 +1,4 @@
-"""`Life`: one recorded run of a cluster. Pure. All its times count from the start of the load."""
+"""`ClusterRecording`: one recorded run of a cluster. Pure. All its times count from the start of the load."""
 
 from __future__ import annotations
 
@@ -26,8 +26,8 @@ from reprise.cluster.worlds.disks.written_files import IN_FOLDER
 from reprise.cluster.worlds.log_times import LogTimes
 from reprise.cluster.worlds.system.recorded_world import Setup
 from reprise.cluster.worlds.system.resumed_world import Membership
-from reprise.commands.campaign.judge.run_record import Seen
-from reprise.commands.campaign.project.keeping import Used
+from reprise.commands.campaign.judge.run_record import SeenCause
+from reprise.commands.campaign.project.keeping import UsedFiles
 from reprise.commands.campaign.systems.options import name_rule
 from reprise.harness.checkers.run.episode_facts import DOWNGRADED, INSTALLED, UPGRADED
 from reprise.harness.history.operation import NEMESIS, Operation
@@ -39,7 +39,7 @@ _EFFECTS: Final = ("maintenance ", "members removed", "writes without a node", U
 """The counts of an episode that show that it has done its job."""
 
 
-class Stage(msgspec.Struct, frozen=True):
+class RecordingStage(msgspec.Struct, frozen=True):
     """An episode that has come to its end. Its first fault has hit `node`."""
 
     name: str
@@ -49,14 +49,14 @@ class Stage(msgspec.Struct, frozen=True):
     effects: tuple[str, ...] = ()
 
 
-class Log(msgspec.Struct, frozen=True):
+class RecordedLog(msgspec.Struct, frozen=True):
     """What a node has logged, and when."""
 
     text: bytes
     times: LogTimes
 
 
-class Life(msgspec.Struct, frozen=True, kw_only=True, dict=True):
+class ClusterRecording(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     """`RecordedWorld` and `Observed` explain most fields."""
 
     scenario: Scenario
@@ -64,10 +64,10 @@ class Life(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     folders: dict[str, Streamed] = {}
     history: list[Operation]
     trace: list[Event]
-    stages: list[Stage]
+    stages: list[RecordingStage]
     """As far as all disks were recorded, and no node was stuck."""
     setups: list[Setup]
-    logs: dict[str, Log]
+    logs: dict[str, RecordedLog]
     boot_ids: dict[str, str]
     home: str
     methods: list[str]
@@ -78,8 +78,8 @@ class Life(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     """See `Writeback`."""
     versions_after_crashes: tuple[str, ...] = ()
     """The versions of its system, if that has `System.upgrades_after_crash`."""
-    used: Used = Used()
-    causes: frozenset[Seen] = frozenset()
+    used: UsedFiles = UsedFiles()
+    causes: frozenset[SeenCause] = frozenset()
     """Those of the run itself."""
 
     def dropped_stages(self) -> dict[str, str]:
@@ -94,7 +94,7 @@ class Life(msgspec.Struct, frozen=True, kw_only=True, dict=True):
         ]
         return dict.fromkeys(dropped, next(iter(reasons), ""))
 
-    def stage_at(self, time_ns: int) -> Stage | None:
+    def stage_at(self, time_ns: int) -> RecordingStage | None:
         """Return the stage that is under way."""
         return next(
             (stage for stage in self.stages if stage.begin_ns <= time_ns < stage.end_ns), None
@@ -223,7 +223,9 @@ class Life(msgspec.Struct, frozen=True, kw_only=True, dict=True):
         )
 
 
-def stages_in(history: Sequence[Operation], trace: Sequence[Event], cut_ns: int) -> list[Stage]:
+def stages_in(
+    history: Sequence[Operation], trace: Sequence[Event], cut_ns: int
+) -> list[RecordingStage]:
     """Return the stages that have ended well before `cut_ns`.
 
     None counts from a repair on: what an operator does to the files is not the program's work.
@@ -240,5 +242,5 @@ def stages_in(history: Sequence[Operation], trace: Sequence[Event], cut_ns: int)
         node = "".join(done["nodes"][:1])
         wanted = INSTALLED if done[STAGE] == CATCHING_UP else _EFFECTS
         effects = tuple(name for name in done["counts"] if name.startswith(wanted))
-        stages.append(Stage(done[STAGE], begun.time_ns, ended.time_ns, node, effects))
+        stages.append(RecordingStage(done[STAGE], begun.time_ns, ended.time_ns, node, effects))
     return stages

@@ -23,11 +23,15 @@ from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from reprise.cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN
 from reprise.cluster.worlds.hosts.namespaces.recorded_folder import PASSED_ON
 from reprise.cluster.worlds.system.resumed_world import CrashedCluster, CrashedNode
-from reprise.commands.campaign.judge.run_record import CONTROL, CRASH_STATE, Kind, Seen
-from reprise.commands.campaign.project.keeping import Used
-from reprise.commands.campaign.systems.lives.life import Life, Log
-from reprise.commands.campaign.systems.lives.losses import FURTHER_LIFE, ZEROS, Way
-from reprise.commands.campaign.systems.lives.moments import Moment
+from reprise.commands.campaign.judge.run_record import CONTROL, CRASH_STATE, AttemptKind, SeenCause
+from reprise.commands.campaign.project.keeping import UsedFiles
+from reprise.commands.campaign.systems.crash_states.crash_variants import (
+    CONTINUED_RUN,
+    ZEROS,
+    CrashVariant,
+)
+from reprise.commands.campaign.systems.crash_states.moments import CrashMoment
+from reprise.commands.campaign.systems.crash_states.recording import ClusterRecording, RecordedLog
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.records.cluster_states import (
     CONTINUED_RUN,
@@ -44,7 +48,7 @@ _SHOWN: Final = 5
 _LOG_BYTES: Final = 8192
 
 
-class Crash(NamedTuple):
+class PlannedCrash(NamedTuple):
     """A crash to be built. A partial loss hits `node`, and `draw` says which one: among those
     that leave `zeros`, or among the others.
     """
@@ -84,23 +88,25 @@ class StateOrder(msgspec.Struct, frozen=True, eq=False):
 
     state: ClusterState
     scenario: Scenario
-    used: Used = Used()
-    inherited: frozenset[Seen] = frozenset()
+    used: UsedFiles = UsedFiles()
+    inherited: frozenset[SeenCause] = frozenset()
     """The causes of its recording."""
     goals: tuple[str, ...] = ()
 
     @property
-    def kind(self) -> Kind:
+    def kind(self) -> AttemptKind:
         """Which kind of attempt it makes."""
         return CONTROL if self.state.crash.kind == CONTROL else CRASH_STATE
 
     @property
     def cost(self) -> float:
-        """See `Way`."""
-        return FURTHER_LIFE.cost if self.state.crash.second_life else 1.0
+        """See `CrashVariant`."""
+        return CONTINUED_RUN.cost if self.state.crash.second_life else 1.0
 
 
-def crash_at(recording: Life, moment: Moment, kind: str, way: Way, draw: int = 0) -> Crash:
+def crash_at(
+    recording: ClusterRecording, moment: CrashMoment, kind: str, way: CrashVariant, draw: int = 0
+) -> PlannedCrash:
     """Return a crash as late in `moment` as can be, since most was acknowledged by then. A power
     loss comes before one of its syncs, if it has any.
     """
@@ -115,14 +121,16 @@ def crash_at(recording: Life, moment: Moment, kind: str, way: Way, draw: int = 0
     if way.loss == "kill":
         at_ns = recording.kill_time(moment.node, moment.last)
     assert at_ns is not None
-    crash = Crash(at_ns, moment.node, moment.stage, kind, way.loss, draw)
+    crash = PlannedCrash(at_ns, moment.node, moment.stage, kind, way.loss, draw)
     upgrade = recording.version_after_crash(at_ns) if way.name == UPGRADE_AFTER_CRASH else ""
     return crash._replace(
         zeros=way == ZEROS, second_life=way.name == CONTINUED_RUN, upgrade=upgrade
     )
 
 
-def build_states(recording: Life, crashes: Sequence[Crash]) -> list[ClusterState]:
+def build_states(
+    recording: ClusterRecording, crashes: Sequence[PlannedCrash]
+) -> list[ClusterState]:
     """Return the state of each crash. One pass builds all, since disks are slow to go back."""
     disks = recording.replayed_disks()
     folders = {
@@ -134,10 +142,10 @@ def build_states(recording: Life, crashes: Sequence[Crash]) -> list[ClusterState
 
 
 def _state(
-    recording: Life,
+    recording: ClusterRecording,
     disks: Mapping[str, ReplayedDisk],
     folders: Mapping[str, ReplayedDisk],
-    crash: Crash,
+    crash: PlannedCrash,
 ) -> ClusterState:
     at_ns = crash.at_ns
     losses = _losses(disks, crash)
@@ -187,7 +195,7 @@ def _state(
     return ClusterState(crash=crash_record, cluster=cluster, history=history)
 
 
-def _losses(disks: Mapping[str, ReplayedDisk], crash: Crash) -> dict[str, CrashState]:
+def _losses(disks: Mapping[str, ReplayedDisk], crash: PlannedCrash) -> dict[str, CrashState]:
     """A partial loss that its node cannot have is a whole one, which has the same digest."""
     for disk in disks.values():
         disk.seek(bisect_right(disk.operations, crash.at_ns, key=lambda operation: operation.at_ns))
@@ -199,7 +207,7 @@ def _losses(disks: Mapping[str, ReplayedDisk], crash: Crash) -> dict[str, CrashS
     return {node: CrashState(disk.point, tuple(disk.unsynced())) for node, disk in disks.items()}
 
 
-def _partial_losses(disk: ReplayedDisk, crash: Crash) -> list[CrashState]:
+def _partial_losses(disk: ReplayedDisk, crash: PlannedCrash) -> list[CrashState]:
     """Return those with zeros, the most first; or else the torn writes, or else the other ones."""
     points, unsynced = [disk.point], {*disk.unsynced()}
     states = [state for _, state in (*partial_losses(disk, points), *further_states(disk, points))]
@@ -270,7 +278,7 @@ def _events(
         yield ZerosLeft(**who, files=tuple(zeroed))
 
 
-def _last_lines(log: Log, at_ns: int) -> str:
+def _last_lines(log: RecordedLog, at_ns: int) -> str:
     end = [*log.times.offsets, log.times.size][bisect_right(log.times.times_ns, at_ns)]
     text = log.text[max(0, end - _LOG_BYTES) : end].decode(errors="replace")
     begin = text.find("\n") + 1 if end > _LOG_BYTES else 0

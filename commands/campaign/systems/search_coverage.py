@@ -35,7 +35,7 @@ _CRASHES: Final = ("kill", "power")
 _ANY_FAULT: Final = (*_CRASHES, "pause", "partition")
 
 
-class Never(NamedTuple):
+class CoverageGap(NamedTuple):
     """Something that never happened in a search. More time would bring it about if it `may_come`,
     and the search draws one of `faults` and has `episodes`, as far as it needs these. If it
     `is_listed`, a list of faults that is not done yet says the same.
@@ -53,11 +53,11 @@ class Never(NamedTuple):
         return self.may_come and has_fault and (episodes or not self.episodes)
 
 
-def _not_yet(message: str, *faults: str, episodes: bool = False) -> Never:
-    return Never(message, may_come=True, faults=faults, episodes=episodes)
+def _not_yet(message: str, *faults: str, episodes: bool = False) -> CoverageGap:
+    return CoverageGap(message, may_come=True, faults=faults, episodes=episodes)
 
 
-def _on_the_list(message: str, *faults: str, episodes: bool = False) -> Never:
+def _on_the_list(message: str, *faults: str, episodes: bool = False) -> CoverageGap:
     return _not_yet(message, *faults, episodes=episodes)._replace(is_listed=True)
 
 
@@ -79,7 +79,7 @@ def left_out(
     workloads: Collection[str],
     *,
     profiles: bool = True,
-) -> list[Never]:
+) -> list[CoverageGap]:
     """Return the kinds of fault that a search of `scenario` with these summed `facts` never made,
     and the workloads beside `workloads`. Each says how to get them.
     """
@@ -100,7 +100,7 @@ def left_out(
     is_blind = bool(episodes.get("messages not watched"))
     if profiles and _draws_messages(scenario) and not is_blind:
         counts["a crash at a message"] = ("kill", episodes.get("crashes at messages"))
-    idle = kinds_without_effect(facts)  # `went_through` lists these
+    idle = kinds_without_effect(facts)  # `search_coverage` lists these
     counts = {what: count for what, count in counts.items() if count[0] not in idle}
     soon, never = [], []
     is_yaml = is_only_yaml(type(system))
@@ -121,7 +121,7 @@ def left_out(
         never.append("no node crashed at a message: install iptables, or use --world sim")
     if tests_a_database(workloads):
         never += _left_out_of_a_database(scenario, system, workloads)
-    return [*soon, *map(Never, never)]
+    return [*soon, *map(CoverageGap, never)]
 
 
 def _left_out_of_a_database(
@@ -181,18 +181,18 @@ def _fewest_methods(workload: str) -> tuple[str, ...]:
     return min((variant.methods for variant in ON_SYSTEMS[workload]), key=len)
 
 
-def _no_call(name: str, episodes: Mapping[str, int]) -> Never:
+def _no_call(name: str, episodes: Mapping[str, int]) -> CoverageGap:
     """Return why no call of the maintenance operation `name` has succeeded."""
     failed = episodes.get(f"failed maintenance {name}", 0)
     if failed > 1:
-        return Never(f"{name} was called {failed:,} times and failed each time")
+        return CoverageGap(f"{name} was called {failed:,} times and failed each time")
     message = f"{name} was called once and failed" if failed else f"{name} was not called"
     return _not_yet(message, *_CRASHES, episodes=True)._replace(is_listed=not failed)
 
 
 def went_through(
     facts: Mapping[str, Any], system: type[System], nodes: int, *, is_database: bool = True
-) -> tuple[dict[str, int], list[Never]]:
+) -> tuple[dict[str, int], list[CoverageGap]]:
     """Return how often each thing happened according to the summed `facts`, and those that never
     did. Only a database is expected to have snapshots, maintenance and a leader.
     """
@@ -205,7 +205,7 @@ def went_through(
     )
     is_replicated = is_database or system.leader is not System.leader
     rows = [
-        ("successful operations", succeeded, Never("no operation succeeded")),
+        ("successful operations", succeeded, CoverageGap("no operation succeeded")),
         *(_of_a_cluster(facts, system) if nodes > 1 and is_replicated else ()),
         *([_installs(facts, system)] if nodes > 2 and is_database else ()),
         ("restarts", facts.get("restarts", 0), _on_the_list("no node was restarted", *_CRASHES)),
@@ -222,7 +222,7 @@ def went_through(
         (
             "files made, renamed or deleted under load",
             episodes.get("files replaced", 0),
-            Never(no_file if is_database else ""),
+            CoverageGap(no_file if is_database else ""),
         ),
         *[
             (f"calls of {name}", episodes.get(f"maintenance {name}", 0), _no_call(name, episodes))
@@ -230,7 +230,7 @@ def went_through(
         ],
     ]
     rows += [
-        (what, episodes[fact], Never(""))
+        (what, episodes[fact], CoverageGap(""))
         for what, fact in (
             ("crashes at messages",) * 2,
             ("crashes in recovery",) * 2,
@@ -241,13 +241,13 @@ def went_through(
         )
         if episodes.get(fact)
     ]
-    rows += [("", 0, Never(message)) for message in in_vain(facts)]
+    rows += [("", 0, CoverageGap(message)) for message in in_vain(facts)]
     if torn := facts.get(WRITES_TORN):
-        rows.append(("torn writes", torn, Never("")))
+        rows.append(("torn writes", torn, CoverageGap("")))
     if is_database and not system.maintenance:
         advice = _in_python(system, "attribute maintenance")
         no_names = f"no maintenance ran: the system names none{advice}"
-        rows.append(("", 0, Never(no_names)))
+        rows.append(("", 0, CoverageGap(no_names)))
     if changes_members(system) and nodes > 2:
         removed = episodes.get("members removed", 0)
         stayed = _not_yet("no member was removed", "kill", episodes=True)
@@ -258,24 +258,28 @@ def went_through(
     ]
 
 
-def _installs(facts: Mapping[str, Any], system: type[System]) -> tuple[str, int, Never]:
-    """Return the row of `went_through` for the snapshots that nodes have got from their peers."""
+def _installs(facts: Mapping[str, Any], system: type[System]) -> tuple[str, int, CoverageGap]:
+    """Return the row of `search_coverage` for the snapshots that nodes have got from their peers."""
     message = "no node was seen to install a snapshot"
     if not (system.snapshot_received or "comparisons" in facts):
-        never = Never(f"{message}: that needs local_state or snapshot_received")
+        never = CoverageGap(f"{message}: that needs local_state or snapshot_received")
     elif any(entry.endswith(TRANSFER) for entry in facts.get(PLANNED_MISSED, ())):
-        never = Never(f"{message}{_in_python(system, 'attributes draws, snapshot_received')}")
+        never = CoverageGap(f"{message}{_in_python(system, 'attributes draws, snapshot_received')}")
     else:
         never = _on_the_list(message, "partition", episodes=True)
     return INSTALLED, facts.get("episodes", {}).get(INSTALLED, 0), never
 
 
-def _of_a_cluster(facts: Mapping[str, Any], system: type[System]) -> list[tuple[str, int, Never]]:
-    """Return the rows of `went_through` that need several nodes."""
+def _of_a_cluster(
+    facts: Mapping[str, Any], system: type[System]
+) -> list[tuple[str, int, CoverageGap]]:
+    """Return the rows of `search_coverage` that need several nodes."""
     same_leader = _not_yet("the leader never changed", *_ANY_FAULT)
     if system.leader is System.leader:
         advice = _in_python(system, "method leader")
-        same_leader = Never(f"no fault aimed at the leader: the system does not tell it{advice}")
+        same_leader = CoverageGap(
+            f"no fault aimed at the leader: the system does not tell it{advice}"
+        )
     none_behind = "no node was left behind while the others took writes"
     return [
         ("leader changes", facts.get("leader_changes", 0), same_leader),

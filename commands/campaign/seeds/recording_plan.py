@@ -13,7 +13,7 @@ from reprise.cluster.systems.compose.deployment import containers_of
 from reprise.cluster.systems.services import further_nodes, stores_of
 from reprise.cluster.systems.system import System
 from reprise.commands.campaign.seeds.seed_plan import by_weight, drawn_together, draws_its_kind
-from reprise.commands.campaign.systems.everyday_list import is_application
+from reprise.commands.campaign.systems.fault_list import is_application
 from reprise.commands.campaign.systems.faults import episode_scope
 from reprise.commands.campaign.systems.joint_scenarios import with_workloads
 from reprise.commands.campaign.systems.resolved_run import resolve
@@ -34,7 +34,7 @@ from reprise.workloads.exact import EXACT
 from reprise.workloads.resuming import RESUMABLE
 
 CHOSEN_FAULTS: Final = "they and the list of faults need a search without --nemesis or --scenario"
-_FIRST_LIVES_MAX: Final = 3
+_FIRST_RECORDINGS_MAX: Final = 3
 _RATE_HZ, _WAITING_HZ = 40.0, 20.0
 """The steps ask for the bursts that they need. Each further operation slows all later states."""
 _FIRST_STAGE: Final = At(time_s=0.3)
@@ -47,7 +47,7 @@ _LOADS: Final = {
 """Only writes bring new states, and each state reads all keys back."""
 
 
-class LifePlan(msgspec.Struct, frozen=True, kw_only=True):
+class RecordingPlan(msgspec.Struct, frozen=True, kw_only=True):
     """The lives of one search. It has none if there is an `obstacle`."""
 
     given: Scenario
@@ -58,14 +58,14 @@ class LifePlan(msgspec.Struct, frozen=True, kw_only=True):
     has_containers: bool = False
 
     @property
-    def first_lives(self) -> int:
+    def first_recordings(self) -> int:
         """So many lives have had each value of the draws, or else the most frequent values."""
         values = max((len(by_weight(values)) for values in self.draws.values()), default=1)
-        return min(_FIRST_LIVES_MAX, values)
+        return min(_FIRST_RECORDINGS_MAX, values)
 
     def scenario(self, turn: int, seed: int) -> Scenario:
         """Return the life that has `turn` others before it."""
-        workload = self.workloads[turn // self.first_lives % len(self.workloads)]
+        workload = self.workloads[turn // self.first_recordings % len(self.workloads)]
         given = with_workloads(self.given, [workload])
         mix = _LOADS.get(workload, {})
         stages = stages_for(self.scope)
@@ -90,7 +90,9 @@ class LifePlan(msgspec.Struct, frozen=True, kw_only=True):
         return ExactFault(f=EPISODE, when=_FIRST_STAGE, value=value)
 
 
-def plan_lives(given: Scenario, system: System, workloads: Collection[str]) -> LifePlan | None:
+def plan_recordings(
+    given: Scenario, system: System, workloads: Collection[str]
+) -> RecordingPlan | None:
     """Return the lives for a search of `workloads`; None unless it draws faults for a cluster."""
     if given.faults or given.nodes == 1 or is_application(system) or EXACT in given.options:
         return None
@@ -112,7 +114,7 @@ def plan_lives(given: Scenario, system: System, workloads: Collection[str]) -> L
     }
     obstacle = next((reason for reason, holds in obstacles.items() if holds), "")
     draws = {name: values for name, values in system.draws.items() if name not in given.options}
-    return LifePlan(
+    return RecordingPlan(
         given=given,
         scope=scope,
         workloads=usable,

@@ -22,22 +22,26 @@ from reprise.cluster.systems.system import System
 from reprise.cluster.worlds.disks.crash_images.image_files import remove
 from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
 from reprise.commands.campaign.judge.goals import Goal, Goals
-from reprise.commands.campaign.judge.run_record import CONTROL, RunRecord, Seen
+from reprise.commands.campaign.judge.run_record import CONTROL, RunRecord, SeenCause
 from reprise.commands.campaign.judge.second_tries import after_second_try, needs_second_try
-from reprise.commands.campaign.judge.verdict import Judgement, judge
+from reprise.commands.campaign.judge.verdict import SearchVerdict, judge
 from reprise.commands.campaign.project.extensions import add_project, project_folders
 from reprise.commands.campaign.run.cutting_off import cutting_off, is_cut
 from reprise.commands.campaign.run.executor import STOP_S, Inline, Processes
 from reprise.commands.campaign.run.interrupts import interruptible
 from reprise.commands.campaign.run.outcome import Finished
 from reprise.commands.campaign.run.stages import CHECKERS, report_stage
+from reprise.commands.campaign.systems.crash_states.crash_variants import (
+    VARIANTS,
+    goal_of,
+    is_aimed_at,
+)
+from reprise.commands.campaign.systems.crash_states.recorded_run import RecordedRun
+from reprise.commands.campaign.systems.crash_states.recording import RecordingStage
+from reprise.commands.campaign.systems.crash_states.resumed_run import is_worth_keeping, tried_state
+from reprise.commands.campaign.systems.crash_states.states import StateOrder
+from reprise.commands.campaign.systems.crash_states.survey import Survey
 from reprise.commands.campaign.systems.execution import execute_system
-from reprise.commands.campaign.systems.lives.life import Stage
-from reprise.commands.campaign.systems.lives.losses import WAYS, goal_of, is_aimed_at
-from reprise.commands.campaign.systems.lives.recorded_run import RecordedRun
-from reprise.commands.campaign.systems.lives.resumed_run import is_worth_keeping, tried_state
-from reprise.commands.campaign.systems.lives.states import StateOrder
-from reprise.commands.campaign.systems.lives.survey import Survey
 from reprise.commands.campaign.systems.testbed import OF_REAL_RUNS
 from reprise.harness.checkers.checker import Checker, Run, Verdict
 from reprise.harness.checkers.evidence import untested
@@ -87,10 +91,10 @@ def execute_scenario(
     return replace(finished, results=results.replace(environment=finished.results.environment))
 
 
-def _goals_of(aim: StateAim, survey: Survey, stages: Sequence[Stage]) -> Goals:
+def _goals_of(aim: StateAim, survey: Survey, stages: Sequence[RecordingStage]) -> Goals:
     """The crash that has failed must pass. If a fix has changed its kind, it may be any other."""
     effects = next((stage.effects for stage in stages if stage.name == aim.stage), None)
-    aimed = {goal_of(aim.kind, way.name) for way in WAYS if is_aimed_at(way, aim)}
+    aimed = {goal_of(aim.kind, way.name) for way in VARIANTS if is_aimed_at(way, aim)}
     needed = aimed.intersection(survey.newest) or survey.newest
     message = f"not each kind of crash in the stage {aim.stage!r} has passed"
     wanted = [
@@ -120,7 +124,7 @@ class StagePassed:
         ),
     )
 
-    def __init__(self, stage: str, verdict: Judgement, counts: StateCounts) -> None:
+    def __init__(self, stage: str, verdict: SearchVerdict, counts: StateCounts) -> None:
         self._stage, self._verdict, self._counts = stage, verdict, counts
 
     def check(self, _run: Run) -> Verdict:
@@ -175,7 +179,7 @@ def _try_states(
 
 
 def _try(
-    order: StateOrder, known: AbstractSet[Seen], base: Path, project: list[str]
+    order: StateOrder, known: AbstractSet[SeenCause], base: Path, project: list[str]
 ) -> tuple[RunRecord, Finished | None]:
     add_project(project)
     cut = cutting_off(inf, is_first=False, when_stopped=True)

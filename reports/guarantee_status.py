@@ -26,7 +26,7 @@ from reprise.reports.failure_words import OF_PROMISES, failure_of
 from reprise.reports.guarantees import checkers_of, tick_lines
 
 
-class Breach(NamedTuple):
+class GuaranteeBreach(NamedTuple):
     """A violation, the `link` to its evidence, and `where` it was, as in ``with seed 7``."""
 
     found: Finding
@@ -36,7 +36,7 @@ class Breach(NamedTuple):
     """Whether none of the runs has shown it, so that it casts no doubt on them."""
 
 
-class Standing(NamedTuple):
+class GuaranteeStatus(NamedTuple):
     """By the words of each broken line: `links` to its evidence, and what went wrong where."""
 
     lines: Sequence[Guarantee] = ()
@@ -68,18 +68,18 @@ def link_to_run(folder: str) -> str:
     return quote("/".join(["../..", *folder.split("/")[-2:], "report.html"])) + "#findings"
 
 
-def breaches_of_search(shown: RunResult, link: Callable[[str], str]) -> Iterator[Breach]:
+def breaches_of_search(shown: RunResult, link: Callable[[str], str]) -> Iterator[GuaranteeBreach]:
     """Yield those of the search that a run stands for. `link` gets the folder of a run, or ``""``
     if none was kept.
     """
     search = shown.search or Summary()
     for violation in search.violations:
-        yield Breach(
+        yield GuaranteeBreach(
             Finding.of(violation), link(violation["run"]), f"with seed {violation['seed']}"
         )
 
 
-def standing_of(runs: Sequence[RunResult], breaches: Sequence[Breach]) -> Standing:
+def standing_of(runs: Sequence[RunResult], breaches: Sequence[GuaranteeBreach]) -> GuaranteeStatus:
     """Return the lines of `runs`. Without a breach, a run that is unknown decides nothing."""
     has_failed = breaches or any(run.valid is False for run in runs)
     judged = [run for run in runs if has_failed and run.valid in (True, False)]
@@ -95,7 +95,7 @@ def standing_of(runs: Sequence[RunResult], breaches: Sequence[Breach]) -> Standi
     }
     if not judged and any(run.valid is not True for run in runs):
         doubted.update(traits)
-    broken: dict[tuple[str, str], list[Breach]] = {}
+    broken: dict[tuple[str, str], list[GuaranteeBreach]] = {}
     for breach in breaches:
         found, own = breach.found, traits.get(breach.found.checker, Traits())
         hit = [
@@ -128,7 +128,7 @@ def standing_of(runs: Sequence[RunResult], breaches: Sequence[Breach]) -> Standi
         lines[statement] = BrokenGuarantee(statement, f"broken: {failure}" if failure else "broken")
         links[statement] = best.link
         failures[statement] = (failure or f"broken rule: {statement}") + where
-    return Standing([*lines.values()], links, failures)
+    return GuaranteeStatus([*lines.values()], links, failures)
 
 
 def _own_line(found: Finding, traits: Traits) -> tuple[str, str]:

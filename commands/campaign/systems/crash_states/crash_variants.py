@@ -10,7 +10,7 @@ from reprise.harness.scenario import StateAim
 _AT: Final = " at "
 
 
-class Way(NamedTuple):
+class CrashVariant(NamedTuple):
     """One of them. Kills go through the kinds `slower` times as fast, and take 1 / `cost` of the
     time. Those that are `dear` wait until all recordings have had the others.
     """
@@ -22,27 +22,27 @@ class Way(NamedTuple):
     is_dear: bool = False
 
 
-KILL: Final = Way("kill", "kill")
-POWER_LOSS: Final = Way("power loss", "power loss", slower=3)
+KILL: Final = CrashVariant("kill", "kill")
+POWER_LOSS: Final = CrashVariant("power loss", "power loss", slower=3)
 """Every seed ends with one too."""
-PARTIAL_LOSS: Final = Way("partial loss", "partial loss", is_dear=True)
-ZEROS: Final = Way("loss with zeros", "partial loss", is_dear=True)
-FURTHER_LIFE: Final = Way(CONTINUED_RUN, "kill", cost=3.0, is_dear=True)
-NEXT_VERSION: Final = Way(UPGRADE_AFTER_CRASH, "kill", is_dear=True)
-WAYS: Final = (KILL, POWER_LOSS, PARTIAL_LOSS, ZEROS, FURTHER_LIFE, NEXT_VERSION)
+PARTIAL_LOSS: Final = CrashVariant("partial loss", "partial loss", is_dear=True)
+ZEROS: Final = CrashVariant("loss with zeros", "partial loss", is_dear=True)
+CONTINUED_RUN: Final = CrashVariant(CONTINUED_RUN, "kill", cost=3.0, is_dear=True)
+NEXT_VERSION: Final = CrashVariant(UPGRADE_AFTER_CRASH, "kill", is_dear=True)
+VARIANTS: Final = (KILL, POWER_LOSS, PARTIAL_LOSS, ZEROS, CONTINUED_RUN, NEXT_VERSION)
 
 
-def ways_for(
+def variants_for(
     *, kills: bool, power: bool, zeros: bool = True, upgrades: bool = False
-) -> tuple[Way, ...]:
+) -> tuple[CrashVariant, ...]:
     """Return those for a system that may have these faults."""
     losses = (POWER_LOSS, PARTIAL_LOSS, *[ZEROS] * zeros) if power else ()
     plain = (*[KILL] * kills, *losses)
-    further = (FURTHER_LIFE, *[NEXT_VERSION] * upgrades) if plain else ()
+    further = (CONTINUED_RUN, *[NEXT_VERSION] * upgrades) if plain else ()
     return (*plain, *(way._replace(loss=plain[0].loss) for way in further))
 
 
-def is_aimed_at(way: Way, aim: StateAim) -> bool:
+def is_aimed_at(way: CrashVariant, aim: StateAim) -> bool:
     """Return whether a state of this `way` is like the one that has failed."""
     further = {CONTINUED_RUN: aim.second_life, UPGRADE_AFTER_CRASH: aim.upgrade}
     if any(further.values()) or way.name in further:
@@ -55,7 +55,7 @@ def goal_of(kind: str, way: str) -> str:
     return f"{way}{_AT}{kind}"
 
 
-def way_and_kind(goal: str) -> tuple[str, str]:
+def variant_and_kind(goal: str) -> tuple[str, str]:
     """Return what `goal_of` was given."""
     way, _, kind = goal.partition(_AT)
     return way, kind

@@ -24,28 +24,28 @@ from reprise.commands.campaign.judge.run_record import (
     REPLACED,
     RunRecord,
 )
-from reprise.commands.campaign.systems.lives.crash_choice import CrashChoice
-from reprise.commands.campaign.systems.lives.life import Life
-from reprise.commands.campaign.systems.lives.losses import (
-    FURTHER_LIFE,
+from reprise.commands.campaign.systems.crash_states.crash_choice import CrashChoice
+from reprise.commands.campaign.systems.crash_states.crash_variants import (
+    CONTINUED_RUN,
     KILL,
     NEXT_VERSION,
     PARTIAL_LOSS,
     POWER_LOSS,
     ZEROS,
-    Way,
+    CrashVariant,
     goal_of,
     is_aimed_at,
-    way_and_kind,
-    ways_for,
+    variant_and_kind,
+    variants_for,
 )
-from reprise.commands.campaign.systems.lives.state_queue import (
+from reprise.commands.campaign.systems.crash_states.recording import ClusterRecording
+from reprise.commands.campaign.systems.crash_states.state_queue import (
     NEW_AND_CHEAP,
-    Planned,
+    QueuedCrash,
     StateQueue,
     Turn,
 )
-from reprise.commands.campaign.systems.lives.states import Crash, StateOrder
+from reprise.commands.campaign.systems.crash_states.states import PlannedCrash, StateOrder
 from reprise.harness.records.cluster_states import ClusterCrash, StateCounts
 from reprise.harness.scenario import Scenario, StateAim
 from reprise.nemesis.episodes.recording_stages import CRASH_OF_ALL, STAGE
@@ -60,7 +60,7 @@ class Survey:
 
     def __init__(self, *, power: bool, earlier: Ages | None = None) -> None:
         self._has_power = power
-        self._ways = ways_for(kills=True, power=power, upgrades=True)
+        self._ways = variants_for(kills=True, power=power, upgrades=True)
         self._earlier = earlier or {}
         self.covered: set[str] = set()
         self.newest: list[str] = []
@@ -110,7 +110,9 @@ class Survey:
         """Return whether this search or an earlier night has tried `goal`."""
         return goal in self._earlier or self._goals[goal].is_in(self.covered)
 
-    def take(self, recording: Life, *, repeats: bool = True, goes_further: bool = False) -> None:
+    def take(
+        self, recording: ClusterRecording, *, repeats: bool = True, goes_further: bool = False
+    ) -> None:
         """Plan the new kinds of `recording`, or those that its scenario aims at. Those of earlier
         nights follow if it `repeats`, and other moments if it `goes_further`.
         """
@@ -118,10 +120,10 @@ class Survey:
         if control := self._control_of(recording):
             planned = self._plan(recording, repeats=repeats, goes_further=goes_further)
             self._queues.append(
-                StateQueue(recording, [Planned(NEW_AND_CHEAP, "", control), *planned])
+                StateQueue(recording, [QueuedCrash(NEW_AND_CHEAP, "", control), *planned])
             )
 
-    def note_stages(self, recording: Life) -> None:
+    def note_stages(self, recording: ClusterRecording) -> None:
         """Count a recording, and name the stages that it lacks until another has them."""
         self.recordings += 1
         for stage, reason in recording.dropped_stages().items():
@@ -172,11 +174,11 @@ class Survey:
         ]
         ended = [state for state in states if state.outcome != "cut off"]
         covered = {name for attempt in attempts for name in attempt.covered}
-        goals = [(*way_and_kind(goal.name), goal) for goal in self.goals]
+        goals = [(*variant_and_kind(goal.name), goal) for goal in self.goals]
         kinds = {kind for _, kind, _ in goals}
         missing = [(way, kind, goal) for way, kind, goal in goals if not goal.is_in(covered)]
 
-        def tried(*ways: Way, tonight: bool = False) -> set[str]:
+        def tried(*ways: CrashVariant, tonight: bool = False) -> set[str]:
             names = {way.name for way in ways}
             own = {kind for way, kind, _ in goals if way in names}
             return own - {
@@ -187,7 +189,7 @@ class Survey:
 
         cheap = (KILL, POWER_LOSS)
         has_upgrades = any(way == NEXT_VERSION.name for way, _, _ in goals)
-        losses = Counter(way_and_kind(goal)[0] for state in ended for goal in state.goals[:1])
+        losses = Counter(variant_and_kind(goal)[0] for state in ended for goal in state.goals[:1])
         outcomes = Counter(state.outcome for state in ended)
         accepted = sum(bool(state.accepted_causes) and state.outcome != "failed" for state in ended)
         return StateCounts(
@@ -196,7 +198,7 @@ class Survey:
             kinds_tried=len(tried(*cheap)),
             kinds_tried_earlier=len(tried(*cheap) - tried(*cheap, tonight=True)),
             kinds_with_partial_loss=len(tried(PARTIAL_LOSS, ZEROS)) if self._has_power else None,
-            kinds_with_second_life=len(tried(FURTHER_LIFE)),
+            kinds_with_second_life=len(tried(CONTINUED_RUN)),
             kinds_with_upgrade=len(tried(NEXT_VERSION)) if has_upgrades else None,
             states=len(ended),
             power_losses=sum(losses[way.name] for way in self._ways if way.loss != "kill"),
@@ -214,13 +216,13 @@ class Survey:
 
     def _of_crashes(self, goals: Iterable[str]) -> list[str]:
         ways = {way.name for way in self._ways}
-        return [name for name in goals if way_and_kind(name)[0] in ways]
+        return [name for name in goals if variant_and_kind(name)[0] in ways]
 
     def _goal(self, name: str) -> Goal:
-        cost = next(way.cost for way in self._ways if way.name == way_and_kind(name)[0])
+        cost = next(way.cost for way in self._ways if way.name == variant_and_kind(name)[0])
         return Goal(name, CRASH_STATE, cost)
 
-    def _control_of(self, recording: Life) -> Crash | None:
+    def _control_of(self, recording: ClusterRecording) -> PlannedCrash | None:
         """Note the gaps of `recording`, and return its control if it can have states."""
         obstacle = recording.obstacle
         if recording.mapped_file() and not self._has_power:
@@ -237,9 +239,11 @@ class Survey:
         until_start = takewhile(lambda event: not isinstance(event, Started), later)
         ends_ns = [event.at_ns for event in until_start if isinstance(event, Stopped)]
         at_ns = max(ends_ns, default=stage.begin_ns)
-        return Crash(at_ns, next(iter(recording.disks)), stage.name, CONTROL, "kill")
+        return PlannedCrash(at_ns, next(iter(recording.disks)), stage.name, CONTROL, "kill")
 
-    def _plan(self, recording: Life, *, repeats: bool, goes_further: bool) -> Iterator[Planned]:
+    def _plan(
+        self, recording: ClusterRecording, *, repeats: bool, goes_further: bool
+    ) -> Iterator[QueuedCrash]:
         aim = recording.scenario.drawn.states
         choice = CrashChoice(recording, aim.stage if aim else "", power=self._has_power)
         if choice.lacks_kills:
@@ -256,14 +260,14 @@ class Survey:
                 self.newest.append(name)
                 further.append((name, kind, way))
                 for _ in range(_AIMED_MOMENTS if aim and is_aimed and kind == aim.kind else 0):
-                    yield Planned(NEW_AND_CHEAP, name, choice.any(kind, way))
+                    yield QueuedCrash(NEW_AND_CHEAP, name, choice.any(kind, way))
                 goal = self._goals.setdefault(name, self._goal(name))
                 is_due = not goal.is_in(self.covered) and (repeats or name not in self._earlier)
                 if is_due and not (self._under_way[name] or name in queued):
                     turn = Turn(turn_by_age(name, self._earlier), way.is_dear, way.slower * rank)
-                    yield Planned(turn, name, choice.first(kind, way))
+                    yield QueuedCrash(turn, name, choice.first(kind, way))
         for name, kind, way in further * (_FURTHER_ROUNDS if goes_further else 0):
-            yield Planned(Turn(inf), name, choice.any(kind, way))
+            yield QueuedCrash(Turn(inf), name, choice.any(kind, way))
 
     def _order_from(self, queue: StateQueue) -> StateOrder | None:
         """Take the next state of `queue`; None if that has given an equal one before."""
@@ -289,7 +293,7 @@ class Survey:
         self._queues.clear()
 
 
-def _aimed_at(recording: Life, crash: ClusterCrash) -> Scenario:
+def _aimed_at(recording: ClusterRecording, crash: ClusterCrash) -> Scenario:
     """Return the life until the stage of `crash`, as a run that tries the states of that stage."""
     scenario = recording.scenario
     if scenario.drawn.states:

@@ -5,17 +5,21 @@ from __future__ import annotations
 from collections.abc import Sequence
 from random import Random
 
-from reprise.commands.campaign.systems.lives.life import Life
-from reprise.commands.campaign.systems.lives.losses import ZEROS, Way, ways_for
-from reprise.commands.campaign.systems.lives.moments import Moment, moments_by_kind
-from reprise.commands.campaign.systems.lives.states import Crash, crash_at
+from reprise.commands.campaign.systems.crash_states.crash_variants import (
+    ZEROS,
+    CrashVariant,
+    variants_for,
+)
+from reprise.commands.campaign.systems.crash_states.moments import CrashMoment, moments_by_kind
+from reprise.commands.campaign.systems.crash_states.recording import ClusterRecording
+from reprise.commands.campaign.systems.crash_states.states import PlannedCrash, crash_at
 from reprise.harness.records.cluster_states import CONTINUED_RUN, UPGRADE_AFTER_CRASH
 
 
 class CrashChoice:
     """Its `kinds` are those of `life`, or of `only_stage`, the rare ones first."""
 
-    def __init__(self, recording: Life, only_stage: str, *, power: bool) -> None:
+    def __init__(self, recording: ClusterRecording, only_stage: str, *, power: bool) -> None:
         self._recording, self._has_power = recording, power
         self._draw = Random(recording.scenario.seed)  # noqa: S311 - it must repeat
         self.kinds = {
@@ -35,20 +39,20 @@ class CrashChoice:
             if (next_version := recording.version_after_crash(stage.begin_ns))
             and next_version == recording.version_after_crash(stage.end_ns)
         }
-        self._firsts: dict[str, Moment] = {}
+        self._firsts: dict[str, CrashMoment] = {}
 
     @property
     def lacks_kills(self) -> bool:
         """Whether a kind has no moment at which the mapped files are known."""
         return not all(self._kills.values())
 
-    def ways(self, kind: str) -> tuple[Way, ...]:
+    def ways(self, kind: str) -> tuple[CrashVariant, ...]:
         """Return those in which `kind` can be tried."""
         zeros = self._recording.scenario.zeros
         kills, upgrades = bool(self._kills[kind]), bool(self._before_an_upgrade(kind))
-        return ways_for(kills=kills, power=self._has_power, zeros=zeros, upgrades=upgrades)
+        return variants_for(kills=kills, power=self._has_power, zeros=zeros, upgrades=upgrades)
 
-    def first(self, kind: str, way: Way) -> Crash:
+    def first(self, kind: str, way: CrashVariant) -> PlannedCrash:
         """Return the most promising crash.
 
         An early one has the least data, and the shortest reproducer. But a recovery can harm only
@@ -64,20 +68,20 @@ class CrashChoice:
             moment = self._firsts.setdefault(kind, self._in_stage(moments, 0))
         return crash_at(self._recording, moment, kind, way, 0 if way == ZEROS else self._number())
 
-    def any(self, kind: str, way: Way) -> Crash:
+    def any(self, kind: str, way: CrashVariant) -> PlannedCrash:
         """Return a crash at any moment of `kind`."""
         moments = (self._kills if way.loss == "kill" else self.kinds)[kind]
         moments = self._before_an_upgrade(kind) if way.name == UPGRADE_AFTER_CRASH else moments
         return crash_at(self._recording, self._draw.choice(moments), kind, way, self._number())
 
-    def _before_an_upgrade(self, kind: str) -> list[Moment]:
+    def _before_an_upgrade(self, kind: str) -> list[CrashMoment]:
         """Return the moments of stages that have begun and ended with one older version."""
         stages = self._stages_of_old_versions
         return [
             moment for moment in self._kills[kind] or self.kinds[kind] if moment.stage in stages
         ]
 
-    def _in_stage(self, moments: Sequence[Moment], index: int) -> Moment:
+    def _in_stage(self, moments: Sequence[CrashMoment], index: int) -> CrashMoment:
         """Draw a moment of the stage that has this `index` among theirs."""
         own = {moment.stage for moment in moments}
         stage = [stage.name for stage in self._recording.stages if stage.name in own][index]

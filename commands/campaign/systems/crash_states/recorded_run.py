@@ -17,8 +17,12 @@ from reprise.commands.campaign.judge.run_record import record_of
 from reprise.commands.campaign.run.outcome import Finished
 from reprise.commands.campaign.run.run_test import run_test
 from reprise.commands.campaign.systems.checking import judge_system
+from reprise.commands.campaign.systems.crash_states.recording import (
+    ClusterRecording,
+    RecordedLog,
+    stages_in,
+)
 from reprise.commands.campaign.systems.execution import RealTimeTestbed, store_scenario
-from reprise.commands.campaign.systems.lives.life import Life, Log, stages_in
 from reprise.commands.campaign.systems.observation import Observed
 from reprise.commands.campaign.systems.real_world import real_world
 from reprise.commands.campaign.systems.resolved_run import resolve
@@ -36,7 +40,7 @@ class RecordedRun:
     """One run. It has its `life` after `execute`, unless it was cut off."""
 
     def __init__(self) -> None:
-        self.recording: Life | None = None
+        self.recording: ClusterRecording | None = None
 
     def execute(self, scenario: Scenario, folder: RunFolder) -> Finished:
         """Run `scenario` in real time. Raises RunFailed and UserMistake."""
@@ -47,7 +51,7 @@ class RecordedRun:
         finished = files.add_to(finished)
         world, observed = self._testbed.world, self._testbed.observation
         if world.disks and not observed.is_cut_off:
-            recording = _life_of(run.scenario, world, observed, folder.path / "nodes")
+            recording = _recording_of(run.scenario, world, observed, folder.path / "nodes")
             self.recording = replace(
                 recording, used=finished.used, causes=record_of(finished.results).seen
             )
@@ -78,7 +82,9 @@ class _RecordingTestbed(RealTimeTestbed):
         return world
 
 
-def _life_of(scenario: Scenario, world: RecordedWorld, observed: Observed, nodes: Path) -> Life:
+def _recording_of(
+    scenario: Scenario, world: RecordedWorld, observed: Observed, nodes: Path
+) -> ClusterRecording:
     history, began_ns = observed.journal.operations, observed.began_ns
     for disk in (*world.disks.values(), *world.folders.values()):
         operations = disk.recording.operations
@@ -87,7 +93,7 @@ def _life_of(scenario: Scenario, world: RecordedWorld, observed: Observed, nodes
         ]
     cut_ns = min(disk.cut.at_ns for disk in world.disks.values()) - began_ns
     refused = world.node_disks.differences
-    return Life(
+    return ClusterRecording(
         scenario=scenario,
         disks=world.disks,
         folders=world.folders,
@@ -107,7 +113,7 @@ def _life_of(scenario: Scenario, world: RecordedWorld, observed: Observed, nodes
     )
 
 
-def _log_beside(times: Path) -> Log:
+def _log_beside(times: Path) -> RecordedLog:
     marks = msgspec.json.decode(times.read_bytes(), type=prepared(LogTimes))
     with times.with_name(LOG).open("rb") as log:
-        return Log(log.read(_LOG_BYTES_MAX), marks)
+        return RecordedLog(log.read(_LOG_BYTES_MAX), marks)

@@ -1,6 +1,6 @@
 """The worlds of real nodes: what each needs of this machine or of its hosts, and how it is made.
 
-`PLACES` has one row for each world; add a row for a new one. What is missing is reported before a
+`REAL_WORLDS` has one row for each world; add a row for a new one. What is missing is reported before a
 run begins, with its remedy; `reprise doctor` reports the same.
 """
 
@@ -66,7 +66,7 @@ class Needs(msgspec.Struct, frozen=True, kw_only=True):
     root: bool = False
 
 
-class Place(msgspec.Struct, frozen=True):
+class RealWorldKind(msgspec.Struct, frozen=True):
     """One kind of world. Its functions raise WorldMissing and WorldFailed."""
 
     nodes_are: str
@@ -77,14 +77,14 @@ class Place(msgspec.Struct, frozen=True):
     makes_containers: bool = False
 
 
-def prepare_place(world: str, needs: Needs, say: Say, reach: SshAccess | None = None) -> None:
+def prepare_real_world(world: str, needs: Needs, say: Say, reach: SshAccess | None = None) -> None:
     """Make `world` ready: build what it needs, remove what killed runs left, and report both to
     `say`.
 
     Without `reach` the environment says how to reach the hosts. Raises RunFailed, and UserMistake
     with the remedy.
     """
-    real_world = PLACES[world]
+    real_world = REAL_WORLDS[world]
     with world_errors(f"the world {world} cannot run here: "):
         real_world.prepare(needs, reach or reach_from_environment(os.environ), say)
         for line in clean_up_killed_runs(containers=real_world.makes_containers):
@@ -98,7 +98,7 @@ def make_hosts(
     is started.
     """
     reach = reach or reach_from_environment(os.environ)
-    return PLACES[scenario.world].make_hosts(scenario, system, directory, reach, options)
+    return REAL_WORLDS[scenario.world].make_hosts(scenario, system, directory, reach, options)
 
 
 _images: dict[ImageSource, str] = {}
@@ -237,8 +237,8 @@ def _check_hosts(needs: Needs, reach: SshAccess, say: Say) -> None:
             raise WorldMissing(f"on the host of {node}, {reason}", remedy)
 
 
-PLACES: dict[str, Place] = {
-    "local": Place("real processes", _prepare_local, _namespaces),
-    "docker": Place("containers", _prepare_docker, _containers, makes_containers=True),
-    "ssh": Place("hosts", _check_hosts, _remote_hosts),
+REAL_WORLDS: dict[str, RealWorldKind] = {
+    "local": RealWorldKind("real processes", _prepare_local, _namespaces),
+    "docker": RealWorldKind("containers", _prepare_docker, _containers, makes_containers=True),
+    "ssh": RealWorldKind("hosts", _check_hosts, _remote_hosts),
 }

@@ -8,32 +8,32 @@ from reprise.harness.checkers.invariant_names import name_of
 from reprise.harness.errors import HarnessError
 from reprise.harness.run_result import RunResult
 from reprise.harness.store import RunFolder
-from reprise.reports.loading import write_report
-from reprise.reports.night_summary import NightRow, NightView
-from reprise.reports.standing import (
-    Breach,
-    Standing,
+from reprise.reports.guarantee_status import (
+    GuaranteeBreach,
+    GuaranteeStatus,
     breaches_of_search,
     finding_of,
     standing_of,
     violations_in,
 )
+from reprise.reports.loading import write_report
+from reprise.reports.night_summary import NightRow, NightView
 
 
-def night_standing(view: NightView, link: Callable[[Path], str]) -> Standing:
+def night_standing(view: NightView, link: Callable[[Path], str]) -> GuaranteeStatus:
     """Return the lines of the entries that should pass. `link` gets the file of a report."""
     runs: list[RunResult] = []
-    breaches: list[Breach] = []
+    breaches: list[GuaranteeBreach] = []
     for row in (row for row in view.rows if row.expect != "invalid"):
-        own: list[Breach] = []
+        own: list[GuaranteeBreach] = []
         for folder, results in _runs_of(row):
             search = results.search or results
             runs.append(results.replace(valid=search.valid, facts=search.facts))
             for found, run, *_ in [
-                *map(Breach, violations_in(results)),
+                *map(GuaranteeBreach, violations_in(results)),
                 *breaches_of_search(results, str),
             ]:
-                own.append(Breach(found, f"{link(_beside(folder, run).report)}#findings"))
+                own.append(GuaranteeBreach(found, f"{link(_beside(folder, run).report)}#findings"))
         # Its reproducer may have shown a cause that the entry's own runs have missed.
         shown = {(breach.found.checker, name_of(breach.found.invariant)) for breach in own}
         for cause in (
@@ -43,13 +43,13 @@ def night_standing(view: NightView, link: Callable[[Path], str]) -> Standing:
                 found = finding_of(cause.cause, is_accepted=not cause.fails_night)
                 is_old = [*cause.nights.values()][-1:] == ["not seen"]
                 when = " on an earlier night" if is_old else ""
-                own.append(Breach(found, f"#cause-{cause.id}", when, is_old))
+                own.append(GuaranteeBreach(found, f"#cause-{cause.id}", when, is_old))
         breaches += [breach._replace(where=f"in “{row.name}”{breach.where}") for breach in own]
     return standing_of(runs, breaches)
 
 
 def further_evidence(view: NightView) -> Iterator[Path]:
-    """Yield the reports that `night_standing` may link to, and write those that are missing."""
+    """Yield the reports that `night_guarantees` may link to, and write those that are missing."""
     for row in (row for row in view.rows if row.expect != "invalid"):
         for folder, results in _runs_of(row):
             for breach in breaches_of_search(results, str):

@@ -23,11 +23,19 @@ from reprise.reports.element.in_history import (
 )
 from reprise.reports.element.in_logs import last_lines, search_log, untimed_lines
 from reprise.reports.element.needle import Needle
-from reprise.reports.element.steps import BEFORE_THE_END, LOG, MESSAGE, STALL, WRITE, Mentions, Step
-from reprise.reports.element.subject import Subject, subject_of
+from reprise.reports.element.steps import (
+    BEFORE_THE_END,
+    LOG,
+    MESSAGE,
+    STALL,
+    WRITE,
+    Mentions,
+    StoryStep,
+)
+from reprise.reports.element.subject import FollowedValue, subject_of
 from reprise.reports.element.waits import wait_steps
-from reprise.reports.finding_context import Context
-from reprise.reports.finding_operations import Named
+from reprise.reports.finding_context import FindingContext
+from reprise.reports.finding_operations import NamedOperation
 from reprise.reports.wording import INJECTOR, compact
 from reprise.workloads.recognisable import FOLLOWED, is_recognisable
 
@@ -50,9 +58,9 @@ class ElementStory(msgspec.Struct, frozen=True, kw_only=True):
     `other_faults` are the rest of that time. `remarks` say what could not be seen.
     """
 
-    subject: Subject | None = None
-    operations: list[Named] = []
-    steps: list[Step] = []
+    subject: FollowedValue | None = None
+    operations: list[NamedOperation] = []
+    steps: list[StoryStep] = []
     faults: list[PairedFault] = []
     other_faults: list[PairedFault] = []
     left_out: dict[str, int] = {}
@@ -60,7 +68,7 @@ class ElementStory(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def element_story(
-    found: Mapping[str, Any], named: Sequence[Named], at_ns: int, context: Context
+    found: Mapping[str, Any], named: Sequence[NamedOperation], at_ns: int, context: FindingContext
 ) -> ElementStory:
     """Return the story of a finding that was seen at `at_ns`; it is empty without an element, and
     without a look at the nodes.
@@ -74,7 +82,7 @@ def element_story(
 
 
 def _of_element(
-    found: Mapping[str, Any], named: Sequence[Named], at_ns: int, context: Context
+    found: Mapping[str, Any], named: Sequence[NamedOperation], at_ns: int, context: FindingContext
 ) -> ElementStory:
     subject = subject_of(found, named)
     if subject is None:
@@ -98,7 +106,7 @@ def _of_element(
     hidden = mentions.counts - Counter(step.sign for step in steps)
     left_out = {_NOUNS[sign]: count for sign, count in hidden.items()}
     touches = [
-        Step(end.time_ns, operation.ended.node, "", "")
+        StoryStep(end.time_ns, operation.ended.node, "", "")
         for operation in (*shown, *reads)
         for end in operation
     ]
@@ -123,7 +131,7 @@ def _of_element(
 
 
 def _without_subject(
-    found: Mapping[str, Any], named: Sequence[Named], at_ns: int, context: Context
+    found: Mapping[str, Any], named: Sequence[NamedOperation], at_ns: int, context: FindingContext
 ) -> ElementStory:
     is_of_rule = "(rule: " in str(found.get("what")) and all(
         is_call(operation.ended.value) for operation in named
@@ -158,8 +166,8 @@ def _is_overdue(found: Mapping[str, Any]) -> bool:
 
 
 def _search(
-    needle: Needle, since_ns: int, until_ns: int, context: Context
-) -> tuple[Mentions, dict[str, Step]]:
+    needle: Needle, since_ns: int, until_ns: int, context: FindingContext
+) -> tuple[Mentions, dict[str, StoryStep]]:
     """Return the steps that name a value, and the last message of each node."""
     mentions = Mentions()
     lag_ns = 0 if context.simulated else _LOG_LAG_NS
@@ -172,7 +180,10 @@ def _search(
 
 
 def _faults(
-    steps: Sequence[Step], mentions: Mentions, span_ns: tuple[int, int], context: Context
+    steps: Sequence[StoryStep],
+    mentions: Mentions,
+    span_ns: tuple[int, int],
+    context: FindingContext,
 ) -> tuple[list[PairedFault], list[PairedFault]]:
     """Return the faults that came soonest after their node had handled the value, and the others.
 
@@ -210,7 +221,9 @@ def _faults(
     return nearest, [other for other in during if other not in nearest]
 
 
-def _before_the_end(fault: PairedFault, steps: Sequence[Step], context: Context) -> list[Step]:
+def _before_the_end(
+    fault: PairedFault, steps: Sequence[StoryStep], context: FindingContext
+) -> list[StoryStep]:
     """Return what a process did last, after it had handled the value: it may have stored an offset
     or cut a log, which names no element.
     """
@@ -237,12 +250,14 @@ def _before_the_end(fault: PairedFault, steps: Sequence[Step], context: Context)
     return [line for line in last if line.at_ns > max(own_ns)]
 
 
-def _stall(until_ns: int, context: Context) -> tuple[list[Step], list[PairedFault]]:
+def _stall(until_ns: int, context: FindingContext) -> tuple[list[StoryStep], list[PairedFault]]:
     """Return after which episode work stalled, and its last faults, or else the run's last."""
     faults = [fault for fault in paired_faults(context.trace) if fault.begin.at_ns <= until_ns]
     for began_ns, ended_ns, episode in episodes(context.history):
         if episode.get("is_overdue") and ended_ns <= until_ns:
-            step = Step(ended_ns, INJECTOR, STALL, f"work is overdue after {_episode(episode)}")
+            step = StoryStep(
+                ended_ns, INJECTOR, STALL, f"work is overdue after {_episode(episode)}"
+            )
             return [step], [fault for fault in faults if fault.touches(began_ns, ended_ns)][-2:]
     return [], faults[-1:]
 
@@ -257,7 +272,7 @@ def _episode(value: Mapping[str, Any]) -> str:
 
 
 def _not_suspected(
-    found: Mapping[str, Any], operations: Sequence[Named], context: Context
+    found: Mapping[str, Any], operations: Sequence[NamedOperation], context: FindingContext
 ) -> set[str]:
     """Return the nodes whose last signs say nothing: all that are not stuck, if one is. Else those
     that have served, and the dependencies, at which no look is taken.
@@ -271,11 +286,11 @@ def _not_suspected(
 
 def _last_signs(
     mentions: Mentions,
-    messages: Mapping[str, Step],
+    messages: Mapping[str, StoryStep],
     cleared: set[str],
     until_ns: int,
-    context: Context,
-) -> list[Step]:
+    context: FindingContext,
+) -> list[StoryStep]:
     """Return the last lines and messages of nodes that stopped at the value, or before it."""
     signs = {
         log.node: last_lines(log, until_ns, "its log ends with")
@@ -295,7 +310,11 @@ def _last_signs(
 
 
 def _remarks(
-    subject: Subject, needle: Needle, mentions: Mentions, since_ns: int, context: Context
+    subject: FollowedValue,
+    needle: Needle,
+    mentions: Mentions,
+    since_ns: int,
+    context: FindingContext,
 ) -> Iterator[str]:
     untimed = [line for log in context.logs if not log.times for line in untimed_lines(log, needle)]
     yield from untimed

@@ -22,7 +22,7 @@ from reprise.cluster.worlds.disks.crash_images.image_files import read_image, wr
 from reprise.cluster.worlds.disks.crash_images.losses import CrashImage
 from reprise.cluster.worlds.masked_folder import mask_folder
 from reprise.cluster.worlds.system.resumed_world import CrashedCluster, CrashedNode
-from reprise.commands.campaign.systems.lives.states import ClusterState
+from reprise.commands.campaign.systems.crash_states.states import ClusterState
 from reprise.harness.errors import UserMistake
 from reprise.harness.records.cluster_states import crash_of
 from reprise.harness.store import RunFolder

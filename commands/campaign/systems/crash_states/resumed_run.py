@@ -21,16 +21,26 @@ from reprise.cluster.systems.system import System
 from reprise.cluster.worlds.linux.repair_journal import ChangeLog, HostChange, changes_directory
 from reprise.cluster.worlds.masked_folder import mask_folder
 from reprise.cluster.worlds.system.resumed_world import ResumedWorld
-from reprise.commands.campaign.judge.run_record import CONTROL, ERROR, RunRecord, Seen, record_of
+from reprise.commands.campaign.judge.run_record import (
+    CONTROL,
+    ERROR,
+    RunRecord,
+    SeenCause,
+    record_of,
+)
 from reprise.commands.campaign.run.cutting_off import OutOfTime
 from reprise.commands.campaign.run.evidence import ERROR_FILE
 from reprise.commands.campaign.run.outcome import Finished
 from reprise.commands.campaign.run.run_test import run_test
 from reprise.commands.campaign.run.unfinished import without_verdict
+from reprise.commands.campaign.systems.crash_states.continued_run import (
+    Maintained,
+    Maintenance,
+    continued_run_phases,
+)
+from reprise.commands.campaign.systems.crash_states.states import ClusterState, StateOrder
+from reprise.commands.campaign.systems.crash_states.stored_state import write_state
 from reprise.commands.campaign.systems.execution import RealTimeTestbed, store_scenario
-from reprise.commands.campaign.systems.lives.second_life import Maintained, Maintenance, second_life
-from reprise.commands.campaign.systems.lives.states import ClusterState, StateOrder
-from reprise.commands.campaign.systems.lives.stored_state import write_state
 from reprise.commands.campaign.systems.plan import SystemPlan
 from reprise.commands.campaign.systems.real_world import real_world
 from reprise.commands.campaign.systems.resolved_run import ResolvedRun, resolve
@@ -62,7 +72,7 @@ from reprise.workloads.resuming import NewWrites, recall
 
 _SETTLE_MIN_S: Final = 2.0
 """After a real crash the load goes on for a moment, in which stale replicas catch up."""
-_OF_THE_LIFE: Final = (ExactFaults.name, UnusedDisks.name)
+_OF_THE_RECORDING: Final = (ExactFaults.name, UnusedDisks.name)
 """The checkers that have judged the recorded run, and need all of it."""
 
 
@@ -89,7 +99,7 @@ def tried_state(order: StateOrder) -> Iterator[tuple[RunRecord, Callable[[RunFol
         yield replace(record, goals=order.goals), keep
 
 
-def is_worth_keeping(state: RunRecord, known: AbstractSet[Seen]) -> bool:
+def is_worth_keeping(state: RunRecord, known: AbstractSet[SeenCause]) -> bool:
     """Return whether a verdict may need the run of a state, beside those of the `known` causes."""
     if state.outcome == "cut off":
         return state.waited_s >= STUCK_MIN_S
@@ -103,7 +113,7 @@ def execute_state(state: ClusterState, scenario: Scenario, folder: RunFolder) ->
         return _keep(state, *_run(StateOrder(state, scenario), scratch), scratch, folder)
 
 
-def _own_part(record: RunRecord, of_recording: AbstractSet[Seen]) -> RunRecord:
+def _own_part(record: RunRecord, of_recording: AbstractSet[SeenCause]) -> RunRecord:
     """Return the record of a state without the causes that its recording had already."""
     new = {cause for cause, _ in record.seen - of_recording}
     inherited = {cause for cause, _ in record.seen} - new
@@ -204,10 +214,10 @@ def _plan_of_recovery(
         )
 
     parts: list[Generatorish] = [recovery()]
-    checkers = [checker for checker in test.checkers if checker.name not in _OF_THE_LIFE]
+    checkers = [checker for checker in test.checkers if checker.name not in _OF_THE_RECORDING]
     if state.crash.second_life:
         load = clients(writes.further_load(state.history))
-        parts += second_life(
+        parts += continued_run_phases(
             journal.operations, members, system.maintenance, recovery=recovery, load=load
         )
         checkers.append(Maintained())

@@ -29,6 +29,6 @@ def frames_of_events(
     }
 
 
-def place_phrase(frames: Sequence[StackFrame]) -> str:
+def location_phrase(frames: Sequence[StackFrame]) -> str:
     """Return the innermost calls in one line, ``""`` if there are none."""
     return CALLED_IN.join(frame.words for frame in frames[:CALLS_SHOWN])

@@ -26,7 +26,7 @@ from reprise.workloads.ending import when_due
 MAINTAIN: Final = "maintain"
 
 
-def second_life(
+def continued_run_phases(
     history: Sequence[Operation],
     members: Sequence[str],
     maintenance: Sequence[str],
