@@ -292,7 +292,9 @@ class Summary(RunResult, frozen=True, kw_only=True):
     seeds_unknown: int = 0
     seeds_not_valid: list[int] = []
     causes: list[dict[str, Any]] = []
-    """The fields of a `harness.records.cause_groups.CauseGroup` for each cause that is not accepted."""
+    """The fields of a `harness.records.cause_groups.CauseGroup` for each cause that is not
+    accepted.
+    """
     violations: list[dict[str, Any]] = []
     """Each rule that a search has broken, also as a consequence, with a seed and its run."""
     cells: dict[str, int] = {}

@@ -1,8 +1,8 @@
 """List the kinds of operation that a workload can draw in a run, for built-in workloads and for
 user-defined ones (promises).
 
-The checkers in `harness.checkers.run.answer_counts` demand an answer for each kind, so that one which
-never works cannot pass unnoticed.
+The checkers in `harness.checkers.run.answer_counts` demand an answer for each kind, so that one
+which never works cannot pass unnoticed.
 """
 
 from collections.abc import Collection, Mapping

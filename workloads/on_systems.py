@@ -113,8 +113,8 @@ from reprise.workloads.user_operations import (
 __all__ = [
     "ANY_METHODS",
     "ON_SYSTEMS",
-    "RunClients",
     "OnSystem",
+    "RunClients",
     "SystemClient",
     "can_run",
     "node_checkers",

@@ -11,9 +11,9 @@ A *crash point* is a named line of node code (such as ``reg.after_set``; the lis
 * `power` – data that was not fsynced is lost too;
 * `stall` – the node stops for a while and then continues.
 
-In simulation `kill` and `power` raise `SimulatedCrash`, which unwinds to the scheduler; in a real process
-the probe ends the process and never returns. Code between a crash point and the scheduler must
-therefore not catch `BaseException`, and `finally` blocks must not write.
+In simulation `kill` and `power` raise `SimulatedCrash`, which unwinds to the scheduler; in a real
+process the probe ends the process and never returns. Code between a crash point and the scheduler
+must therefore not catch `BaseException`, and `finally` blocks must not write.
 """
 
 from __future__ import annotations

@@ -165,7 +165,7 @@ class CheckRequest:
             )
         return replace(strict, valid="unknown")
 
-    def about(self, path: Path, *, is_cut_off: bool) -> "Question":
+    def about(self, path: Path, *, is_cut_off: bool) -> "CheckRequest":
         """Return the same question about the history in `path`, which may lack its end."""
         other = copy(self)
         for loaded in ("columns", "operations", "transactions", "refused"):

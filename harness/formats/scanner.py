@@ -1,7 +1,7 @@
 """Read large files with a compiled loop over their bytes. `scanning` decides when to use it.
 
-`Scanner` reads lines of one `LineShape` into columns and stops before the first line that it does not
-understand: another order of keys, an unknown name, or a value with anything but words, numbers,
+`Scanner` reads lines of one `LineShape` into columns and stops before the first line that it does
+not understand: another order of keys, an unknown name, or a value with anything but words, numbers,
 strings and brackets. The caller reads that line with the format's ordinary reader and continues
 after it, so both give the same result. Each distinct text of a value gets a number; texts are
 compared byte by byte.

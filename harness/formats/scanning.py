@@ -20,8 +20,8 @@ from reprise.harness.history.columns import Events, without_collector
 from reprise.harness.history.operation import Operation
 
 __all__ = [
-    "NotScannable",
     "LineShape",
+    "NotScannable",
     "scan_events",
     "scanning_pays",
 ]

@@ -1,7 +1,7 @@
 """A history file that is being read, by line or by block, with the current line for error messages.
 
-A reader gets a `HistorySource` and yields operations while it reads. `HistorySource.line` is the line on which
-the last yielded operation begins.
+A reader gets a `HistorySource` and yields operations while it reads. `HistorySource.line` is the
+line on which the last yielded operation begins.
 """
 
 import io

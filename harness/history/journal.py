@@ -1,4 +1,5 @@
-"""The history of a run on disk: `HistoryJournal` writes it while the run goes on, `load_history` reads it.
+"""The history of a run on disk: `HistoryJournal` writes it while the run goes on, `load_history`
+reads it.
 
 ``history.jsonl`` is one operation a line, JSON with the fields of `Operation` (defaults left out):
 

@@ -174,8 +174,8 @@ def open_night(
     """Return the nightly run of the plan `name` that continues, or a new one.
 
     The newest continues if it has not ended, began less than `GOES_ON_FOR_S` seconds ago, and has
-    the same plan and `inputs` (see `NightBegan`). The folder's copy of the plan has no webhook and no
-    password: folders are published.
+    the same plan and `inputs` (see `NightBegan`). The folder's copy of the plan has no webhook and
+    no password: folders are published.
     """
     kept = with_stand_ins(_WEBHOOK.sub(r'\1""  # not kept', plan), "plan.toml")
     newest = next(iter(nights_of(store, name)), None)

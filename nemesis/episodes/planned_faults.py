@@ -5,7 +5,8 @@ of steps, and how its effect is recognised. A `FaultTarget` is a service of the 
 leader or followers. A `PlannedFault` is one template at one target, perhaps at a *crash site* that
 earlier runs have seen, such as the rename of one kind of file.
 
-`nemesis.episodes.listed_faults` has the templates, and `nemesis.episodes.planned_fault_order` their order.
+`nemesis.episodes.listed_faults` has the templates, and `nemesis.episodes.planned_fault_order` their
+order.
 """
 
 from __future__ import annotations
@@ -38,7 +39,9 @@ TRANSFER_S: Final = 7.0
 """What it costs to make a node need a snapshot."""
 
 Author = TypeVar("Author")
-"""What writes the steps of a planned fault: `nemesis.episodes.planned_fault_steps.PlannedFaultAuthor`."""
+"""What writes the steps of a planned fault:
+`nemesis.episodes.planned_fault_steps.PlannedFaultAuthor`.
+"""
 
 SeenSites = Mapping[str, Mapping[str, int]]
 """Target -> crash site -> how often it came there."""

@@ -72,7 +72,7 @@ from reprise.cluster.reference.raft.messages import Entry
 from reprise.cluster.reference.storage.state_store import StateStore, StoreFailed, StoreRefused
 from reprise.cluster.requests import Durability
 
-__all__ = ["Durability", "MachineConfig", "MachineHalted", "ApplyOutcome", "StateMachine"]
+__all__ = ["ApplyOutcome", "Durability", "MachineConfig", "MachineHalted", "StateMachine"]
 
 
 class MachineConfig(msgspec.Struct, frozen=True, kw_only=True):

@@ -29,8 +29,8 @@ __all__ = [
     "KEY_POINTS",
     "SEGMENT_POINTS",
     "VERSION_POINTS",
-    "NodeProbe",
     "CrashAction",
+    "NodeProbe",
     "UnknownCrashPoint",
     "check_order",
 ]

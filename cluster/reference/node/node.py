@@ -1,7 +1,7 @@
 """All Raft groups of one process; deterministic.
 
-`ReferenceNode.open` locks the data directory, then opens group after group. If group k fails, groups 1..k-1
-are closed and the lock is released, so that the same process may try again.
+`ReferenceNode.open` locks the data directory, then opens group after group. If group k fails,
+groups 1..k-1 are closed and the lock is released, so that the same process may try again.
 
 A group that halts ends the process, because a restart repairs what was wrong with this node only.
 If the cause is the entry, the next start serves the other groups without this one.

@@ -53,9 +53,9 @@ from reprise.cluster.reference.raft.transfer import LeadershipTransfer
 __all__ = [
     "COMMITTED_BYTES_MAX",
     "COMMITTED_ENTRIES_MAX",
-    "ConfigurationChange",
     "ChangeRefused",
     "Configuration",
+    "ConfigurationChange",
     "NotInLog",
     "NotLeader",
     "NotNow",

@@ -1,7 +1,7 @@
 """The SQLite VFS on a `Disk`, which lets SQLite run on a simulated disk.
 
-It translates SQLite's file calls to `DiskFile` calls and adds page checksums and the fence. The store
-itself is `sqlite_store`.
+It translates SQLite's file calls to `DiskFile` calls and adds page checksums and the fence. The
+store itself is `sqlite_store`.
 
 * There is one VFS for the whole process, registered as SQLite's *default*: SQLite requests
   randomness only from the default VFS, and the salts of its write-ahead log need it.

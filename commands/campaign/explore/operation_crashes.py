@@ -197,7 +197,7 @@ def _judged(
         gaps = [not_on_disks("the node had every acknowledged write"), *gaps]
     doubt = ""
     if refused:
-        doubt = f"{refusals_in_words({'n1': refused})}, and the findings may follow from that"
+        doubt = f"{describe_refusals({'n1': refused})}, and the findings may follow from that"
     verdict = judge_disks(has_failure=bool(found.findings), gaps=gaps, disk_doubt=doubt)
     return msgspec.structs.replace(found, valid=verdict.valid, unknown=verdict.reasons)
 

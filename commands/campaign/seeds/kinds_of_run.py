@@ -83,10 +83,10 @@ KINDS: Final = (
     RunKind(PLANNED_FAULTS,   Size( 0, 0, 36.0, _EVEN),   Size( 0, 0, 14.0, _EVEN)),
     RunKind(CRASH,      Size( 0, 0,  0.5, _MEDIUM), Size( 0, 0, 0.5, _BRISK)),
 )
-"""Of two kinds with equal shares, the upper one comes first in a search. `PLANNED_FAULTS` has its own
-turns, and its seconds are what the entries of one seed may cost. `MESSAGES` is only for clusters
-that name no leader: most other episodes are about the failover of a replicated log, which such a
-system need not have.
+"""Of two kinds with equal shares, the upper one comes first in a search. `PLANNED_FAULTS` has its
+own turns, and its seconds are what the entries of one seed may cost. `MESSAGES` is only for
+clusters that name no leader: most other episodes are about the failover of a replicated log, which
+such a system need not have.
 """
 # fmt: on
 

@@ -39,10 +39,10 @@ class Judge(msgspec.Struct, frozen=True):
     """One model.
 
     `convention` names its operations in the ``CONVENTIONS`` of its file, `words` describe a valid
-    history, and `ask` returns the verdict on a `CheckRequest`. `transactions`: consistency models can
-    be named; `settings`: arguments that its checker takes; `initial`: the value before the first
-    write can be given; `any_initial`: it can be unknown; `nil`: a read of nil may be left out;
-    `sequential`: the name of the sequential semantics of a linearizable model (see
+    history, and `ask` returns the verdict on a `CheckRequest`. `transactions`: consistency models
+    can be named; `settings`: arguments that its checker takes; `initial`: the value before the
+    first write can be given; `any_initial`: it can be unknown; `nil`: a read of nil may be left
+    out; `sequential`: the name of the sequential semantics of a linearizable model (see
     `linearizable_model`). `traits` say how it judges a run with restores.
     """
 

@@ -36,9 +36,10 @@ FREE = -9
 _HASH, _OTHER_HASH, _LENGTH, _OUTSTANDING, _STAMP, _REMEMBERED, PREFERENCE, GAIN, TRIED_MOST = (
     range(9)
 )
-"""Indexes of `SearchWork.now`: two hashes of the steps taken; their number; definite steps left that
-need a state; serial number of the last scan; configurations stored; preference of this turn;
-additional steps allowed for each step of the longest order; maximum number of steps."""
+"""Indexes of `SearchWork.now`: two hashes of the steps taken; their number; definite steps left
+that need a state; serial number of the last scan; configurations stored; preference of this turn;
+additional steps allowed for each step of the longest order; maximum number of steps.
+"""
 
 
 NOW_PLACES = 9

@@ -1,9 +1,9 @@
 """Checks an excerpt of a history: the state in which each key began is unknown.
 
 Only the operations that can come first see that state, so few states are worth trying. Each is a
-`InitialState`: operations before the history that produce it. A key is linearizable if it is so after one
-of its starts. All keys try their first start together, then the rest their second, and so on, with
-the monitors and searches that `judge` has for any history.
+`InitialState`: operations before the history that produce it. A key is linearizable if it is so
+after one of its starts. All keys try their first start together, then the rest their second, and so
+on, with the monitors and searches that `judge` has for any history.
 """
 
 from __future__ import annotations

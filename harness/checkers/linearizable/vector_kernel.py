@@ -32,8 +32,9 @@ LEGAL, ILLEGAL, OUT_OF_STEPS, OUT_OF_ROOM = 1, 0, 2, 3
 _NONE = -1
 
 _HASH, _OTHER_HASH, _LENGTH, _OVERWRITTEN, _REMEMBERED, _TRIED = range(6)
-"""Indexes of `VectorWork.now`: two hashes of the taken steps and the state; number of taken steps; of
-overwritten pairs; of stored configurations; of steps tried."""
+"""Indexes of `VectorWork.now`: two hashes of the taken steps and the state; number of taken steps;
+of overwritten pairs; of stored configurations; of steps tried.
+"""
 
 NOW_PLACES = 6
 

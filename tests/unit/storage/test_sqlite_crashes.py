@@ -3,8 +3,8 @@
 Goal: after a crash at any call, no acknowledged batch is lost, the store has the state after some
 batch, and SQLite leaves no error in C code, no open connection and no write to the failed disk.
 
-Method: a disk that raises `SimulatedCrash` at the nth call. Each round opens the store, compares it with the
-model, and writes batches until the crash, which is a kill or a power loss at random.
+Method: a disk that raises `SimulatedCrash` at the nth call. Each round opens the store, compares it
+with the model, and writes batches until the crash, which is a kill or a power loss at random.
 """
 
 from __future__ import annotations

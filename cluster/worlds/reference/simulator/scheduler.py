@@ -1,8 +1,9 @@
 """Runs simulated nodes: when a node acts, how much time its disk takes, when it wakes, and how it
 ends.
 
-A node that is paused or busy with its disk gets messages later. A crash point raises `SimulatedCrash`, which
-unwinds to `act`: what the node had sent before is delivered, and nothing after it happens.
+A node that is paused or busy with its disk gets messages later. A crash point raises
+`SimulatedCrash`, which unwinds to `act`: what the node had sent before is delivered, and nothing
+after it happens.
 """
 
 from __future__ import annotations
