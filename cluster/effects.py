@@ -9,7 +9,7 @@ import msgspec
 from reprise.cluster.trace import Fault
 
 EFFECTS = "effects"
-"""Their key in the final state of a node. A run that was cut off has none."""
+"""The key of the `Effects` in the final state of a node. A run that was cut off has none."""
 
 
 class DiskCounts(msgspec.Struct, frozen=True, kw_only=True):
@@ -20,7 +20,9 @@ class DiskCounts(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Effects(msgspec.Struct, kw_only=True):
-    """None stands for what the world cannot see, or had no reason to look at."""
+    """The effects at one node. None stands for what the world cannot see, or had no reason to look
+    at.
+    """
 
     down_ns: list[tuple[int, int]] = []
     """From the end of each process to just before the launch of the next."""

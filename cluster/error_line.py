@@ -34,7 +34,7 @@ CAUGHT = "; before that it caught "
 _LINE_MAX, _LINES_MAX = 4000, 5000
 """How much of a line is read, and how many of the last lines."""
 _NEAR_LINES = 12
-"""A program that has said so much after an error, not counting backtraces, has survived it."""
+"""A program that has printed so much after an error, not counting backtraces, has survived it."""
 _ROUNDS_MAX = 8
 
 

@@ -22,7 +22,7 @@ class CodeOwner(IntEnum):
 
 
 class BacktraceFrame(NamedTuple):
-    """`function` is empty if it has no name."""
+    """One frame of a backtrace. `function` is empty if it has no name."""
 
     function: str
     owner: CodeOwner

@@ -1,4 +1,5 @@
-"""Splits a line of any program's log into its level and its message. Pure.
+"""Splits a line in the log of a program under test into its level and its message, so that errors
+can be recognised and compared between runs. Pure.
 
 It reads JSON, logfmt, and text after a prefix of times, ids, levels and places in the source.
 """
@@ -51,7 +52,7 @@ _NESTING_MAX = 3
 
 
 class LogRecord(NamedTuple):
-    """`level` is a key of `_SPELLINGS`, or empty if the line has none."""
+    """A line of a log. `level` is a key of `_SPELLINGS`, or empty if the line has none."""
 
     level: str
     message: str

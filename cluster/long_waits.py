@@ -20,7 +20,9 @@ _is_quiet = ContextVar("is_quiet", default=False)
 
 
 def name_no_waits() -> None:
-    """Call this inside a simulation: its waits take no real time, and a thread would change it."""
+    """Turn these messages off. Call this inside a simulation: its waits take no real time, and a
+    thread would change it.
+    """
     _is_simulated.set()
 
 

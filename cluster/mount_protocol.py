@@ -1,7 +1,7 @@
-"""The side channel between a node of the reference cluster and the FUSE disk that simulates its
-power losses (`cluster.worlds.disks.mounted`).
+"""The side channel between a program and the FUSE disk that simulates its power losses
+(`cluster.worlds.disks.mounted`). The nodes of the reference cluster use it.
 
-By setting extended attributes, the node marks a crash point or cuts the power. A hidden file lists
+By setting extended attributes, a program marks a crash point or cuts the power. A hidden file lists
 its un-synced data.
 """
 

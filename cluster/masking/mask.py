@@ -61,7 +61,7 @@ class Secrets(NamedTuple):
 def is_ordinary(secret: str) -> bool:
     """Return whether logs have this word anyway, as ``postgres`` or ``1``.
 
-    Stars at each of its places would garble them, and would tell every reader the word.
+    Stars at each occurrence would garble them, and would tell every reader the word.
     """
     return bool(_ORDINARY.fullmatch(secret))
 

@@ -41,7 +41,7 @@ _BETWEEN: Final = r"""["']?\]?(?:: ?&?\w+)?[ \t]*(?::?=>?|:)[ \t]*|>|["'], *(?=[
 _ASSIGNMENT: Final = re.compile(f"{_NAME}(?:{_BETWEEN}){_VALUE}", re.IGNORECASE)
 _IN_A_COMMAND: Final = re.compile("@| -[ap]")
 _REACH: Final = 1000
-"""So many characters before and after a place count as its line."""
+"""So many characters before and after a password count as its line."""
 _SURELY_A_PASSWORD: Final = re.compile(
     r"(?:pass(?:word|wd|phrase)|requirepass|masterauth|secret)\d*$", re.IGNORECASE
 )

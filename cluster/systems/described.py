@@ -1,4 +1,5 @@
-"""Systems described in TOML, for programs that speak a known protocol or have a client program.
+"""Builds a `System` class from a description in TOML. That serves programs under test which speak a
+known protocol, or have a client program:
 
     [system]
     command = ["my-server", "--port", "{port}", "--dir", "{data}"]
@@ -198,7 +199,7 @@ class DescribedService(Service):
 
 
 class _Described(DescribedService, System):
-    """The same for the system's own nodes."""
+    """A `DescribedService` for the system's own nodes."""
 
     description: Description
     unknown_placeholders: Sequence[str]

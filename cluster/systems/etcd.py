@@ -1,4 +1,5 @@
-"""etcd 3.4 and later, through its JSON gateway: ``-o reads=serializable`` for stale reads.
+"""The built-in description of etcd 3.4 and later as a system under test: how to start its nodes,
+and a client for its JSON gateway. ``-o reads=serializable`` gives stale reads.
 
 The client speaks HTTP itself: a library takes more processor time for a request than etcd does.
 """

@@ -1,5 +1,6 @@
-"""Apache Kvrocks, one server that speaks the protocol of Redis and keeps its data in RocksDB:
-``-o sync=no``, as Kvrocks itself does by default.
+"""The built-in description of Apache Kvrocks as a system under test: one server that speaks the
+protocol of Redis and keeps its data in RocksDB. ``-o sync=no`` turns fsync off, as Kvrocks itself
+does by default.
 """
 
 from __future__ import annotations

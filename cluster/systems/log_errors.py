@@ -1,5 +1,5 @@
-"""The lines of a log that count as errors unless a system names its own: panics, failed assertions,
-crashes.
+"""The patterns for lines in a node's log that count as errors, unless a system names its own:
+panics, failed assertions and crashes.
 
 They are the fixed messages of runtimes and their libraries, since a program's own sentences may use
 any word. They are not anchored, because timestamps, prefixes and JSON may surround a message. A

@@ -1,4 +1,5 @@
-"""Nodes that speak Maelstrom's protocol: JSON messages on standard input and output.
+"""Tests a user's program that speaks the protocol of Jepsen's Maelstrom: JSON messages on standard
+input and output. This module starts its nodes, and has their clients.
 
 ``-o command=./node.py`` names the program. Its messages travel over the network of the run
 (`programs.maelstrom_relay`), so every fault of the network acts on them. The protocol is described
@@ -194,7 +195,7 @@ class MaelstromClient:
 
 
 class MaelstromSetClient(MaelstromClient):
-    """The same with a set, by the messages of ``g-set`` or ``broadcast``."""
+    """A client that also has a set, by the messages of ``g-set`` or ``broadcast``."""
 
     def __init__(self, node: Node, messages: str) -> None:
         super().__init__(node)

@@ -1,5 +1,5 @@
-"""MariaDB 10.6 and later, one server: ``-o innodb_flush_log_at_trx_commit=0``,
-``-o isolation="repeatable read"``.
+"""The built-in description of one server of MariaDB 10.6 and later as a system under test, with a
+client. Options to try: ``-o innodb_flush_log_at_trx_commit=0``, ``-o isolation="repeatable read"``.
 
 Needs PyMySQL: ``pip install 'reprise-harness[systems]'``.
 """

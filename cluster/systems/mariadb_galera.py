@@ -1,5 +1,5 @@
-"""MariaDB with Galera, three nodes that all accept writes: ``-o wsrep_sync_wait=0`` for stale
-reads.
+"""The built-in description of MariaDB with Galera as a system under test: three nodes that all
+accept writes. ``-o wsrep_sync_wait=0`` gives stale reads.
 
 Needs PyMySQL: ``pip install 'reprise-harness[systems]'``.
 """

@@ -1,4 +1,6 @@
-"""Say how to install a Python library that a system or its client imports."""
+"""Builds the advice on how to install a Python library that a system under test or its client
+imports, and that is missing.
+"""
 
 from __future__ import annotations
 

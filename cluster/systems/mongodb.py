@@ -1,4 +1,5 @@
-"""MongoDB 5 and later, a replica set: ``-o w=1`` loses acknowledged writes at a failover.
+"""The built-in description of a replica set of MongoDB 5 and later as a system under test, with a
+client. ``-o w=1`` loses acknowledged writes at a failover.
 
 The client speaks MongoDB's wire protocol itself (OP_MSG with documents in BSON): drivers send again
 what failed.

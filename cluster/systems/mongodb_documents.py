@@ -1,4 +1,6 @@
-"""MongoDB's documents as BSON and back, by the package `bson` of pymongo."""
+"""Encodes MongoDB's documents as BSON and decodes them, for the built-in client of MongoDB. It uses
+the package `bson` of pymongo.
+"""
 
 from typing import Any
 

@@ -1,4 +1,5 @@
-"""MySQL 8.4 and later, one server: ``-o innodb_flush_log_at_trx_commit=0``, ``-o sync_binlog=0``.
+"""The built-in description of one server of MySQL 8.4 and later as a system under test. Options to
+try: ``-o innodb_flush_log_at_trx_commit=0``, ``-o sync_binlog=0``.
 
 Needs PyMySQL: ``pip install 'reprise-harness[systems]'``.
 """

@@ -1,4 +1,5 @@
-"""MySQL with Group Replication, three members: ``-o reads=local`` for stale reads.
+"""The built-in description of MySQL with Group Replication as a system under test, with three
+members. ``-o reads=local`` gives stale reads.
 
 One member is the primary. After most members were down, an operator must form the group again; here
 a task does it. By default a primary that is cut off cannot answer reads. Not even

@@ -1,4 +1,5 @@
-"""NATS with JetStream: the elements of a set are messages of a stream with three replicas.
+"""The built-in description of NATS with JetStream as a system under test, with a client for the
+workload ``set``: its elements are messages of a stream with three replicas.
 
 Before 2.10.23, and with ``-o sync_interval=2m``, a server acknowledges a message before it is
 fsynced, so the default faults then have no power loss.

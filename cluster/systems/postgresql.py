@@ -1,4 +1,5 @@
-"""PostgreSQL, one server: ``-o synchronous_commit=off``, ``-o isolation="repeatable read"``.
+"""The built-in description of one server of PostgreSQL as a system under test, with a client.
+Options to try: ``-o synchronous_commit=off``, ``-o isolation="repeatable read"``.
 
 Needs asyncpg: ``pip install 'reprise-harness[systems]'``.
 """

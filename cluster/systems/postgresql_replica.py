@@ -1,4 +1,5 @@
-"""PostgreSQL with a replica: ``-o reads=replica`` reads there, ``primary`` does not.
+"""The built-in description of PostgreSQL with a replica as a system under test. With ``-o
+reads=replica`` clients read at the replica, and with ``primary`` they do not.
 
 The second node is a copy of the first and follows its log; with ``-o synchronous_standby_names=*``
 the first waits for it. Nothing fails over by itself: while the primary is down, nobody can write

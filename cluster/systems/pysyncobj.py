@@ -1,4 +1,5 @@
-"""A small store on top of the Raft library PySyncObj: ``-o reads=local`` for stale reads.
+"""The built-in description of a small store on top of the Raft library PySyncObj as a system under
+test, with a client. ``-o reads=local`` gives stale reads.
 
 The library never fsyncs, so the default faults have no power loss.
 The node is `programs.pysyncobj_node`. Needs the library:

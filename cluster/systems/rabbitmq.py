@@ -1,4 +1,5 @@
-"""RabbitMQ 3.8 and later with a quorum queue: ``-o confirms=no`` for publishers that do not wait.
+"""The built-in description of RabbitMQ 3.8 and later as a system under test, with a client for a
+quorum queue. With ``-o confirms=no`` publishers do not wait for acknowledgements.
 
 Needs aiormq: ``pip install 'reprise-harness[systems]'``.
 """

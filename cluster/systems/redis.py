@@ -1,4 +1,6 @@
-"""Redis 7, one server: ``-o appendfsync=always`` (the default here) or ``everysec`` or ``no``."""
+"""The built-in description of one server of Redis 7 as a system under test, with a client. ``-o
+appendfsync`` takes ``always`` (the default here), ``everysec`` or ``no``.
+"""
 
 from __future__ import annotations
 

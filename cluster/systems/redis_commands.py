@@ -37,8 +37,8 @@ _ERRORS: Final = (Fail, ErrorReply, BadReply, OSError, EOFError)
 
 
 class _NamedCommands(RespClient):
-    """It matters which methods a client has. Those that `RedisClient` lacks begin with ``_`` here,
-    and `redis_client_with` gives them their names.
+    """A client whose methods depend on the commands that the user names. Those that `RedisClient`
+    lacks begin with ``_`` here, and `redis_client_with` gives them their names.
     """
 
     commands: ClassVar[Collection[str]] = ()

@@ -1,5 +1,5 @@
-"""Redis with two replicas and three sentinels: a failover may lose acknowledged writes, with
-``-o wait=0`` many.
+"""The built-in description of Redis with two replicas and three sentinels as a system under test. A
+failover may lose acknowledged writes, with ``-o wait=0`` many.
 
 Each node runs a server and a sentinel. Clients ask a sentinel which server is the primary.
 """

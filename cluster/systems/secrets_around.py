@@ -104,7 +104,8 @@ def passwords_beside(folder: Path | None, written: str = "") -> list[str]:
 
 
 def secrets_in_simulation(system: object) -> Secrets:
-    """The same for guests, which do not see the shell, though a build may put its keys in a file.
+    """Return the secrets for simulated programs, which do not see the shell, though a build may put
+    its keys in a file.
 
     Its other values could match by chance, and would change a replay in another shell.
     """

@@ -1,4 +1,5 @@
-"""Tarantool 2, one server: ``-o wal_mode=fsync`` (the default here) or ``write``, Tarantool's own.
+"""The built-in description of one server of Tarantool 2 as a system under test, with a client. ``-o
+wal_mode`` takes ``fsync`` (the default here) or ``write``, Tarantool's own default.
 
 Needs asynctnt: ``pip install 'reprise-harness[systems]'``.
 """

@@ -1,4 +1,6 @@
-"""Valkey 7.2 and later, one server: the options and the client are those of Redis."""
+"""The built-in description of one server of Valkey 7.2 and later as a system under test. The
+options and the client are those of Redis.
+"""
 
 from __future__ import annotations
 

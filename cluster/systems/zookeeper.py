@@ -1,4 +1,5 @@
-"""ZooKeeper 3.8: ``-o reads=local`` for stale reads, ``-o forceSync=no`` for a log without fsync.
+"""The built-in description of ZooKeeper 3.8 as a system under test, with a client. ``-o
+reads=local`` gives stale reads, and ``-o forceSync=no`` a log without fsync.
 
 Needs kazoo: ``pip install 'reprise-harness[systems]'``.
 """

@@ -13,7 +13,7 @@ import msgspec
 from reprise.cluster.masking.mask import Secrets
 
 NativeStack = tuple[tuple[str, int], ...]
-"""See `Stack.native`; the paths are those that the process sees."""
+"""See `CallStack.native`; the paths are those that the process sees."""
 
 
 class ConnectionView(msgspec.Struct, frozen=True, kw_only=True):

@@ -1,4 +1,5 @@
-"""The tape: every random choice of a run, recorded by name and in order.
+"""The *tape* records every random choice of a run, by name and in order, so that the run can be
+repeated.
 
 A replay reads the recorded draws; shrinking edits them. A *stream* holds the draws of one purpose,
 with node or link where needed: ``"network.delay/n1>n2"``, ``"generator"``,

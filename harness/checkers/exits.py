@@ -46,7 +46,7 @@ class ExitSigner:
         }
 
     def words(self, ending: Stopped) -> str:
-        """Return the telling line of this exit, and the root of its error if that is another."""
+        """Return the error line of this exit, and the root of its error if that is another."""
         crash = self._crashes.get((ending.node, ending.incarnation))
         message = gist(ending.message)
         if caught := _caught_in(crash):

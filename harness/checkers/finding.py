@@ -40,7 +40,7 @@ class Finding(TypedRecord):
     """What the signature has in place of `invariant`, where that would split one cause."""
     message: str = ""
     """What tells two violations of the rule apart: a word such as ``lost``, or the program's own
-    telling line without its particulars.
+    error line without its particulars.
     """
     signed_message: str = ""
     """What the signature has in place of `message`: the root of a chain of errors without random

@@ -67,7 +67,7 @@ class NoDocker(ValueError):
 
 
 class CommandFailed(ValueError):
-    """Its text has the last lines of what the command has `printed`."""
+    """A command of Docker or Compose failed. The text has the last lines that it `printed`."""
 
     printed = ""
 

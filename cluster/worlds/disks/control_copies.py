@@ -36,7 +36,9 @@ class Copies(Protocol):
 
 
 class ControlCopies:
-    """`folder` is the node's; its disk is ``data`` there. A container has no folder of its own."""
+    """The copies of a node on this machine. `folder` is the node's; its disk is ``data`` there. A
+    container has no folder of its own.
+    """
 
     def __init__(self, folder: Path, *, has_folder: bool) -> None:
         self._folder, self._has_folder = folder, has_folder

@@ -1,4 +1,5 @@
-"""Guesses from its name and its first bytes whether the file of a program holds data. Pure.
+"""Guesses from its name and its first bytes whether a file of a program under test holds data, or
+only diagnostics or scratch that a restart does not need. Pure.
 
 The name ``log`` says nothing: write-ahead logs have it too.
 """

@@ -2,7 +2,7 @@
 image id are exported from Docker once::
 
     CACHE/images/<id>/root/        the files, with their owners
-                      image.json   an `CachedImage`, written last; locked by those who use the image
+                      image.json   a `CachedImage`, written last; locked by users of the image
 
 Only their owner may enter: images have programs that set the user id.
 """

@@ -1,4 +1,5 @@
-"""Finds and kills processes that a killed run has left, and says where runs keep such records.
+"""Finds and kills the node processes that a killed run has left, and names the folders in which
+runs record what they must undo.
 
 Nodes ask the kernel to end them with their harness, so normally nothing is left. In addition each
 run lists its processes in a file, and a world that starts first looks for lists whose harness has

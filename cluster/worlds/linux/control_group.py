@@ -1,4 +1,5 @@
-"""A control group for one process, where the process has none of its own.
+"""Creates a Linux control group for a node's process that has none of its own, so that faults can
+limit its processor time and memory.
 
 It is made at the root of each hierarchy with the first limit and removed with the last; its
 processes then move to the parent group. Files are written by programs (`tee`), because those can

@@ -1,5 +1,5 @@
-"""The guard of a process: it undoes the changes that the process made to this machine if it is
-killed.
+"""Starts a *guard*: a second process that undoes the changes which this process has made to the
+machine, if this one is killed.
 
 A harness or an agent normally undoes its changes itself. If it is killed, its packet filters would
 stay and might cut the host off, and so would its containers. The guard waits for the end of a pipe

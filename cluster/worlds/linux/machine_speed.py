@@ -1,4 +1,6 @@
-"""How much longer than usual work may take on this machine: it may be slow, or overloaded."""
+"""Estimates how much longer than usual work may take on this machine, which may be slow or
+overloaded. Timeouts are scaled by that, so that a slow machine is not taken for a bug.
+"""
 
 from __future__ import annotations
 

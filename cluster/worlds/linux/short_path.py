@@ -1,4 +1,5 @@
-"""A short name for the folder of a run's nodes: the path of a Unix socket has 107 bytes at most.
+"""Gives the folder of a run's nodes a short name, because programs put Unix sockets there, and the
+path of one has 107 bytes at most.
 
 Here it is a link. Nodes get a mount in its place, so that it stays short for programs that resolve
 links or ask for their working directory.

@@ -16,7 +16,7 @@ from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.linux.programs import LocalRunner, missing_programs
 from reprise.cluster.worlds.linux.repair_journal import ChangeLog, HostChange
 from reprise.cluster.worlds.network.link_plan import Equipment, LinkPlan
-from reprise.cluster.worlds.network.links import Drops
+from reprise.cluster.worlds.network.links import Drops, Link
 from reprise.cluster.worlds.network.links_rates import has_netem, queue_drops, shape
 from reprise.cluster.worlds.network.node_queues import NodeQueues
 from reprise.cluster.worlds.network.node_tables import NodeTables
@@ -28,8 +28,6 @@ __all__ = [
     "HostNetwork",
     "NodeInterface",
 ]
-
-Link = tuple[str, str]
 
 
 class NodeInterface(msgspec.Struct, frozen=True, kw_only=True):

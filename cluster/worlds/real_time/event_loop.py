@@ -1,4 +1,5 @@
-"""The event loop of a run, and waits that have a limit and lose no cancellation.
+"""The asyncio event loop of a run in real time, and waits that have a timeout and lose no
+cancellation.
 
 `asyncio.run` does not do: at its end it waits without a limit for tasks and for threads.
 """

@@ -15,7 +15,7 @@ from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
 
 
 class ClientAssertions:
-    """It is on a mounted disk, as those of nodes are; a run without client programs mounts none.
+    """The file is on a FUSE disk, as those of nodes are; a run without client programs mounts none.
 
     A harness that drives hosts over SSH may lack FUSE. Then each program gets a plain file.
     """

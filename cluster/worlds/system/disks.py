@@ -1,5 +1,5 @@
-"""Faults of the disks under the running nodes of a system: errors, delays, a lack of space, and
-crashes at a file operation. The disks are also asked here what they have seen.
+"""Injects faults into the disks under the running nodes of a system under test: errors, delays, a
+lack of space, and crashes at a file operation. The disks are also asked here what they have seen.
 """
 
 from __future__ import annotations

@@ -28,7 +28,7 @@ class _HostElsewhere(Protocol):
 
 
 class EffectWatch:
-    """It asks no host before `begin`."""
+    """Collects the effects of one run. It asks no host before `begin`."""
 
     def __init__(self, slots: Mapping[str, NodeSlot], hosts: SystemHosts) -> None:
         self._slots, self._hosts = slots, hosts

@@ -78,7 +78,7 @@ async def ask_hook(
 async def try_hook(
     system: System, name: str, hook: Callable[..., Any], *arguments: Any, limit_s: float = 0.0
 ) -> str:
-    """Do the same, by default for as long as a start may take; return the error, or ``""``."""
+    """Like `ask_hook`, by default for as long as a start may take; return the error, or ``""``."""
     try:
         with named_wait(f"{_described(name, arguments)} to return"):
             await ask_hook(system, limit_s or start_timeout_s(system), name, hook, *arguments)

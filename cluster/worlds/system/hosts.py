@@ -43,7 +43,7 @@ class SystemHost(Protocol):
         """Return what was written there, with times of our clock; once, after the program's end."""
 
     def assertions_so_far(self) -> Iterable[AssertionWrite]:
-        """Return the same while a container runs, and keep it."""
+        """Return the `assertion_writes` while a container runs, and keep them."""
 
     def run(
         self,

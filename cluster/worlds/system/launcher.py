@@ -1,4 +1,5 @@
-"""Starts the processes of a system's nodes, for the first time and after each crash.
+"""Starts the processes of the nodes of a system under test, for the first time and after each
+crash.
 
 Readiness may need a quorum, so a start returns when the process runs.
 """

@@ -1,4 +1,5 @@
-"""Finds the nodes of a system that have restarted and caught up without a snapshot from a peer.
+"""Finds the nodes of a system under test that have restarted and caught up by replaying their log,
+without a snapshot from a peer.
 
 Only such a node shows whether recovery is right: an installed snapshot overwrites what it has done.
 """

@@ -1,4 +1,5 @@
-"""`ReplyCutter` stands between a client and the nodes, and loses one reply on purpose.
+"""`ReplyCutter` is a TCP proxy between a client and the nodes that loses one reply on purpose. That
+shows whether the user's client reports such an operation as of unknown outcome.
 
 The request arrives, so it takes effect; the client cannot know that. A reply is what a server sends
 first after something that the client has sent, so an operation may have several.

@@ -44,7 +44,7 @@ class CrashedNode(msgspec.Struct, frozen=True, kw_only=True):
 
     disk: CrashImage
     folder: CrashImage
-    """Of a container: its `Changes`."""
+    """Of a container: its `ContainerChanges`."""
     given: dict[str, int] = {}
     """The files, with their modes, that are on the disk as a container has got them from its image
     or from the host. `disk` lacks them: they are many, and some are private.

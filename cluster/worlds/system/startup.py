@@ -1,4 +1,6 @@
-"""The first start of a system: prepare each service, start it, wait for it, and set it up."""
+"""The first start of a system under test in a run: prepares each service (a group of nodes with one
+program), starts it, waits until it is ready, and calls its hook ``setup``.
+"""
 
 from __future__ import annotations
 

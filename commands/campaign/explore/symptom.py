@@ -22,7 +22,7 @@ class Symptom(msgspec.Struct, frozen=True):
     log: str = ""
     """The end of a node's log. A check's log is made again when its image is stored."""
     rough_message: str = ""
-    """The message by the telling line alone, which an entry without a place may have."""
+    """The message by the error line alone, which an entry without a place may have."""
     place: str = ""
     """The function in which `error` arose, if a backtrace tells it."""
 

@@ -134,7 +134,9 @@ class FirstFiles:
         return not self._is_trusted and bool(self._files or self._entries)
 
     def never_synced(self, paths: Callable[[], Mapping[int, str]]) -> list[str]:
-        """Return those that still exist. `paths` returns the path of each inode."""
+        """Return the files of the first start that were never synced and still exist. `paths`
+        returns the path of each inode.
+        """
         if not (self._files or self._entries):
             return []
         path_of = paths()

@@ -123,7 +123,7 @@ class Syncs:
         return self._flush(file, self._renamed)
 
     def closed(self, file: int) -> bool:
-        """Do the same for a close. If the file was `emptied`, that is the other way."""
+        """Record a close. If the file was `emptied`, ext4 flushes it, as after a rename."""
         if file not in self.emptied:
             return False
         self.emptied.remove(file)

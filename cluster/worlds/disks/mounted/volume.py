@@ -109,7 +109,7 @@ class Volume:
     def create_nameless(
         self, directory: str, last_name: str, flags: int, mode: int, owner: FileOwner
     ) -> int:
-        """Do the same for O_TMPFILE."""
+        """Create and open a file with O_TMPFILE; return the handle."""
         path = os.path.join(directory, PASSING_NAME)
         handle = Handle(os.open(self._backing.at(path), _CREATING, mode), flags)
         if owner is not None:
@@ -226,7 +226,7 @@ class Volume:
         return self._syncs.begin_file(file.inode, size, span, data_only=data_only)
 
     def begin_directory_sync(self, path: str) -> Sync:
-        """Do the same for `fsync_directory`."""
+        """Begin an `fsync_directory` that takes time, like `begin_sync`."""
         return self._syncs.begin_directory(self.attributes(path).st_ino)
 
     def end_sync(self, path: str, sync: Sync, *, may_fail: bool = True) -> None:

@@ -32,7 +32,9 @@ _PIPE_BYTES: Final = 1 << 16
 
 
 class Writeback:
-    """Call `record` for each disk, then `begin`, and `end` before a disk is unmounted."""
+    """The thread that forces writebacks. Call `record` for each disk, then `begin`, and `end`
+    before a disk is unmounted.
+    """
 
     def __init__(self, files_without_data: Sequence[str] = ()) -> None:
         """See `System.files_without_data`."""

@@ -139,7 +139,7 @@ class TracedCall:
         return ""
 
     def position_and_flags(self, descriptor: int) -> tuple[int, int]:
-        """Return these of an open file; zeros if it is not open."""
+        """Return the position and the flags of an open file; zeros if it is not open."""
         with suppress(FileNotFoundError):
             fields = read_file(f"/proc/{self.thread}/fdinfo/{int32(descriptor)}").split(maxsplit=4)
             return int(fields[1]), int(fields[3], 8)

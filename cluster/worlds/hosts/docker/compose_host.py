@@ -45,7 +45,7 @@ def limit_of_power_losses(containers: Mapping[str, deployment.Container]) -> str
 
 
 class ComposeHost(ContainerHost):
-    """Call `fill` once its disk is mounted."""
+    """The host of one container of a compose file. Call `fill` once its disk is mounted."""
 
     files: NodeFiles
     _newest: ContainerProgram | None = None

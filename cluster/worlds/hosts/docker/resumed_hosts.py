@@ -40,7 +40,9 @@ class _PlainComposeHost(PlainHost, ComposeHost):
 
 
 class ResumedContainerHosts(ContainerHosts):
-    """Call `open` and `close` in one thread, which reaches only the nodes meanwhile."""
+    """The hosts of such a run. Call `open` and `close` in one thread, which reaches only the nodes
+    meanwhile.
+    """
 
     def __init__(
         self, *arguments: Any, home: str, addresses: Mapping[str, str], **more: Any

@@ -1,5 +1,5 @@
-"""Containers as the hosts of a system's nodes. Implements `SystemHosts` of
-`cluster.worlds.system.hosts`.
+"""The hosts of the world ``docker``: runs the nodes of a system under test in containers on a
+private network. Implements `SystemHosts` of `cluster.worlds.system.hosts`.
 
 Each node has one container that holds its address (`holders`), and others for its programs
 (`system_host`, `compose_host`). Programs reach the other nodes and this machine, and nothing else.

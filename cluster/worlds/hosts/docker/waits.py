@@ -1,4 +1,6 @@
-"""Limits for waits on the Docker daemon, which may stall on an overloaded machine."""
+"""Timeouts for calls to the Docker daemon, which may stall on an overloaded machine. A long wait is
+named for the user.
+"""
 
 from __future__ import annotations
 

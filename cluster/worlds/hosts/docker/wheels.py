@@ -1,4 +1,5 @@
-"""Wheels of a node's program and its dependencies, for the Python of a base image.
+"""Builds the Python wheels of a reference node's program and its dependencies, for the Python of
+the Docker image in which it will run.
 
 They are made on this machine, so that building the image needs no network. Dependencies have the
 same versions as those of the harness, so that bugs found in simulation are searched for with the

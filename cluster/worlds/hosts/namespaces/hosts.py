@@ -1,4 +1,5 @@
-"""`IsolatedHosts`: hosts for the nodes of one run, joined by a private network.
+"""`IsolatedHosts` is the world ``local`` for a system under test: a host in Linux namespaces for
+each node of one run, joined by a private network.
 
 Each host has an address, a disk that can lose power, and at most one running program, with all its
 processes. The run's folder::

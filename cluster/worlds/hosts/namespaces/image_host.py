@@ -26,7 +26,9 @@ if TYPE_CHECKING:
 
 
 class ImageHost(IsolatedHost):
-    """Its disk is the root folder of its programs. Call `fill` once that is mounted."""
+    """The host of one container. Its disk is the root folder of its programs; call `fill` once that
+    is mounted.
+    """
 
     files: NodeFiles
     _program: IsolatedProgram | None

@@ -1,4 +1,4 @@
-"""Network namespaces of this process, and the bridge that joins them.
+"""Creates the Linux network namespaces of a run's nodes, and the bridge that joins them.
 
 A namespace is held by a file descriptor, so the kernel removes it, with its devices and rules, when
 the harness exits. Threads are in a namespace, not processes: `entered` and `enter` change only the

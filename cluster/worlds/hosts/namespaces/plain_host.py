@@ -1,8 +1,8 @@
-"""`PlainHost` is a mix-in for the hosts of a run that only checks the recovery from a crash: one
-that starts on the disks which a crash in an earlier run could have left.
+"""`PlainHost` is a mix-in for the hosts of a run that starts on the disks which a crash in an
+earlier run could have left.
 
-Such a host gets no disk faults, so its disk is a plain folder. That costs much less than the FUSE
-disk that simulates power losses.
+Such a host gets no faults, so its disk is a plain folder. That costs much less than the FUSE disk
+that simulates power losses.
 """
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-"""Isolated hosts without root: the harness runs as root of a user namespace of its own.
+"""Lets a user without root run nodes in Linux namespaces: the harness runs as root of a user
+namespace of its own.
 
 `enter_user_namespace` starts this command again in one; `IsolatedHosts` then works as for root.
 Only one user id exists there, so programs for other users get a further user namespace, in which

@@ -1,4 +1,5 @@
-"""Wrong wall clocks for any running program on x86-64, also static ones and those written in Go.
+"""Injects a wrong wall clock into any running process on x86-64, also a static one or one written
+in Go.
 
 Programs read the time with functions of the vDSO, which the kernel maps into each process. Here the
 process's own copy is changed: code from ``wall_clock.s`` is written behind the functions, and each

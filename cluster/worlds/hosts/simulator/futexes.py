@@ -46,7 +46,7 @@ def thread_exited(scheduler: ThreadScheduler, thread: Thread) -> None:
 
 
 class Futexes:
-    """The handler. Where it does nothing, the kernel refuses the arguments."""
+    """The handler of futex(2). Where it does nothing, the kernel refuses the arguments."""
 
     def __init__(self, scheduler: ThreadScheduler, waits: WaitCalls) -> None:
         self._scheduler = scheduler

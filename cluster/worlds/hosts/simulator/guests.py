@@ -196,7 +196,7 @@ class Thread:
     =======  =====================  ================================================================
     running  `runs`                 at most one thread of a simulation; the kernel holds all others
                                     in a stop of ptrace
-    parked   `parked`               until `Scheduler.wake` or its `timer`; only now can it have a
+    parked   `parked`               until it is woken or its `timer` fires; only now can it have a
                                     timer, be `suspended`, or be among the `pollers` of its node
     ready    neither                once in the scheduler's list, or in `held` of its node
     ended    not in `process`       in no list but those of futexes, which skip it

@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence
 
 from reprise.cluster.worlds import message_points
 from reprise.cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS, SECOND_NS
+from reprise.cluster.worlds.network.links import Link
 from reprise.cluster.worlds.world import LinkFault
 
 CLIENTS = message_points.CLIENTS
@@ -18,8 +19,6 @@ CLIENTS = message_points.CLIENTS
 _LOCAL_NS = 20_000
 _DELAY_MIN_NS, _DELAY_MAX_NS = 200_000, 2 * MILLISECOND_NS
 _RETRY_NS, _DOUBLINGS_MAX = 200 * MILLISECOND_NS, 3
-
-Link = tuple[str, str]
 
 
 def retry_ns(attempt: int) -> int:

@@ -11,10 +11,11 @@ from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
 from reprise.cluster.worlds.hosts.simulator.guests import GuestNode, Thread
-from reprise.cluster.worlds.hosts.simulator.links import Link, SimLinks
+from reprise.cluster.worlds.hosts.simulator.links import SimLinks
 from reprise.cluster.worlds.hosts.simulator.network import GuestNetwork
 from reprise.cluster.worlds.hosts.simulator.scheduler import ThreadScheduler
 from reprise.cluster.worlds.message_points import MessagePoint, MessageWatch, SampledMessage
+from reprise.cluster.worlds.network.links import Link
 from reprise.cluster.worlds.world import FaultMoment
 
 

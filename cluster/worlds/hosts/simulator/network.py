@@ -23,7 +23,7 @@ from reprise.cluster.worlds.hosts.simulator import socket_options as options
 from reprise.cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS, SECOND_NS
 from reprise.cluster.worlds.hosts.simulator.connection_end import UNDER_WAY_MAX, ConnectionEnd
 from reprise.cluster.worlds.hosts.simulator.guests import GuestNode
-from reprise.cluster.worlds.hosts.simulator.links import CLIENTS, Link, SimLinks, retry_ns
+from reprise.cluster.worlds.hosts.simulator.links import CLIENTS, SimLinks, retry_ns
 from reprise.cluster.worlds.hosts.simulator.recording import ActivityRecorder
 from reprise.cluster.worlds.hosts.simulator.scheduler import NOW, ThreadScheduler
 from reprise.cluster.worlds.hosts.simulator.socket_addresses import Endpoint, is_local
@@ -39,6 +39,7 @@ from reprise.cluster.worlds.hosts.simulator.tcp_sockets import (
     TcpSockets,
 )
 from reprise.cluster.worlds.linux.abi import NEW_NETWORK, call, read_file
+from reprise.cluster.worlds.network.links import Link
 
 _OPEN, _OPENED, _CLOSE, _RESET = range(4)
 """Packets without bytes: SYN, its acknowledgement, FIN and RST."""

@@ -23,9 +23,9 @@ from reprise.cluster.worlds.activity import (
     MessageRecord,
 )
 from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN
-from reprise.cluster.worlds.hosts.simulator.links import Link
 from reprise.cluster.worlds.hosts.simulator.scheduler import NOW
 from reprise.cluster.worlds.log_times import LOG, TIMES, LogMarks
+from reprise.cluster.worlds.network.links import Link
 
 
 class ActivityRecorder:

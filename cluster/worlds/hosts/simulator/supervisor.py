@@ -112,7 +112,7 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
     finish soon, perhaps because another guest spins, the simulation stops without its result.
     """
     debugged: str = ""
-    """The node that is left stopped at `until_ns`, until `Ending.release`."""
+    """The node that is left stopped at `until_ns`, until `SimulationEnd.release`."""
     armed_since_ns: int | None = None
     """Stop at the first armed call of `debugged` after this time of the load."""
     shows_armed_calls: bool = False
@@ -545,7 +545,7 @@ class Supervisor:
         self.tracer.kill(self._nodes[name].processes[pid])
 
     def set_clock(self, name: str, method: str, *arguments: int) -> None:
-        """Call a method of the node's `NodeClock`; its threads then compute their
+        """Call a method of the node's `GuestClock`; its threads then compute their
         timeouts again.
         """
         node = self._nodes[name]

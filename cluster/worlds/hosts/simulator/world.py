@@ -97,7 +97,7 @@ def _tell_supervisor(event: Event) -> None:
 
 
 class SimulatedWorld(SystemWorld):
-    """Its hosts are `SimulatedHosts`."""
+    """The world of one simulation. Its hosts are `SimulatedHosts`."""
 
     _loop_type = _CollectingLoop
     given_secrets = Secrets()

@@ -1,4 +1,4 @@
-"""An SSH connection to one host.
+"""The SSH connection from the harness to one remote host, on which a node of the cluster will run.
 
 Only known host keys are accepted, and errors are one line with a remedy. We open the socket
 ourselves to set TCP_NODELAY, so that small messages are sent at once (a command takes 8 ms instead

@@ -21,13 +21,11 @@ from reprise.cluster.worlds.hosts.ssh.link_rules import (
 from reprise.cluster.worlds.linux.programs import LocalRunner, missing_programs
 from reprise.cluster.worlds.linux.repair_journal import ChangeLog, HostChange
 from reprise.cluster.worlds.network.link_plan import Equipment, LinkPlan
-from reprise.cluster.worlds.network.links import Matrix
+from reprise.cluster.worlds.network.links import Link, Matrix
 from reprise.cluster.worlds.network.links_rates import has_netem, queue_drops, shape
 from reprise.cluster.worlds.network.links_table import LinksTable
 from reprise.cluster.worlds.network.packet_queue import PacketQueue
 from reprise.cluster.worlds.world import LinkFault
-
-Link = tuple[str, str]
 
 
 def own_equipment(address: str) -> Equipment:

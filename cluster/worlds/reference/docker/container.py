@@ -1,4 +1,4 @@
-"""One process of a node in its container, from start to exit.
+"""One process of a reference node in its Docker container, from start to exit.
 
 The container runs as long as the process. Signals are sent to the process directly, and its end is
 seen directly: that takes microseconds, through the Docker daemon 20 to 200 ms. The exit code comes

@@ -1,4 +1,4 @@
-"""The Docker image of a node, built when it is missing or out of date.
+"""The Docker image of a node of the reference cluster, built when it is missing or out of date.
 
 Its tag is a hash of the node's program, the Dockerfile, the versions of the dependencies and the
 base image, so an old image is never found by mistake. ``reprise-node:latest`` is the newest one,

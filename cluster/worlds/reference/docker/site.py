@@ -1,4 +1,4 @@
-"""Containers on this machine as hosts of nodes.
+"""Runs the nodes of the reference cluster in Docker containers on this machine.
 
 Implements `Site` and `Host` of `cluster.worlds.reference.processes.host`. Each node has one
 container, which runs without capabilities and not as root, and can write only the node's folder of

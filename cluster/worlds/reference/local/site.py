@@ -1,4 +1,4 @@
-"""Runs nodes as processes on this machine's loopback interface.
+"""Runs the nodes of the reference cluster as processes on this machine's loopback interface.
 
 See `cluster.worlds.reference.processes.host`.
 """

@@ -1,5 +1,5 @@
-"""Disks of nodes whose folders are on this machine: plain folders with an undo log, or mounted
-disks that simulate power losses.
+"""The disks of the reference cluster's nodes on this machine: plain folders with an undo log, or
+*mounted* FUSE disks. Both simulate power losses.
 
 While the world is up, a mounted disk is mounted at ``DIRECTORY/nodes/<node>/data``, and its files
 are in ``<node>/disk``. At the end the files move to ``data``, so that a run folder looks the same

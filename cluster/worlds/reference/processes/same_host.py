@@ -1,5 +1,5 @@
-"""A world whose nodes run on this machine, in containers or not: faults that are applied directly
-from here.
+"""The base of the worlds in which the nodes of the reference cluster run on this machine, in
+containers or not. It has the faults that are applied directly from here.
 
 These are damage to files, faults of mounted disks, wrong wall clocks and process limits.
 `DisksAndClocks` holds the disks and clocks, which must exist before a node starts; the world's site

@@ -1,4 +1,5 @@
-"""Clients of a simulated cluster: requests to nodes, and their replies.
+"""Carries the requests of clients to the simulated nodes of the reference cluster, and their
+replies back.
 
 Clients have a network of their own. Requests may be late, and are lost only with the node that
 received them, or while clients are cut off.

@@ -1,4 +1,5 @@
-"""Remote hosts, each with an agent that runs a node.
+"""Runs the nodes of the reference cluster on remote hosts. On each, an *agent* that was started
+over SSH runs the node.
 
 Implements `Site`, `Host` and `ProcessHandle` of `cluster.worlds.reference.processes.host`. Log and
 trace of a node are copied to its folder of the run while it runs. If the connection to an agent is
