@@ -59,18 +59,18 @@ import json, os, sys
 source = os.environ["CHECKOUT"] + "/src"
 assert os.path.isdir(source), "the commit is older than 0.3"
 sys.path.insert(0, source)
-from reprise.commands.campaign.search.recorder import Recorder
+from reprise.commands.campaign.search.recorder import SearchRecorder
 from reprise.commands.cli.__main__ import main
 from reprise.harness.checkers.run.episode_facts import ENTRIES_DONE
 
-def record(self, result, record=Recorder.record, **more):
+def record(self, result, record=SearchRecorder.record, **more):
     facts = result.record.facts if result.record.valid is True else {}
     with open(os.environ["SEEDS_FILE"], "a") as file:
         print(json.dumps([*facts.get(ENTRIES_DONE, ())]), file=file)
     return record(self, result, **more)
 
 if __name__ == "__main__":
-    Recorder.record = record
+    SearchRecorder.record = record
     sys.exit(main())
 """
 """The command line of either commit, which also writes down the entries that each seed has done."""

@@ -10,7 +10,7 @@ from reprise.reports.clocks import clock_series
 from reprise.reports.columns import columns, rows
 from reprise.reports.fault_counts import FAULT_NAMES
 from reprise.reports.fault_spans import KINDS, collect_fault_spans, crash_point_labels
-from reprise.reports.findings import Card, Context
+from reprise.reports.findings import Card, FindingContext
 from reprise.reports.rates import rate_series
 from reprise.reports.replica_lanes import lanes
 
@@ -31,7 +31,7 @@ SCRIPTS: Final = (
 
 
 def chart_data(
-    context: Context,
+    context: FindingContext,
     results: RunResult,
     nodes: Sequence[str],
     end_ns: int,

@@ -80,7 +80,15 @@ from reprise.reports.wording import (
 )
 from reprise.workloads.recognisable import FOLLOWED
 
-__all__ = ["FINDINGS_MAX", "Card", "Context", "DifferingRow", "CardLine", "Occurrence", "cards"]
+__all__ = [
+    "FINDINGS_MAX",
+    "Card",
+    "CardLine",
+    "DifferingRow",
+    "FindingContext",
+    "Occurrence",
+    "cards",
+]
 
 FINDINGS_MAX: Final = 25
 """Maximum number of cards on a page; results.json has all findings."""

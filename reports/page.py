@@ -41,7 +41,7 @@ from reprise.reports.chart_data import SCRIPTS, chart_data
 from reprise.reports.cluster_crash import failed_node, state_phrase
 from reprise.reports.facts import idle_facts_of_raft, single_facts, tables
 from reprise.reports.fault_counts import faults_phrase
-from reprise.reports.findings import Card, Context, cards
+from reprise.reports.findings import Card, FindingContext, cards
 from reprise.reports.guarantee_status import (
     GuaranteeBreach,
     GuaranteeStatus,
@@ -109,9 +109,9 @@ class ReportData(msgspec.Struct, frozen=True, kw_only=True):
     short_stories: Sequence[ShortStory] = ()
 
     @property
-    def context(self) -> Context:
+    def context(self) -> FindingContext:
         """What the cards of findings need."""
-        return Context(
+        return FindingContext(
             history=self.history,
             trace=self.trace,
             system=bool(self.results.system),

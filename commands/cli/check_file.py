@@ -353,9 +353,9 @@ def _operations_of(finding: Mapping[str, Any], columns: Columns) -> FindingOpera
 
 
 def _value_text(operation: Mapping[str, Any]) -> str:
-    from reprise.reports.svg import as_text
+    from reprise.reports.svg import in_words
 
-    return str(operation.get("words") or as_text(operation.get("value")))
+    return str(operation.get("words") or in_words(operation.get("value")))
 
 
 def _bar(columns: Columns, row: int, label: str | None) -> Bar:

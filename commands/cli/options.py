@@ -1,5 +1,5 @@
-"""Options that describe a scenario, shared by `run`, `search` and `explore`, and the `CommandRequest` made
-from them.
+"""Options that describe a scenario, shared by `run`, `search` and `explore`, and the
+`CommandRequest` made from them.
 
 Add an option here when several commands need it. The catalogues of workloads, faults and bugs are
 imported when a request is read, not for ``--help``.

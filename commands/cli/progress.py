@@ -87,7 +87,7 @@ def progress(what: str, total: int, *, quiet: bool, unit: str = "") -> Iterator[
 
 @contextmanager
 def ticking(bar: ProgressReporter, budget_s: float | None) -> Iterator[Callable[[int, str], None]]:
-    """Yield a function like `ProgressReporter.at`; between its calls `bar` shows that time passes."""
+    """Yield a function like `ProgressReporter.at`; between calls `bar` shows that time passes."""
     began_s, over, turn = time.monotonic(), threading.Event(), threading.Lock()
     last = (0, "")
 

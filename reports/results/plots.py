@@ -18,7 +18,7 @@ import numpy.typing as npt
 
 from reprise.cluster.atomic_files import replacing
 from reprise.reports.fault_counts import FAULT_NAMES
-from reprise.reports.findings import Context, cards
+from reprise.reports.findings import FindingContext, cards
 from reprise.reports.results.run_data import Result, needs_analysis
 from reprise.reports.totals import shown_kinds
 
@@ -84,7 +84,7 @@ def write_plots(run: Result, folder: Path | None = None) -> list[Path]:
 def _violations_s(run: Result) -> list[float]:
     """Return the time of the first finding of an invalid run, as its page has it."""
     kinds = shown_kinds(run.run_result) if run.valid is False else []
-    context = Context(history=run.history if kinds else (), trace=())
+    context = FindingContext(history=run.history if kinds else (), trace=())
     found = cards([kind.first for kind in kinds[:1]], context)
     return [card.at_us / 1e6 for card in found if card.at_us >= 0]
 

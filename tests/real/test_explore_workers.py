@@ -10,7 +10,7 @@ pytestmark = [pytest.mark.real, pytest.mark.slow]
 
 PROGRAM = """
 import os, signal, sys, types
-from reprise.commands.campaign.explore.program.workers import Workers
+from reprise.commands.campaign.explore.program.workers import ExplorationWorkers
 from reprise.commands.campaign.explore.program.workplace import Workplace
 
 def miss_the_signal():
@@ -43,7 +43,7 @@ def test_a_signal_just_after_the_fork_ends_the_worker(tmp_path, name):
     """Python drops what the inherited handler raises there."""
     code = f"""
 os.register_at_fork(after_in_child=lambda: signal.raise_signal(signal.{name}))
-with Workers(trials, 1):
+with ExplorationWorkers(trials, 1):
     os.waitid(os.P_ALL, 0, os.WEXITED | os.WNOWAIT)
 """
     assert printed_by(code, tmp_path) == "tidied up\n"
@@ -52,7 +52,7 @@ with Workers(trials, 1):
 def test_an_idle_worker_ends_though_it_misses_its_signal(tmp_path):
     """A signal that comes just before a read does not interrupt it."""
     code = """
-with Workers(trials, 2) as workers:
+with ExplorationWorkers(trials, 2) as workers:
     workers.ask_all(miss_the_signal)
 """
     assert printed_by(code, tmp_path) == "tidied up\n"
@@ -62,7 +62,7 @@ def test_ctrl_c_while_workers_are_forked_is_not_lost_and_leaves_none(tmp_path):
     """A program that has imported Reprise may go on after it."""
     code = """
 from reprise.cluster.worlds.linux.orphans import children
-workers = Workers(trials, 2)
+workers = ExplorationWorkers(trials, 2)
 os.register_at_fork(after_in_parent=lambda: signal.raise_signal(signal.SIGINT))
 try:
     with workers:

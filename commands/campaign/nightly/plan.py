@@ -59,7 +59,7 @@ _NAME_IN_WORDS = "a letter or digit, and then letters, digits and . _ + -"
 _Duration = Annotated[str, msgspec.Meta(description='a duration such as "90s", "4m" or "1h"')]
 
 
-class PlanEntry(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+class WrittenEntry(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """One entry as written in the file, with either `search` or `run`: a workload's name or the
     path of a scenario file. ``search = true`` takes all workloads. Or it has `explore`.
 
@@ -98,7 +98,7 @@ class _File(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     webhook: Annotated[
         str, msgspec.Meta(pattern=r"^(https?://\S+)?$", description="an http(s) URL")
     ] = ""
-    entries: Annotated[list[PlanEntry], msgspec.Meta(min_length=1, max_length=ENTRIES_MAX)]
+    entries: Annotated[list[WrittenEntry], msgspec.Meta(min_length=1, max_length=ENTRIES_MAX)]
 
 
 class PlanContext(msgspec.Struct, frozen=True, kw_only=True):
@@ -158,7 +158,7 @@ def load_plan(text: str, about: PlanContext) -> NightPlan:
     )
 
 
-def _step(entry: PlanEntry, about: PlanContext) -> PlanEntry:
+def _step(entry: WrittenEntry, about: PlanContext) -> PlanEntry:
     if entry.explore is not None:
         return _exploration(entry, about.folder)
     if bool(entry.search) == bool(entry.run):
@@ -197,7 +197,7 @@ def _step(entry: PlanEntry, about: PlanContext) -> PlanEntry:
     )
 
 
-def _search_of_all(entry: PlanEntry, about: PlanContext) -> PlanEntry:
+def _search_of_all(entry: WrittenEntry, about: PlanContext) -> PlanEntry:
     """Check a search of all workloads with the first that fits. Which others do, only a client of
     the running system may be able to tell.
     """
@@ -241,7 +241,7 @@ def _with_accepted(step: PlanEntry, own: str, of_plan: str, about: PlanContext) 
     )
 
 
-def _exploration(entry: PlanEntry, folder: Path) -> PlanEntry:
+def _exploration(entry: WrittenEntry, folder: Path) -> PlanEntry:
     for key in ("search", "run", "worlds", "keep_going", "optional", "scenario"):
         if getattr(entry, key):
             raise UserMistake(f"explore and {key} exclude each other")

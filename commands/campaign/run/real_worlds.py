@@ -1,7 +1,8 @@
-"""The worlds of real nodes: what each needs of this machine or of its hosts, and how it is made.
+"""The worlds in which nodes run in real time (local processes, Docker, SSH): what each needs of
+this machine or of its hosts, and how its hosts and images are made before a run.
 
-`REAL_WORLDS` has one row for each world; add a row for a new one. What is missing is reported before a
-run begins, with its remedy; `reprise doctor` reports the same.
+`REAL_WORLDS` has one row for each world; add a row for a new one. What is missing is reported
+before a run begins, with its remedy; `reprise doctor` reports the same.
 """
 
 from __future__ import annotations

@@ -389,7 +389,8 @@ class _Method:
             if mistake_in_file(error):
                 raise
             raise ClientFails(
-                f"the client's {self._reads} returns something else than it must: {describe_error(error)}"
+                f"the client's {self._reads} returns something else than it must: "
+                f"{describe_error(error)}"
             ) from error
 
     async def _lose(self, number: int, *, closes: bool) -> Lost | None:

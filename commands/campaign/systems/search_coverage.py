@@ -259,7 +259,7 @@ def went_through(
 
 
 def _installs(facts: Mapping[str, Any], system: type[System]) -> tuple[str, int, CoverageGap]:
-    """Return the row of `search_coverage` for the snapshots that nodes have got from their peers."""
+    """Return the row of `went_through` for the snapshots that nodes have got from their peers."""
     message = "no node was seen to install a snapshot"
     if not (system.snapshot_received or "comparisons" in facts):
         never = CoverageGap(f"{message}: that needs local_state or snapshot_received")

@@ -20,7 +20,7 @@ from reprise.harness.errors import UserMistake
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.records.failure_cause import signatures_of
 from reprise.harness.verdict import judge, results, safety_checkers
-from reprise.reports.findings import Context, cards
+from reprise.reports.findings import FindingContext, cards
 from reprise.reports.guarantees import guarantees
 from reprise.workloads.on_systems import ANY_METHODS, ON_SYSTEMS, RunClients, on_system
 
@@ -104,7 +104,7 @@ def test_any_evidence_gives_a_cause_that_can_be_stored_and_shown(evidence):
 
     assert msgspec.json.decode(msgspec.json.encode(found.as_json())) == found.as_json()
     assert (found.facts["1"], found.facts["gap"], len(signatures_of(found))) == (2, None, 1)
-    assert cards(found.evidence, Context(history=[], trace=[]))[0].checker == "own"
+    assert cards(found.evidence, FindingContext(history=[], trace=[]))[0].checker == "own"
 
 
 def test_findings_without_a_rule_are_told_apart_by_their_words():

@@ -13,7 +13,7 @@ from reprise.harness.records.failure_cause import main_cause
 from reprise.harness.run_result import RunResult
 from reprise.harness.scenario import At, ExactFault, Scenario
 from reprise.harness.store import RunFolder
-from reprise.reports.findings import Context, cards
+from reprise.reports.findings import FindingContext, cards
 from reprise.reports.verdicts import headline
 
 EARLIER = 'before this, relay-1 crashed just after the send of "COMMIT" to db-1'
@@ -41,7 +41,7 @@ def test_faults_that_merely_came_earlier_are_in_no_headline(stored, shown):
         {"valid": False, "checkers": {"set": {"valid": False, "evidence": [found]}}}
     )
 
-    shown_cards = cards([found], Context(history=[], trace=[]))
+    shown_cards = cards([found], FindingContext(history=[], trace=[]))
 
     assert headline(results, shown_cards, 1, []) == f"7 is lost{shown}."
     assert finding_lines(results) == [f"  ! set: 7 is lost{shown}"]

@@ -20,7 +20,7 @@ from reprise.harness.records.explanation import (
 )
 from reprise.reports.element.needle import Needle
 from reprise.reports.element.short_form import LINES_MAX, short_story
-from reprise.reports.findings import Context, cards
+from reprise.reports.findings import FindingContext, cards
 from reprise.reports.loading import read_run
 from reprise.reports.page import render
 
@@ -218,7 +218,7 @@ def test_each_workload_names_a_recognisable_element(workload, habit, subject, wo
     judgement, run = run_store(Store(habit), workload)
     failed = next(verdict for verdict in judgement.verdicts.values() if verdict.valid is False)
 
-    card = cards(failed.evidence, Context(history=run.history, trace=[], system=True))[0]
+    card = cards(failed.evidence, FindingContext(history=run.history, trace=[], system=True))[0]
 
     assert card.subject == subject
     assert words in " ".join(texts(card))

@@ -8,7 +8,7 @@ from reprise.harness.checkers.checker import Run
 from reprise.harness.checkers.evidence import finding
 from reprise.harness.checkers.run.recovery import longer_wait
 from reprise.harness.checkers.run.unexpected_exits import UnexpectedExits
-from reprise.reports.findings import Context, cards
+from reprise.reports.findings import FindingContext, cards
 from reprise.reports.node_log import NodeLog
 
 SECOND = 1_000_000_000
@@ -33,7 +33,7 @@ def card_for(tmp_path, said):
     about = {"node": "n3", "time_ns": 15 * SECOND, "advice": longer_wait()}
     found = finding("rejoin", "cluster-recovers", "n3 does not serve again", **about)
     logs = [NodeLog("n3", tmp_path / "log", times)]
-    return cards([found], Context(history=[], trace=TRACE, system=True, logs=logs))[0]
+    return cards([found], FindingContext(history=[], trace=TRACE, system=True, logs=logs))[0]
 
 
 def test_the_last_faults_and_the_last_line_of_that_node_are_told(tmp_path):
@@ -60,7 +60,7 @@ def test_a_downgrade_is_told_and_not_the_kill_before_it():
     ]
     run = Run(history=[], trace=trace, nodes=("n3",), options={}, final_state=None)
 
-    [card] = cards(UnexpectedExits().check(run).evidence, Context(history=[], trace=trace))
+    [card] = cards(UnexpectedExits().check(run).evidence, FindingContext(history=[], trace=trace))
 
     assert card.what == "n3 ended with exit code 1, after a clean stop: bad format"
     assert card.past.done.endswith("; started at 7.00 s; its version went from 2.0 to 1.0")

@@ -25,7 +25,7 @@ from reprise.reports import replica_lanes as lanes_room
 from reprise.reports.columns import OperationRow, columns, rows
 from reprise.reports.facts import single_facts, tables
 from reprise.reports.fault_spans import collect_fault_spans
-from reprise.reports.findings import Context, cards
+from reprise.reports.findings import FindingContext, cards
 from reprise.reports.replica_lanes import LaneSpan, lanes
 from reprise.reports.wording import (
     _PHRASES,
@@ -375,7 +375,7 @@ class TestCards:
         evidence = [
             {"checker": "registry", "what": "wrong", "node": "n1", "index": 5, "time_ns": 1 * MS}
         ]
-        (card,) = cards(evidence, Context(history=[], trace=trace))
+        (card,) = cards(evidence, FindingContext(history=[], trace=trace))
 
         assert [(line.who, line.here) for line in card.lines] == [
             ("n1", False),
@@ -395,7 +395,7 @@ class TestCards:
             }
             for node, ms in (("n1", 1), ("n2", 2), ("n1", 3))
         ]
-        (card,) = cards(evidence, Context(history=[], trace=[]))
+        (card,) = cards(evidence, FindingContext(history=[], trace=[]))
 
         assert (card.what, [other.node for other in card.others]) == ("n1 halted", ["n2", "n1"])
 
@@ -406,7 +406,7 @@ class TestCards:
         history = [Operation(index=0, time_ns=1 * MS, f="write", value=1)]
         given = {"index": 1, "time_ns": 4 * MS, "type": "ok", "f": "read", "value": 2}
         (card,) = cards(
-            [{"what": "stale", "operations": [0, given]}], Context(history=history, trace=[])
+            [{"what": "stale", "operations": [0, given]}], FindingContext(history=history, trace=[])
         )
 
         assert (
@@ -421,14 +421,15 @@ class TestCards:
             {"checker": "linearizable", "what": "no order", "time_ns": 4 * MS, "operations": [read]}
         ]
 
-        [card] = cards(evidence, Context(history=[], trace=[]))
+        [card] = cards(evidence, FindingContext(history=[], trace=[]))
 
         assert [line.offset for line in card.lines] == ["−1 ms", "+1 ms"]
 
     def test_repeated_evidence_says_how_often(self) -> None:
         """A checker that folds equal findings into one says how many there were."""
         once, often = cards(
-            [{"what": "x", "times": 1}, {"what": "y", "times": 7}], Context(history=[], trace=[])
+            [{"what": "x", "times": 1}, {"what": "y", "times": 7}],
+            FindingContext(history=[], trace=[]),
         )
 
         assert (once.times, often.times, often.more) == (1, 7, [])
@@ -436,7 +437,8 @@ class TestCards:
     def test_unknown_fields_of_evidence_are_shown(self) -> None:
         """A checker may say more than the page knows."""
         (card,) = cards(
-            [{"what": "x", "missing_fsync": "n1/wal", "empty": ""}], Context(history=[], trace=[])
+            [{"what": "x", "missing_fsync": "n1/wal", "empty": ""}],
+            FindingContext(history=[], trace=[]),
         )
 
         assert card.more == [("missing fsync", '"n1/wal"')]

@@ -19,7 +19,7 @@ from reprise.cluster.trace import (
     WorkLost,
 )
 from reprise.harness.history.operation import Operation
-from reprise.reports.findings import Context, cards
+from reprise.reports.findings import FindingContext, cards
 from reprise.reports.story import story
 
 MS = 1_000_000
@@ -160,7 +160,7 @@ def test_the_contradicting_read_says_how_the_node_stood():
         "contradicts": 0,
         "operations": [read],
     }
-    [card] = cards([found], Context(history=[], trace=[answer]))
+    [card] = cards([found], FindingContext(history=[], trace=[answer]))
     assert card.more == [
         ("answered as", "leader of term 3"),
         ("applied index", "47"),
@@ -178,7 +178,7 @@ def test_a_cycle_of_transactions_is_drawn():
     operations = [{"name": name, "value": [["r", "x", 1]]} for name in ("T1", "T2")]
     [card] = cards(
         [{"what": "G-single", "steps": steps, "operations": operations}],
-        Context(history=[Operation(f="txn")], trace=[]),
+        FindingContext(history=[Operation(f="txn")], trace=[]),
     )
     assert card.pictures[0].startswith("<svg")
     assert "A cycle of 2 transactions" in card.pictures[0]
@@ -187,7 +187,7 @@ def test_a_cycle_of_transactions_is_drawn():
 def test_rows_that_differ_are_shown():
     """A finding about two states shows key, both values and who wrote them."""
     row = {"key": "set", "expected": [1, 2], "actual": [1], "expected_entry": 9, "actual_entry": 8}
-    [card] = cards([{"what": "differs", "rows": [row]}], Context(history=[], trace=[]))
+    [card] = cards([{"what": "differs", "rows": [row]}], FindingContext(history=[], trace=[]))
     assert [(row.key, row.expected, row.actual, row.actual_entry) for row in card.rows] == [
         ("set", "[1,2]", "[1]", 8)
     ]
@@ -210,7 +210,7 @@ def test_a_lost_element_is_shown_without_what_ran_beside_it():
         Operation(index=5, time_ns=6 * MS, process=3, type="ok", f="add", value=3),
     ]
     found = {"checker": "set", "what": "lost", "element": 1, "operations": [2], "time_ns": 9 * MS}
-    [card] = cards([found], Context(history=history, trace=[]))
+    [card] = cards([found], FindingContext(history=history, trace=[]))
     assert [line.text for line in card.lines] == ["invoke add 1", "ok add 1"]
 
 
@@ -223,7 +223,7 @@ def test_replicas_that_differ_say_what_they_applied_together():
         at(Applied, 2, "n2", index=3, **more),
     ]
     found = {"checker": "agreement", "what": "differs", "node": "n1", "index": 3, "time_ns": 1 * MS}
-    [card] = cards([found], Context(history=[], trace=trace))
+    [card] = cards([found], FindingContext(history=[], trace=trace))
     assert [line.text.partition(", ")[2] for line in card.lines] == [
         "",
         "in one batch with 1 other",
@@ -273,7 +273,7 @@ def test_the_power_loss_that_took_an_element_is_reported():
         "time_ns": 60 * MS,
     }
 
-    (card,) = cards([found], Context(history=history, trace=trace))
+    (card,) = cards([found], FindingContext(history=history, trace=trace))
 
     reported = [(line.at_us // 1000, line.text) for line in card.lines if line.who == "n1"]
     assert (8, "power lost") in reported
@@ -302,7 +302,7 @@ def test_crashes_after_an_item_was_enqueued_are_reported():
         "operations": [1],
     }
 
-    (card,) = cards([found], Context(history=history, trace=trace))
+    (card,) = cards([found], FindingContext(history=history, trace=trace))
 
     assert [line.text for line in card.lines if line.who == "n1"] == [
         "power lost",

@@ -15,7 +15,7 @@ from named_checkers import with_traits
 from reprise.cluster.systems.etcd import Etcd
 from reprise.cluster.systems.weaknesses import REDIS_LOG
 from reprise.commands.campaign.subjects.catalogue import subject_of
-from reprise.commands.campaign.systems import went_through
+from reprise.commands.campaign.systems import search_coverage
 from reprise.commands.cli.output import print_summary, print_worlds
 from reprise.commands.cli.progress import progress
 from reprise.commands.cli.terminal import guarded_streams
@@ -25,7 +25,7 @@ from reprise.harness.checkers.stored_traits import as_stored
 from reprise.harness.records.cause_groups import group_of_one
 from reprise.harness.run_result import RunResult, Summary
 from reprise.harness.scenario import Scenario
-from reprise.reports.findings import CardLine, Context, cards
+from reprise.reports.findings import CardLine, FindingContext, cards
 from reprise.reports.guarantees import guarantees
 from reprise.reports.page import ReportData, render
 from reprise.reports.story_chart import story_chart
@@ -148,7 +148,9 @@ def test_a_long_wait_for_the_last_read_does_not_squeeze_a_story(
     read_s: int, is_in_view: bool
 ) -> None:
     """The charts open on what happened before it."""
-    [card] = cards([{"what": "lost", "time_ns": read_s * 10**9}], Context(history=[], trace=[]))
+    [card] = cards(
+        [{"what": "lost", "time_ns": read_s * 10**9}], FindingContext(history=[], trace=[])
+    )
     signs = {10: "invoke", 11: "ok", 12: "stopped", read_s - 1: "invoke", read_s: "ok"}
     lines = [
         CardLine(at_us=at_s * 10**6, offset="", who="n1", sign=sign, text="", here=at_s == read_s)
@@ -192,7 +194,7 @@ def test_only_a_database_is_told_of_other_workloads(workload: str, is_database: 
     """Both are told which faults they lack."""
     scenario = Scenario(workload=workload, system="etcd", nodes=3, nemesis=["kill"])
     facts = {"faults": {"disk-slow": 1}, "faults_struck": {"disk-slow": 1}}
-    never = went_through.left_out(scenario, Etcd(), facts, {workload})
+    never = search_coverage.left_out(scenario, Etcd(), facts, {workload})
     words = " ".join(gap.words for gap in never)
 
     assert ("workloads not run" in words) is is_database

@@ -10,7 +10,7 @@ from reprise.harness.check.run_checker import Linearizability
 from reprise.harness.history.operation import Operation
 from reprise.reports.element.short_form import short_story
 from reprise.reports.finding_operations import SOURCE
-from reprise.reports.findings import Context, cards
+from reprise.reports.findings import FindingContext, cards
 
 STALE = [("ok", "read", 5, "n1"), ("ok", "read", 5, "n3")]
 TWICE = [("info", "write", 5, "n2"), ("ok", "read", 5, "n1"), ("ok", "write", 6, "n1"), *STALE]
@@ -38,7 +38,7 @@ def card_of(calls, checker, trace=(), *, system=True):
         events += [asked, replace(asked, type=outcome, value=["r0", value], node=node, error=error)]
     history = [replace(event, index=at, time_ns=at * 500 * MS) for at, event in enumerate(events)]
     evidence = checker.check(only(history)).evidence
-    return cards(evidence, Context(history=history, trace=trace, system=system))[0]
+    return cards(evidence, FindingContext(history=history, trace=trace, system=system))[0]
 
 
 @pytest.mark.parametrize("system", [True, False])

@@ -62,7 +62,7 @@ class ExplorationWorkers:
         self._trials.remove_files()
 
     def ask(self, method: Callable[..., Any], *arguments: Any) -> Any:
-        """Let one worker call a `method` of `WorkerTasks`; return the result, or raise its error."""
+        """Let one worker call a `method` of `WorkerTasks`; return its result or raise."""
         [(_, result)] = self.each(method, [arguments], lambda task: task)
         return result
 

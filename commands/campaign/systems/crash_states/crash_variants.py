@@ -27,9 +27,9 @@ POWER_LOSS: Final = CrashVariant("power loss", "power loss", slower=3)
 """Every seed ends with one too."""
 PARTIAL_LOSS: Final = CrashVariant("partial loss", "partial loss", is_dear=True)
 ZEROS: Final = CrashVariant("loss with zeros", "partial loss", is_dear=True)
-CONTINUED_RUN: Final = CrashVariant(CONTINUED_RUN, "kill", cost=3.0, is_dear=True)
+CONTINUED: Final = CrashVariant(CONTINUED_RUN, "kill", cost=3.0, is_dear=True)
 NEXT_VERSION: Final = CrashVariant(UPGRADE_AFTER_CRASH, "kill", is_dear=True)
-VARIANTS: Final = (KILL, POWER_LOSS, PARTIAL_LOSS, ZEROS, CONTINUED_RUN, NEXT_VERSION)
+VARIANTS: Final = (KILL, POWER_LOSS, PARTIAL_LOSS, ZEROS, CONTINUED, NEXT_VERSION)
 
 
 def variants_for(
@@ -38,7 +38,7 @@ def variants_for(
     """Return those for a system that may have these faults."""
     losses = (POWER_LOSS, PARTIAL_LOSS, *[ZEROS] * zeros) if power else ()
     plain = (*[KILL] * kills, *losses)
-    further = (CONTINUED_RUN, *[NEXT_VERSION] * upgrades) if plain else ()
+    further = (CONTINUED, *[NEXT_VERSION] * upgrades) if plain else ()
     return (*plain, *(way._replace(loss=plain[0].loss) for way in further))
 
 

@@ -1,4 +1,10 @@
-"""`ClusterRecording`: one recorded run of a cluster. Pure. All its times count from the start of the load."""
+"""`ClusterRecording`: one run of a cluster with all file operations of its nodes, its history and
+its trace. Crash states, the disks that a crash at some moment could leave, are built from it.
+
+A recording goes through *stages*, such as a failover or a change of members. The methods say what
+held at a given time: the stage, the members, their versions. Pure. All times count from the start
+of the load.
+"""
 
 from __future__ import annotations
 

@@ -26,7 +26,7 @@ from reprise.cluster.worlds.system.resumed_world import CrashedCluster, CrashedN
 from reprise.commands.campaign.judge.run_record import CONTROL, CRASH_STATE, AttemptKind, SeenCause
 from reprise.commands.campaign.project.keeping import UsedFiles
 from reprise.commands.campaign.systems.crash_states.crash_variants import (
-    CONTINUED_RUN,
+    CONTINUED,
     ZEROS,
     CrashVariant,
 )
@@ -101,7 +101,7 @@ class StateOrder(msgspec.Struct, frozen=True, eq=False):
     @property
     def cost(self) -> float:
         """See `CrashVariant`."""
-        return CONTINUED_RUN.cost if self.state.crash.second_life else 1.0
+        return CONTINUED.cost if self.state.crash.second_life else 1.0
 
 
 def crash_at(

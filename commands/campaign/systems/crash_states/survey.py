@@ -26,7 +26,7 @@ from reprise.commands.campaign.judge.run_record import (
 )
 from reprise.commands.campaign.systems.crash_states.crash_choice import CrashChoice
 from reprise.commands.campaign.systems.crash_states.crash_variants import (
-    CONTINUED_RUN,
+    CONTINUED,
     KILL,
     NEXT_VERSION,
     PARTIAL_LOSS,
@@ -198,7 +198,7 @@ class Survey:
             kinds_tried=len(tried(*cheap)),
             kinds_tried_earlier=len(tried(*cheap) - tried(*cheap, tonight=True)),
             kinds_with_partial_loss=len(tried(PARTIAL_LOSS, ZEROS)) if self._has_power else None,
-            kinds_with_second_life=len(tried(CONTINUED_RUN)),
+            kinds_with_second_life=len(tried(CONTINUED)),
             kinds_with_upgrade=len(tried(NEXT_VERSION)) if has_upgrades else None,
             states=len(ended),
             power_losses=sum(losses[way.name] for way in self._ways if way.loss != "kill"),
