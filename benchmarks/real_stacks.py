@@ -61,12 +61,12 @@ assert os.path.isdir(source), "the commit is older than 0.3"
 sys.path.insert(0, source)
 from reprise.commands.campaign.search.recorder import SearchRecorder
 from reprise.commands.cli.__main__ import main
-from reprise.harness.checkers.run.episode_facts import ENTRIES_DONE
+from reprise.harness.checkers.run.episode_facts import PLANNED_DONE
 
 def record(self, result, record=SearchRecorder.record, **more):
     facts = result.record.facts if result.record.valid is True else {}
     with open(os.environ["SEEDS_FILE"], "a") as file:
-        print(json.dumps([*facts.get(ENTRIES_DONE, ())]), file=file)
+        print(json.dumps([*facts.get(PLANNED_DONE, ())]), file=file)
     return record(self, result, **more)
 
 if __name__ == "__main__":

@@ -12,6 +12,6 @@
 * `edn`: the EDN notation. `source`: an open file that knows the current line.
 * `scanning`, `scanner`, `line_shape`, `edn_scanned`, `edn_lines`: faster readers for large files.
 
-A reader takes a `Source` and yields operations while it reads. It reports what it does not
+A reader takes a `HistorySource` and yields operations while it reads. It reports what it does not
 understand with the line.
 """

@@ -29,13 +29,13 @@ def name_in_store(run: str | Path) -> str:
 
 
 def options_in(scenario: Mapping[str, Any]) -> dict[str, Any]:
-    """Return `Program.options` for the keys of a scenario."""
+    """Return `TestedProgram.options` for the keys of a scenario."""
     keys = {name: scenario.get(name, default) for name, default in SCENARIO_KEYS.items()}
     return {**without_passwords(scenario.get("options", {})), **keys}
 
 
 def program_parts(run: RunFolder) -> dict[str, str]:
-    """Return `Program.parts` as far as a stored run tells them."""
+    """Return `TestedProgram.parts` as far as a stored run tells them."""
     results, project = run.read_results(), read_project(run.path)
     parts = parts_in_results(results)
     if project and results.system:

@@ -18,14 +18,14 @@ from call_histories import brute_force, drawn, joined
 from reprise.harness.checkers.linearizable.search_driver import search_each_key
 from reprise.harness.checkers.linearizable.jit_driver import JitSettings, linearize_just_in_time
 from reprise.harness.checkers.linearizable.compiled import COMPILED
-from reprise.harness.checkers.linearizable.search import Budget
+from reprise.harness.checkers.linearizable.search import SearchLimits
 random_ = random.Random(3)
 histories = [drawn(random_, "cas-register", 6, False) for _ in range(20)]
 histories = [rows for rows in histories if rows]
 truth = [brute_force(rows, "cas-register") for rows in histories]
-found = search_each_key(joined(histories), "cas-register", Budget())
+found = search_each_key(joined(histories), "cas-register", SearchLimits())
 swept = [
-    linearize_just_in_time(joined([rows]), "cas-register", Budget(), (JitSettings(64, 64),)).valid
+    linearize_just_in_time(joined([rows]), "cas-register", SearchLimits(), (JitSettings(64, 64),)).valid
     for rows in histories
 ]
 agrees = found.valid.tolist() == [int(one) for one in truth]

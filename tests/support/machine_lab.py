@@ -44,8 +44,8 @@ class Platter:
 
 
 class LabProbe:
-    """Strikes once: raises `Crash(kind)` at the `nth` pass of `point`, or lets an error point fail
-    the store.
+    """Strikes once: raises `SimulatedCrash(kind)` at the `nth` pass of `point`, or lets an error
+    point fail the store.
     """
 
     tracing = True

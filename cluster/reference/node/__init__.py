@@ -1,7 +1,8 @@
 """One node: Raft, state machine and storage of all its groups. Deterministic, except for its
 process shell.
 
-`Node` gets time, disk, randomness, an outbox and an event sink from its caller, and never blocks.
+`ReferenceNode` gets time, disk, randomness, an outbox and an event sink from its caller, and never
+blocks.
 
 * `config`             configuration of a node;
 * `request_handlers`   what each kind of request does;

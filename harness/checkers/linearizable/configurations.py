@@ -104,7 +104,7 @@ class SearchMemory(NamedTuple):
     """States that some available step needs, and the crashed classes that lead to them."""
     wanted_kinds: Any
     pointer: Any
-    """State -> index in `Timeline.produced` of the next step that leads to it."""
+    """State -> index in `KeyTimeline.produced` of the next step that leads to it."""
     slot: Any
     """Step -> its slot."""
     slots: Any

@@ -163,15 +163,15 @@ def _facts_of_planned_fault(
     has_fault = effect.fault is None or any(fault.fault == effect.fault for fault in fired)
     is_whole = not effect.needs_each_step or has_each_step_fired(done, fired)
     has_fired = has_evidence and is_at_site and has_fault and is_whole
-    facts = [names.ENTRIES_BEGUN, *[names.ENTRIES_STRUCK] * has_fired]
+    facts = [names.PLANNED_BEGUN, *[names.PLANNED_FIRED] * has_fired]
     if done.get("is_cut_short") or done.get("messages_left"):
         return facts
     if has_fired:
-        return [*facts, names.ENTRIES_DONE]
-    void = [*facts, names.ENTRIES_DONE, names.ENTRIES_VOID]
+        return [*facts, names.PLANNED_DONE]
+    void = [*facts, names.PLANNED_DONE, names.PLANNED_WITHOUT_TARGET]
     if done.get("messages"):  # its last kinds did not recur, and no kind gets a second turn
-        return [*void, names.ENTRIES_MISSED]
+        return [*void, names.PLANNED_MISSED]
     # A crash site was seen, so it is there. Only a child may live for no longer than its job.
     may_be_void = not site or (isinstance(site, ChildSite) and site.moment == IDLE)
     is_void = (effect.may_find_nothing and not has_evidence) or not done["nodes"]
-    return void if may_be_void and is_void else [*facts, names.ENTRIES_MISSED]
+    return void if may_be_void and is_void else [*facts, names.PLANNED_MISSED]
