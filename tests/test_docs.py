@@ -257,7 +257,7 @@ def options_without_help(command: click.Command) -> Iterator[str]:
 
 def public_keys() -> set[str]:
     """The keys of scenarios, systems, plans and ``x-reprise``, and the options of ``-o``."""
-    tables = (Scenario, ExactFault, Description, plan._File, plan.PlanEntry)
+    tables = (Scenario, ExactFault, Description, plan._File, plan.WrittenEntry)
     keys = {key for table in tables for key in table.__struct_encode_fields__}
     keys |= {*settings.AS_IN_TOML, *settings._OF_SERVICES, *settings._AT_THE_TOP}
     keys |= {*CLUSTER_OPTIONS, *OF_RUNS}

@@ -24,8 +24,9 @@ histories = [drawn(random_, "cas-register", 6, False) for _ in range(20)]
 histories = [rows for rows in histories if rows]
 truth = [brute_force(rows, "cas-register") for rows in histories]
 found = search_each_key(joined(histories), "cas-register", SearchLimits())
+settings = (JitSettings(64, 64),)
 swept = [
-    linearize_just_in_time(joined([rows]), "cas-register", SearchLimits(), (JitSettings(64, 64),)).valid
+    linearize_just_in_time(joined([rows]), "cas-register", SearchLimits(), settings).valid
     for rows in histories
 ]
 agrees = found.valid.tolist() == [int(one) for one in truth]

@@ -52,7 +52,7 @@ def check_order(order: CrashOrder) -> None:
 
 
 class CrashAction(Protocol):
-    """Ends or stalls the node: raises `SimulatedCrash`, ends the process, or returns after a stall."""
+    """Crashes or stalls the node: raises `SimulatedCrash`, exits, or returns after a stall."""
 
     def __call__(self, order: CrashOrder) -> None:
         """Carry out `order`."""

@@ -47,6 +47,7 @@ from reprise.commands.campaign.explore.symptom import Symptom
 from reprise.commands.campaign.judge.checked_disks import judge_disks
 from reprise.harness.checkers.checker import Valid
 from reprise.harness.checkers.run.disk_control import not_on_disks
+from reprise.harness.checkers.run.disk_differences import describe_refusals
 from reprise.harness.records.crash_causes import CrashCause
 
 KINDS = ("write", "fsync", "rename")

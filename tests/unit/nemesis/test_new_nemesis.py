@@ -54,7 +54,10 @@ def test_one_file_and_one_row_make_a_nemesis(tmp_path: Path) -> None:
     """It strikes at random and as an exact fault, and its arguments are checked."""
     source, copy = copy_source(tmp_path), tmp_path / "nemesis"
     (copy / "hiccup.py").write_text(HICCUP)
-    row = "from reprise.nemesis.hiccup import *\nCATALOGUE = (CatalogueRow(HiccupNemesis, 'hiccup', hiccup),"
+    row = (
+        "from reprise.nemesis.hiccup import *\n"
+        "CATALOGUE = (CatalogueRow(HiccupNemesis, 'hiccup', hiccup),"
+    )
     catalogue = copy / "catalogue.py"
     catalogue.write_text(catalogue.read_text().replace("CATALOGUE = (", row))
 
