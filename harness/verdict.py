@@ -48,7 +48,7 @@ from reprise.harness.checkers.run.message_crashes import with_message_crashes
 from reprise.harness.checkers.run.repeated_errors import with_repeated_error
 from reprise.harness.checkers.signature import cause_in
 from reprise.harness.checkers.stored_traits import as_stored
-from reprise.harness.checkers.traits import DEFAULT_TRAITS, PROMISES, Promise, Traits, traits_of
+from reprise.harness.checkers.traits import DEFAULT_TRAITS, PROMISES, PromiseKind, Traits, traits_of
 from reprise.harness.errors import HarnessError
 from reprise.harness.run_result import RunResult
 
@@ -228,7 +228,7 @@ def _doubt_recovery(verdicts: dict[str, Verdict], traits: Mapping[str, Traits]) 
 def _mark_consequences(
     verdicts: dict[str, Verdict], traits: Mapping[str, Traits], run: Run
 ) -> None:
-    by_promise: dict[Promise, list[Finding]] = {promise: [] for promise in PROMISES}
+    by_promise: dict[PromiseKind, list[Finding]] = {promise: [] for promise in PROMISES}
     for name, verdict in verdicts.items():
         if verdict.valid is False:
             findings = [Finding.of(found) for found in verdict.evidence]

@@ -43,9 +43,9 @@ from reprise.harness.records.night_causes import (
     MARKS_KEPT,
     STATES,
     CauseMemory,
+    CauseState,
     KnownCause,
     NightStamp,
-    State,
     needed_of_reproducer,
     needed_of_search,
 )
@@ -85,7 +85,7 @@ class CauseRow(msgspec.Struct, frozen=True, kw_only=True):
     signature: str
     """`cause` in words."""
     entry: str
-    state: State
+    state: CauseState
     fails_night: bool
     seen_tonight: bool
     is_history: bool

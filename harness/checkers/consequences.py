@@ -11,10 +11,12 @@ from reprise.harness.checkers.exits import exit_that_keeps_down
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.run.rejoin import REPAIR_CURES
 from reprise.harness.checkers.signature import error_and_location
-from reprise.harness.checkers.traits import Promise
+from reprise.harness.checkers.traits import PromiseKind
 
 
-def mark_consequences(found: Mapping[Promise, Sequence[Finding]], trace: Sequence[Event]) -> None:
+def mark_consequences(
+    found: Mapping[PromiseKind, Sequence[Finding]], trace: Sequence[Event]
+) -> None:
     """Set ``is_consequence`` in the findings of failed checkers, which are given by promise."""
     # A panic that ends a node is found in its exit and again in its log.
     first_checker: dict[tuple[str, str, str], str] = {}

@@ -3,7 +3,7 @@ run.
 
 A *cause* is the findings with one signature (checker, rule and message), which are taken for one
 bug. Wrong or lost data comes first. Then each failing checker gets one cause before any gets a
-second, by the gravity of what it checks (`harness.checkers.traits.Promise`). Among equals the
+second, by the gravity of what it checks (`harness.checkers.traits.PromiseKind`). Among equals the
 earliest finding leads, because it is nearest to the bug. Causes that the user has accepted, and
 mere consequences of another, follow all others.
 """

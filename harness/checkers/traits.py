@@ -10,7 +10,7 @@ from typing import Final, Literal, NamedTuple, get_args
 
 import msgspec
 
-Promise = Literal["data", "nodes", "recovery", "progress", "none"]
+PromiseKind = Literal["data", "nodes", "recovery", "progress", "none"]
 """The kinds of promise, the gravest first. The causes of a run have this order.
 
 * ``data``: clients see no wrong data, and lose none.
@@ -19,7 +19,7 @@ Promise = Literal["data", "nodes", "recovery", "progress", "none"]
 * ``progress``: the system serves its clients again.
 * ``none``: the checker counts, or asks whether the run has tested anything.
 """
-PROMISES: Final[tuple[Promise, ...]] = get_args(Promise)
+PROMISES: Final[tuple[PromiseKind, ...]] = get_args(PromiseKind)
 
 
 class Tick(NamedTuple):
@@ -51,7 +51,7 @@ class Tick(NamedTuple):
 class Traits(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The attribute ``traits`` of a checker. One without it has the defaults."""
 
-    promise: Promise = "data"
+    promise: PromiseKind = "data"
     judges_part: bool = False
     """Whether a violation that it finds in the beginning of a history is one whatever follows. It
     is then also asked during a run, and about one that was cut off: see `Run.is_cut_off`.

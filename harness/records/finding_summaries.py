@@ -10,7 +10,7 @@ from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.finding_order import after_meaning, finding_kinds, is_cause, summary
 from reprise.harness.checkers.signature import Cause, cause_in
 from reprise.harness.checkers.stored_traits import stored_traits
-from reprise.harness.checkers.traits import Promise
+from reprise.harness.checkers.traits import PromiseKind
 from reprise.harness.run_result import RunResult
 
 
@@ -27,7 +27,7 @@ class FindingSummary(msgspec.Struct, frozen=True, omit_defaults=True):
     is_accepted: bool = False
     what: str = ""
     """The finding in one sentence."""
-    promise: Promise = "data"
+    promise: PromiseKind = "data"
     """The kind of promise that it breaks."""
     meaning: str = ""
     guarantee: str = ""

@@ -43,8 +43,8 @@ from reprise.harness.records.night_evidence import (
 )
 from reprise.harness.version import FORMAT
 
-State = Literal["new", "back", "open", "accepted", "fixed"]
-STATES: Final[tuple[State, ...]] = ("new", "back", "open", "accepted", "fixed")
+CauseState = Literal["new", "back", "open", "accepted", "fixed"]
+STATES: Final[tuple[CauseState, ...]] = ("new", "back", "open", "accepted", "fixed")
 """In the order in which they need attention."""
 FAILING: Final = ("new", "back", "open")
 
@@ -68,7 +68,7 @@ class KnownCause(msgspec.Struct, frozen=True, kw_only=True):
     """All that is remembered of one cause of one entry."""
 
     entry: str
-    state: State
+    state: CauseState
     example: SeenCause
     """Its run is the reproducer."""
     example_night: str
@@ -251,7 +251,7 @@ class _EntryNight:
         )
         for whole in self._earlier:
             if is_less_precise(whole.example, seen):
-                state: State = "fixed" if whole.state == "fixed" else "open"
+                state: CauseState = "fixed" if whole.state == "fixed" else "open"
                 return replace(cause, state=state, first_seen=whole.first_seen, fixed=whole.fixed)
         return cause
 
@@ -337,7 +337,7 @@ class _EntryNight:
             cause = _counted(cause, observation, hits)
         return cause
 
-    def _state_when_seen(self, cause: KnownCause, seen: SeenCause) -> State:
+    def _state_when_seen(self, cause: KnownCause, seen: SeenCause) -> CauseState:
         if seen.is_accepted:
             return "accepted"
         if cause.state == "fixed":
@@ -345,7 +345,7 @@ class _EntryNight:
         is_beyond_its_lines = cause.state == "accepted" and cause.is_accepted_by(self._accept)
         return "new" if is_beyond_its_lines or cause.first_seen.night == self._night else "open"
 
-    def _needs_another_example(self, cause: KnownCause, state: State) -> bool:
+    def _needs_another_example(self, cause: KnownCause, state: CauseState) -> bool:
         """Return whether the reproducer no longer stands for a cause that was seen tonight."""
         if not cause.example.run or cause.example.is_partial or cause.state == "fixed":
             return True

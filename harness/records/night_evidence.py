@@ -20,7 +20,7 @@ from msgspec.structs import force_setattr
 
 from reprise.cluster.decoding import prepared
 from reprise.harness.checkers.signature import Cause
-from reprise.harness.checkers.traits import Promise
+from reprise.harness.checkers.traits import PromiseKind
 from reprise.harness.records.night_contents import Contents
 from reprise.harness.version import FORMAT
 
@@ -101,7 +101,7 @@ class SeenCause(msgspec.Struct, frozen=True, kw_only=True):
     run: str = ""
     world: str = ""
     """Empty for an exploration."""
-    promise: Promise = "data"
+    promise: PromiseKind = "data"
     """The kind of promise that it breaks."""
     is_accepted: bool = False
     accept_lines: tuple[str, ...] = ()

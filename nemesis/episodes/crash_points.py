@@ -36,7 +36,7 @@ so soon.
 """
 _OPERATIONS: Final = frozenset(get_args(DiskOperation))
 
-ProgramStep = tuple[str, str]
+ObservedStep = tuple[str, str]
 """An operation and a pattern for its files, or `LOG` and a regular expression."""
 
 
@@ -46,9 +46,9 @@ def line_kind(line: str) -> str:
     return ".*?".join(words[:LINE_WORDS])
 
 
-def disk_steps(records: Iterable[LedgerRecord]) -> Counter[ProgramStep]:
+def disk_steps(records: Iterable[LedgerRecord]) -> Counter[ObservedStep]:
     """Return how often a node has taken each step on its disk."""
-    steps: Counter[ProgramStep] = Counter()
+    steps: Counter[ObservedStep] = Counter()
     for (operation, path), count in Counter(
         (record.operation, record.path) for record in records
     ).items():
@@ -71,15 +71,15 @@ class LearnedSteps:
     """The steps that the nodes of one run were seen to take."""
 
     def __init__(self) -> None:
-        self._seen: defaultdict[str, Counter[ProgramStep]] = defaultdict(Counter)
+        self._seen: defaultdict[str, Counter[ObservedStep]] = defaultdict(Counter)
         """Phase -> how often each step happened in it."""
-        self._most: defaultdict[str, Counter[ProgramStep]] = defaultdict(Counter)
+        self._most: defaultdict[str, Counter[ObservedStep]] = defaultdict(Counter)
         """How often a step happened at most in one look at one node."""
         self._time_ns: Counter[str] = Counter()
         """How long all nodes together were watched under load; for other phases the longest time of
         one.
         """
-        self._tried: Counter[ProgramStep] = Counter()
+        self._tried: Counter[ObservedStep] = Counter()
         self._growing: set[str] = set()
         """The kinds of file whose writes have needed new blocks, which a full disk refuses."""
 

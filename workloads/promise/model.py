@@ -41,7 +41,7 @@ _LATE_READS: Final = 20
 _REFUSED: Final = object()
 
 
-class KeyVerdict(NamedTuple):
+class ModelVerdict(NamedTuple):
     """The verdict about one key; unless it is valid, with the operations that show why."""
 
     valid: Valid
@@ -57,11 +57,11 @@ class _OutOfBudget(Exception):
 
 def check_model(
     definition: Definition, operations: Sequence[Paired], work_max: int = WORK_MAX
-) -> list[KeyVerdict]:
+) -> list[ModelVerdict]:
     """Return the outcome for each key, and a last one if a call has no key."""
     promise = definition.at(CallView(CallLog()))
     by_key: defaultdict[Hashable, list[Paired]] = defaultdict(list)
-    mistakes: list[KeyVerdict] = []
+    mistakes: list[ModelVerdict] = []
     strays: list[Paired] = []
     for operation in operations:
         writes = operation.possible and not definition.actions[operation.f].reads
@@ -74,7 +74,7 @@ def check_model(
         except Exception as error:  # noqa: BLE001 - the user's code
             if not mistakes:
                 message = str(mistake_of("the key of the model", error))
-                mistakes.append(KeyVerdict("unknown", message, is_mistake=True))
+                mistakes.append(ModelVerdict("unknown", message, is_mistake=True))
             if writes:
                 strays.append(operation)
     outcomes = []
@@ -85,10 +85,10 @@ def check_model(
             outcomes.append(_Key(definition, own).check(work))
             if outcomes[-1].valid is False and not _stands(definition, own, strays, work):
                 message = f"{mistakes[0].words}; without such calls, {outcomes[-1].words}"
-                outcomes[-1] = KeyVerdict("unknown", message, is_mistake=True)
+                outcomes[-1] = ModelVerdict("unknown", message, is_mistake=True)
             undecided += outcomes[-1].valid == "unknown"
         except PromiseMistake as mistake:
-            outcomes.append(KeyVerdict("unknown", str(mistake), is_mistake=True))
+            outcomes.append(ModelVerdict("unknown", str(mistake), is_mistake=True))
     return outcomes + mistakes
 
 
@@ -124,7 +124,7 @@ class _Key:
         self._applied: dict[tuple[int, int], tuple[int, Any]] = {}
         self._work_left = 0
 
-    def check(self, work: int) -> KeyVerdict:
+    def check(self, work: int) -> ModelVerdict:
         """Return the verdict. Raises PromiseMistake.
 
         Each operation of unknown outcome may double the orders, for all the rest of the history.
@@ -137,14 +137,14 @@ class _Key:
             if found.valid is not True:
                 found = self._search(work, [NEVER] * len(self._calls))
         if found.valid is True:
-            return KeyVerdict(True)
+            return ModelVerdict(True)
         if found.valid is False:
             return self._dead_end(found)
         message = "the search for an order that fits the model is out of budget"
         if first.valid is False:
             suspect = self._dead_end(first).words
             message += f"; unless an operation of unknown outcome took effect late, {suspect}"
-        return KeyVerdict("unknown", f"{message}; split the model by key(), or lower the --rate")
+        return ModelVerdict("unknown", f"{message}; split the model by key(), or lower the --rate")
 
     def _expiries(self, further: int) -> list[int]:
         """Return for each operation the end of the first read that began after it was over, or
@@ -221,7 +221,7 @@ class _Key:
             self._sizes.append(snapshot.items)
         return number
 
-    def _dead_end(self, found: Found) -> KeyVerdict:
+    def _dead_end(self, found: Found) -> ModelVerdict:
         """Return the operation at which the longest order ends, and what the model says there."""
         # The search has appended whatever operations of unknown outcome it could; none helped.
         order = [*found.order]
@@ -241,7 +241,7 @@ class _Key:
         # The fault that matters mostly lies after the last read that still fitted.
         before = [index for index in order if self._operations[index].returned < stuck.called]
         witnesses = [index for index in before if self._reads[index]] or before
-        return KeyVerdict(
+        return ModelVerdict(
             False, message, [self._operations[index] for index in [*witnesses[-1:], row]]
         )
 

@@ -37,7 +37,7 @@ from reprise.cluster.reference.node.process_config import (
     read_process_config,
 )
 from reprise.cluster.reference.node.replica import NodeHalted
-from reprise.cluster.reference.node.server import NodeServer
+from reprise.cluster.reference.node.server import ReferenceServer
 from reprise.cluster.reference.node.start_rotation import rotate_once
 from reprise.cluster.reference.node.trace_file import TraceFile
 from reprise.cluster.reference.storage.mounted_disk import MountedDisk
@@ -83,7 +83,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 async def _run(config: ProcessConfig, parts: Components) -> None:
     """Open the node, serve it, close it. On an exception, lock and port are released first."""
     loop = asyncio.get_running_loop()
-    server = NodeServer(config, lambda text: _write_line(f"{config.node.name}: {text}"))
+    server = ReferenceServer(config, lambda text: _write_line(f"{config.node.name}: {text}"))
     loop.add_signal_handler(signal.SIGTERM, server.stop)
     disk = (
         MountedDisk(config.data)
@@ -135,7 +135,7 @@ class _CrashAction:
     See `cluster.reference.node.crash_points.CrashAction`.
     """
 
-    def __init__(self, disk: RealDisk, server: NodeServer) -> None:
+    def __init__(self, disk: RealDisk, server: ReferenceServer) -> None:
         self._disk = disk
         self._server = server
 

@@ -56,7 +56,7 @@ class ServedNode(Protocol):
     def deadline_ns(self, now_ns: int) -> int: ...
 
 
-class NodeServer:
+class ReferenceServer:
     """One node's process shell: its `Outbox`, and the `ConnectionOwner` of its connections.
 
     Create it inside the event loop.

@@ -19,7 +19,7 @@ from typing import Literal
 
 from reprise.cluster.reference.raft.messages import SnapshotMeta
 
-State = Literal["probe", "replicate", "snapshot"]
+FollowerState = Literal["probe", "replicate", "snapshot"]
 
 
 class Progress:
@@ -46,7 +46,7 @@ class Progress:
         """The follower's log durably matches the leader's up to this index."""
         self.next = next_index
         """The first index of the next append."""
-        self.state: State = "probe"
+        self.state: FollowerState = "probe"
         self.paused = False
         """In state probe: an append is unanswered."""
         self.window: deque[int] = deque()
@@ -129,7 +129,7 @@ class Progress:
             return self.match + 1 < self.next
         return self.paused or self.state == "snapshot"
 
-    def _enter(self, state: State) -> None:
+    def _enter(self, state: FollowerState) -> None:
         self.state = state
         self.next = self.match + 1
         self.paused = False

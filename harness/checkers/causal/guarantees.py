@@ -39,11 +39,11 @@ from reprise.harness.checkers.objects.acyclic import topological_order
 from reprise.harness.checkers.traits import Tick, Traits
 from reprise.harness.history.paired import paired, shown
 
-Guarantee = Literal[
+SessionGuarantee = Literal[
     "read-your-writes", "monotonic-reads", "monotonic-writes", "writes-follow-reads"
 ]
 
-GUARANTEES: Final[tuple[Guarantee, ...]] = get_args(Guarantee)
+GUARANTEES: Final[tuple[SessionGuarantee, ...]] = get_args(SessionGuarantee)
 
 Reason = tuple[str, int, int]
 """The guarantee that requires an edge, and the two accesses of a session that cause it."""
@@ -64,7 +64,7 @@ class SessionGuarantees:
     )
 
     def __init__(
-        self, guarantees: Sequence[Guarantee] = GUARANTEES, *, keyed: bool = False
+        self, guarantees: Sequence[SessionGuarantee] = GUARANTEES, *, keyed: bool = False
     ) -> None:
         """`keyed`: values are [key, value]."""
         self._guarantees = tuple(guarantees)
@@ -154,7 +154,7 @@ class _Constraints:
     edges is linear.
     """
 
-    def __init__(self, accesses: Accesses, guarantee: Guarantee) -> None:
+    def __init__(self, accesses: Accesses, guarantee: SessionGuarantee) -> None:
         self._accesses = accesses
         self._first_hub = len(accesses) + len(accesses.keys)
         self.hubs = 0

@@ -71,7 +71,7 @@ _SEGMENT_ROWS_MAX = 1000
 """Returns in the first segment that is tried (doubled for each further one), and rows of the
 longest segment."""
 
-Test = Callable[[Calls], tuple[bool, int]]
+RowsTest = Callable[[Calls], tuple[bool, int]]
 """Returns whether rows have no linearization, as far as a budget allows, and the cost."""
 
 
@@ -216,7 +216,7 @@ def _minimal_segment(calls: Calls, model: str, positions: Column) -> Column | No
         returns *= 2
 
 
-def _minimised(calls: Calls, closed: Callable[[Column], Column], test: Test) -> Column:
+def _minimised(calls: Calls, closed: Callable[[Column], Column], test: RowsTest) -> Column:
     """Remove rows as long as the rest has no linearization; `with_needed_writes` adds the rows that
     must stay with them.
     """

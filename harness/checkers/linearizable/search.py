@@ -26,7 +26,7 @@ from reprise.harness.checkers.linearizable.sequential import (
     IMPOSSIBLE,
     Model,
     ModelAction,
-    State,
+    ModelState,
     actions,
 )
 
@@ -51,7 +51,7 @@ tuples.
 """
 
 
-def _bytes_of(state: State) -> int:
+def _bytes_of(state: ModelState) -> int:
     """Return the approximate memory for a state. Only its first element may be large."""
     if isinstance(state, tuple) and state and isinstance(state[0], tuple):
         state = state[0]
@@ -79,14 +79,14 @@ class _Configuration(msgspec.Struct):
     `crashed` has one bit for each crashed row that was taken.
     """
 
-    state: State
+    state: ModelState
     low: int
     window: int
     crashed: int
-    before_crashed: State = IMPOSSIBLE
+    before_crashed: ModelState = IMPOSSIBLE
     """The state before the last row that was taken, if that is a crashed one."""
 
-    def key(self) -> tuple[State, int, int, int]:
+    def key(self) -> tuple[ModelState, int, int, int]:
         return self.state, self.low, self.window, self.crashed
 
 
@@ -222,7 +222,7 @@ class _Search:
             crashed = current.crashed | bit
             yield step, _Configuration(state, current.low, current.window, crashed, current.state)
 
-    def _hides(self, current: _Configuration, action: ModelAction, after: State) -> bool:
+    def _hides(self, current: _Configuration, action: ModelAction, after: ModelState) -> bool:
         """Return whether `action` also leads to `after` without the crashed row before it."""
         if not self._expiries or current.before_crashed is IMPOSSIBLE:
             return False

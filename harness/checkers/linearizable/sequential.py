@@ -17,7 +17,7 @@ from reprise.harness.checkers.linearizable.calls import ANYONE, INFINITY, NIL, C
 IMPOSSIBLE = object()
 """The next state of an action whose result does not fit."""
 
-State = Any
+ModelState = Any
 
 
 class ModelAction(msgspec.Struct, frozen=True):
@@ -33,12 +33,12 @@ class ModelAction(msgspec.Struct, frozen=True):
 class Model(msgspec.Struct, frozen=True):
     """A sequential object: initial state, supported kinds of operations, and step function."""
 
-    initial: State
+    initial: ModelState
     kinds: tuple[CallKind, ...]
-    step: Callable[[State, ModelAction], State]
+    step: Callable[[ModelState, ModelAction], ModelState]
 
 
-def _register(state: State, action: ModelAction) -> State:
+def _register(state: ModelState, action: ModelAction) -> ModelState:
     kind = action.kind
     if kind == CallKind.WRITE:
         return action.value
@@ -49,7 +49,7 @@ def _register(state: State, action: ModelAction) -> State:
     return state if state == action.value or not action.known else IMPOSSIBLE
 
 
-def _kv(state: State, action: ModelAction) -> State:
+def _kv(state: ModelState, action: ModelAction) -> ModelState:
     kind = action.kind
     if kind == CallKind.WRITE:
         return (action.value,)
@@ -61,7 +61,7 @@ def _kv(state: State, action: ModelAction) -> State:
     return state if state == items or not action.known else IMPOSSIBLE
 
 
-def _registers(state: State, action: ModelAction) -> State:
+def _registers(state: ModelState, action: ModelAction) -> ModelState:
     registers = dict(state)
     if action.kind == CallKind.TXN_MANY:
         for is_write, register, value in zip(*[iter(action.items)] * 3, strict=True):
@@ -78,23 +78,23 @@ def _registers(state: State, action: ModelAction) -> State:
     return state if matches or not action.known else IMPOSSIBLE
 
 
-def _set(state: State, action: ModelAction) -> State:
+def _set(state: ModelState, action: ModelAction) -> ModelState:
     if action.kind == CallKind.ADD:
         return state | {action.value}
     matches = sorted(state) == sorted(action.items)
     return state if matches or not action.known else IMPOSSIBLE
 
 
-def _counter(state: State, action: ModelAction) -> State:
+def _counter(state: ModelState, action: ModelAction) -> ModelState:
     if action.kind == CallKind.ADD:
         return state + action.value
     return state if state == action.value or not action.known else IMPOSSIBLE
 
 
-def _removal(position: int) -> Callable[[State, ModelAction], State]:
+def _removal(position: int) -> Callable[[ModelState, ModelAction], ModelState]:
     """Return the step function of a container that removes the element at `place`."""
 
-    def step(state: State, action: ModelAction) -> State:
+    def step(state: ModelState, action: ModelAction) -> ModelState:
         if action.kind == CallKind.INSERT:
             return (*state, action.value)
         if not action.known:
@@ -108,7 +108,7 @@ def _removal(position: int) -> Callable[[State, ModelAction], State]:
     return step
 
 
-def _unordered_queue(state: State, action: ModelAction) -> State:
+def _unordered_queue(state: ModelState, action: ModelAction) -> ModelState:
     """Apply an action to an unordered queue. The state is (elements, crashed removals that have
     removed nothing yet).
 
@@ -132,13 +132,13 @@ _FREE = -1
 """State of a free lock; otherwise the state is its owner."""
 
 
-def _mutex(state: State, action: ModelAction) -> State:
+def _mutex(state: ModelState, action: ModelAction) -> ModelState:
     if action.kind == CallKind.ACQUIRE:
         return action.value if state == _FREE else IMPOSSIBLE
     return _FREE if state == action.value else IMPOSSIBLE
 
 
-def _reentrant_mutex(state: State, action: ModelAction) -> State:
+def _reentrant_mutex(state: ModelState, action: ModelAction) -> ModelState:
     """Apply an action to a lock whose state is (owner, holds); see `reentrant`."""
     owner, holds = state
     if ANYONE not in (owner, action.value) and owner != action.value:

@@ -21,7 +21,7 @@ from reprise.cluster.reference.node.frames import (
     frame,
 )
 from reprise.cluster.reference.node.process_config import LinkCuts, ProcessConfig
-from reprise.cluster.reference.node.server import NodeServer
+from reprise.cluster.reference.node.server import ReferenceServer
 from reprise.cluster.reference.raft.messages import Heartbeat
 from reprise.cluster.requests import Request, ok
 from reprise.cluster.worlds.reference.local.ports import HeldPorts
@@ -32,7 +32,7 @@ SECOND_NS = 1_000_000_000
 class FakeNode:
     """Answers requests when it works; `work` may be told to fail."""
 
-    def __init__(self, outbox: NodeServer) -> None:
+    def __init__(self, outbox: ReferenceServer) -> None:
         self.outbox = outbox
         self.turns: list[list[str]] = []
         self.open: list[tuple[int, str]] = []
@@ -94,7 +94,7 @@ class Lab:
         self.address = ports.addresses["n1"]
         self.peer_address = ports.addresses["n2"]
         self.said: asyncio.Queue[str] = asyncio.Queue()
-        self.server = NodeServer(config, self.said.put_nowait)
+        self.server = ReferenceServer(config, self.said.put_nowait)
         self.node = FakeNode(self.server)
         self.serving = asyncio.create_task(self.server.serve(self.node))
 
