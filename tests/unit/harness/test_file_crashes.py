@@ -96,7 +96,7 @@ def test_files_with_other_numbers_are_of_the_same_kind(path: str, alike: str, ot
     [place] = file_sites(ledger(f"write {path}"), "serving")
 
     def struck_at(name: str) -> bool:
-        gate = CrashGate(lambda _strike: None)
+        gate = CrashGate(lambda _held: None)
         gate.arm(DiskCrash("write", place.files))
         return gate.meet("write", name) is not None
 

@@ -113,7 +113,7 @@ def test_a_known_weakness_is_one_grey_line_on_a_terminal(monkeypatch) -> None:
 
 def test_an_excused_weakness_names_its_dependency_and_its_repair(capsys) -> None:
     """Nobody runs that repair in production unless they are told."""
-    accepted = [group("errors", "crash") | {"known": REDIS_LOG.words}]
+    accepted = [group("errors", "crash") | {"known": REDIS_LOG.explanation}]
     print_summary(billed_twice(is_known=True).replace(accepted=accepted, facts={REPAIRS: 1}))
     excused = capsys.readouterr().out.partition("excused:")[2]
 

@@ -73,7 +73,7 @@ def disk_with(snapshots_ms, *, mapped=False, cut=""):
     """Its log gets a byte every 50 ms, and a sync 10 ms later."""
 
     def made(kind, file, path, at_ms, **fields):
-        return disks.Operation(kind, file, path, at_ns=at_ms * MS, **fields)
+        return disks.FileOperation(kind, file, path, at_ns=at_ms * MS, **fields)
 
     operations = [made("create", 2, "log", -2, entry=(1, "log")), made("sync", 0, "", -1)]
     for number in range(79):
@@ -85,7 +85,7 @@ def disk_with(snapshots_ms, *, mapped=False, cut=""):
         operations.append(made("create", at_ms, name, at_ms, entry=(1, name)))
         operations.append(made("write", at_ms, name, at_ms + 1, length=1, data_at=0))
     operations.sort(key=lambda operation: operation.at_ns)
-    recording = disks.Recording(operations=operations, start=2, data="", stacks=[])
+    recording = disks.FileRecording(operations=operations, start=2, data="", stacks=[])
     return Streamed(recording, b"x", StreamEnd(0, cut))
 
 
