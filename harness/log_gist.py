@@ -1,4 +1,6 @@
-"""A long or structured line of a log, cut down to its message and its reason. Pure."""
+"""Shorten a long or structured (as in JSON) line of a node's log to its message and its reason, so
+that a finding can quote it in one line. Pure.
+"""
 
 from __future__ import annotations
 
@@ -28,12 +30,12 @@ class _Clause(NamedTuple):
     is_at_an_end: bool
 
 
-def gist(near: str) -> str:
-    """Return `near` as people should see it. A short one of plain text stays as it is."""
-    near = near[:_LINE_MAX]
-    message, fields = read_record(near).message or near, fields_of(near)
+def gist(line: str) -> str:
+    """Return `line` as people should see it. A short one of plain text stays as it is."""
+    line = line[:_LINE_MAX]
+    message, fields = read_record(line).message or line, fields_of(line)
     if not fields:
-        return near if len(near) <= MESSAGE_MAX else reason_in(message)
+        return line if len(line) <= MESSAGE_MAX else reason_in(message)
     further = [
         pair
         for key, value in fields.items()

@@ -413,14 +413,14 @@ class Guarantee(NamedTuple):
 
 
 class BrokenGuarantee(Guarantee):
-    """One that a job has broken; `evidence` says where."""
+    """A guarantee that a job has broken; `evidence` says where."""
 
     __slots__ = ()
     mark = "✗"
 
 
 class UndecidedGuarantee(Guarantee):
-    """One whose checker has doubts or no verdict, or that another failure may concern."""
+    """A guarantee whose checker has doubts or no verdict, or that another failure may concern."""
 
     __slots__ = ()
     mark = "?"

@@ -10,7 +10,9 @@ from reprise.harness.checkers.checker import Valid
 
 
 class CheckerResult(msgspec.Struct, frozen=True, kw_only=True):
-    """`harness.checkers.checker.Verdict` explains the first three fields."""
+    """True, False or ``"unknown"``, with the checker's counts (`facts`) and its findings
+    (`evidence`), as in `harness.checkers.checker.Verdict`.
+    """
 
     valid: Valid = "unknown"
     facts: dict[str, Any] = {}

@@ -1,4 +1,6 @@
-"""The number of client threads of a run, which its files do not state."""
+"""Infer the number of client threads from a stored history, which does not state it. As in Jepsen,
+the thread of a crashed process goes on as process + threads.
+"""
 
 from collections.abc import Sequence
 from itertools import count

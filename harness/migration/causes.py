@@ -1,4 +1,5 @@
-"""Rebuild the signature of a cause that format 1 has only as text. Pure.
+"""Rebuild the *signature* that identifies a bug, where files of format 1 (before release 0.3.0)
+have it only as text. Pure.
 
 A signature is the checker, the broken rule (``anomaly``), the error's message and the function in
 which it arose. The result always reads as its text did. But if a user's rule has brackets in its

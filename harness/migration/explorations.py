@@ -1,4 +1,6 @@
-"""Migrate the folders that hold no run: those of ``explore`` and of ``check``. Pure."""
+"""Convert the stored results of ``reprise explore`` and ``reprise check`` from format 1 (before
+release 0.3.0) into today's form, when they are read. Their folders hold no run. Pure.
+"""
 
 import re
 from collections.abc import Mapping

@@ -1,8 +1,9 @@
-"""Rebuild the observations of the oldest nights, which stored none, from their journals and runs.
+"""Rebuild the *observations* of the oldest nightly runs, which stored none, from their journals and
+runs, so that today's release can go on from them.
 
-An observation says which causes an entry of the night has seen, and in which program. A signature
-from that time may lack its message (`SeenCause.is_partial`), and the rate of a search is measured
-again, since its settings were not stored.
+An observation says which bugs (*causes*) one entry of the nightly plan has seen, and in which
+program. A signature from that time may lack its message (`SeenCause.is_partial`), and the rate of a
+search is measured again, since its settings were not stored.
 """
 
 from __future__ import annotations

@@ -1,6 +1,7 @@
-"""Join the causes that one bug of the reference cluster has in different seeds. Pure.
+"""For nightly runs of the reference cluster: recognise that failures with different signatures
+(*causes*) in different seeds are one bug, so that it is reported once. Pure.
 
-In one run, the first thing that went wrong on a replica is the cause. But which checker speaks
+In one run, the first thing that went wrong on a replica is the cause. But which checker reports
 first depends on the seed: a row that was not written shows at the next registration, at the next
 restart or in the next snapshot. So a night compares its runs. It goes through the causes from the
 most frequent one down, and makes each a consequence of an earlier one if the runs tie the two:
@@ -29,9 +30,9 @@ def consequences_by_cause(
 
     The causes that are `known` from earlier nights stay, and take the others first.
     """
-    runs = [[sign for sign in run if not sign.is_accepted] for run in runs]
-    by_signature = [{sign.signature: sign for sign in run} for run in runs]
-    counts = Counter(sign.signature for run in runs for sign in run if not sign.follows)
+    runs = [[summary for summary in run if not summary.is_accepted] for run in runs]
+    by_signature = [{summary.signature: summary for summary in run} for run in runs]
+    counts = Counter(summary.signature for run in runs for summary in run if not summary.follows)
     families: dict[Cause, list[Cause]] = {cause: [] for cause in known}
     for cause in (cause for cause, _ in counts.most_common() if cause not in known):
         own = [run for run in by_signature if cause in run]
@@ -42,10 +43,10 @@ def consequences_by_cause(
         else:
             families[cause] = []
     followers = dict.fromkeys(
-        (sign.follows, sign.signature)
+        (summary.follows, summary.signature)
         for run in runs
-        for sign in run
-        if sign.signature not in counts and sign.signature not in families
+        for summary in run
+        if summary.signature not in counts and summary.signature not in families
     )
     for head, consequences in families.items():
         origins = {cause.stored for cause in (head, *consequences)}
@@ -59,12 +60,12 @@ def _is_tied(
     cause: Cause, family: Sequence[Cause], runs: Sequence[Mapping[Cause, FindingSummary]]
 ) -> bool:
     """Return whether the `runs` that show `cause` tie it to the causes of `family`."""
-    together = at_one_place = in_one_chain = 0
+    together = at_one_origin = in_one_chain = 0
     for run in runs:
-        sign = run[cause]
+        summary = run[cause]
         relatives = [run[other] for other in family if other in run and not run[other].is_latent]
         together += bool(relatives)
-        at_one_place += any(sign.places & relative.places for relative in relatives)
-        in_one_chain += any(sign.origin == relative.origin for relative in relatives)
-    is_beyond_chance = at_one_place > max(1, _CHANCE * together)
+        at_one_origin += any(summary.places & relative.places for relative in relatives)
+        in_one_chain += any(summary.origin == relative.origin for relative in relatives)
+    is_beyond_chance = at_one_origin > max(1, _CHANCE * together)
     return is_beyond_chance or (in_one_chain > 0 and together == len(runs))

@@ -31,7 +31,7 @@ class ChangedFiles(msgspec.Struct, frozen=True):
 
 
 class ChangedLine(msgspec.Struct, frozen=True):
-    """`number` is that in the new file, and 0 for a line that was removed."""
+    """One line of a hunk. `number` is that in the new file, and 0 for a line that was removed."""
 
     sign: Literal["+", "-", " "]
     number: int

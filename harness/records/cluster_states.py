@@ -18,6 +18,7 @@ from reprise.harness.run_result import RunResult, Summary
 Loss = Literal["kill", "power loss", "partial loss"]
 """What a crash takes of all that was not synced: nothing, everything, or a part at one node."""
 CONTINUED_RUN: Final = "second life"
+"""The stored name of a continued run."""
 UPGRADE_AFTER_CRASH: Final = "start of the next version"
 STAGES_PASSED: Final = "stages_whose_crash_states_passed"
 """The fact of a run that has tried each kind of moment in a stage which took effect."""
@@ -55,7 +56,7 @@ class ClusterCrash(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class StateCounts(msgspec.Struct, kw_only=True):
-    """How far a search has come."""
+    """How many recordings and crash states a search has tried, and how they ended."""
 
     recordings: int = 0
     recordings_missing: int = 0

@@ -1,4 +1,4 @@
-"""The rule by which causes change their state from night to night. Pure.
+"""The state machine by which nightly runs track each bug (*cause*) from night to night. Pure.
 
     new ──► open ──► fixed ──► back ──► open
              ▲ ▼       ▲
@@ -7,12 +7,13 @@
 A night that misses a cause proves little, since most runs miss most bugs. So a cause is fixed only
 if the program has changed since it was last seen, and so many runs were clean that the cause would
 have shown with a chance of 95 %. Clean runs are compared with the rate of the same kind of run: a
-reproducer may fail every time, and the entry's search once in a thousand seeds.
+*reproducer*, the stored scenario of a failure, may fail every time, and a search once in a thousand
+seeds.
 
-Another release may turn a reproducer into other runs, which miss the bug. So after an upgrade its
-clean runs count only once it has failed again.
+Another release of Reprise may turn a reproducer into other runs, which miss the bug. So after an
+upgrade its clean runs count only once it has failed again.
 
-Causes belong to an entry, because two entries may test different programs.
+Causes belong to one *entry* of the nightly plan, because two entries may test different programs.
 """
 
 from __future__ import annotations

@@ -60,10 +60,13 @@ def parts_in_results(results: RunResult) -> dict[str, str]:
     return parts
 
 
-def seen_from(sign: FindingSummary) -> SeenCause:
-    """Return the cause of `sign`, without its run and the lines that accept it."""
+def seen_from(summary: FindingSummary) -> SeenCause:
+    """Return the cause of `summary`, without its run and the lines that accept it."""
     return SeenCause(
-        cause=sign.signature, what=sign.what, promise=sign.promise, is_accepted=sign.is_accepted
+        cause=summary.signature,
+        what=summary.what,
+        promise=summary.promise,
+        is_accepted=summary.is_accepted,
     )
 
 

@@ -45,7 +45,7 @@ class _Backup(NamedTuple):
 
 
 class BackupSteps:
-    """Has the verbs ``save-backup`` and ``restore-backup``."""
+    """Executes the steps ``save-backup`` and ``restore-backup``."""
 
     def __init__(
         self,

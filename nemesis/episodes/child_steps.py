@@ -16,7 +16,7 @@ from reprise.nemesis.episodes.waits import REACTION_NS, wait_until
 
 
 class ChildSteps:
-    """Has a method for each of these verbs."""
+    """Executes the steps ``kill-process`` and ``kill-child``."""
 
     def __init__(self, faults: Faults, episode: EpisodeState) -> None:
         self._world, self._faults, self._episode = faults.world, faults, episode

@@ -53,7 +53,9 @@ class _Stretch(NamedTuple):
 
 
 class CrashSiteWatch:
-    """Does nothing until it has begun, so other episodes than planned faults do not pay for it."""
+    """Counts the crash sites that nodes reach. It does nothing before `begin`, which only the
+    episodes of planned faults call, so other episodes do not pay for it.
+    """
 
     def __init__(self, faults: Faults) -> None:
         self._faults, self._world = faults, cast("Programs", faults.world)

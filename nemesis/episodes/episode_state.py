@@ -19,7 +19,7 @@ STUCK: Final = ("not_ready", "refused", "is_overdue")
 
 
 class EpisodeState:
-    """Shared by all parts of a runner."""
+    """The steps to come and the record so far; shared by all objects that execute steps."""
 
     def __init__(self, world: World) -> None:
         self._world = world

@@ -33,7 +33,7 @@ def services_hit(value: Mapping[str, Any], nodes: Sequence[str]) -> set[str]:
 
 
 class FirstPower:
-    """Has the verb ``first-power``."""
+    """Executes the step ``first-power``."""
 
     def __init__(
         self, faults: Faults, episode: EpisodeState, await_writes: Callable[[str], Awaitable[bool]]

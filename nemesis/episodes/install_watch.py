@@ -46,7 +46,7 @@ class _Absence(msgspec.Struct):
 
 
 class InstallWatch:
-    """Has the verbs ``await-install`` and ``await-file``.
+    """Executes the steps ``await-install`` and ``await-file``.
 
     If the system has `snapshot_received`, only that counts. Otherwise the node's files do, but only
     a comparison with its peers shows that it has had the time to catch up.

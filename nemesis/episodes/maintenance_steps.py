@@ -20,7 +20,7 @@ from reprise.nemesis.episodes.waits import wait_until
 
 
 class MaintenanceSteps:
-    """Has a method for each of these verbs. `limit_ns` returns how long an operation may take."""
+    """Executes the steps of maintenance. `limit_ns` returns how long an operation may take."""
 
     def __init__(
         self, faults: Faults, episode: EpisodeState, crashes: Crashes, limit_ns: Callable[[], int]

@@ -17,7 +17,7 @@ from reprise.nemesis.episodes.waits import ClientProgress, wait_until
 
 
 class MajoritySteps:
-    """Has the verb ``await-majority``."""
+    """Executes the step ``await-majority``."""
 
     def __init__(self, faults: Faults, clients: ClientProgress, episode: EpisodeState) -> None:
         self._faults, self._clients, self._episode = faults, clients, episode

@@ -17,7 +17,7 @@ from reprise.nemesis.episodes.waits import FailoverTimeout, wait_until
 
 
 class MemberSteps:
-    """Has the verbs ``remove`` and ``await-start``."""
+    """Executes the steps ``remove`` and ``await-start``."""
 
     def __init__(
         self, faults: Faults, episode: EpisodeState, failover_timeout: FailoverTimeout

@@ -32,7 +32,7 @@ _READ: Final = re.compile(
 
 
 class Purpose(IntEnum):
-    """What messages seem to do; the best place for a crash comes first."""
+    """What messages seem to do; the best crash site comes first."""
 
     WORK = 0
     """The requests differ, as they do if each is about another job."""

@@ -53,7 +53,9 @@ FIRST_MESSAGE_NS: Final = 15 * SECOND_NS
 
 
 class MessageSteps:
-    """Has a method for each of these verbs. A step waits for a message for `work_ns`."""
+    """Executes the steps that watch messages or crash at one. A step waits for a message for
+    `work_ns`.
+    """
 
     def __init__(self, faults: Faults, episode: EpisodeState, work_ns: int) -> None:
         self._world, self._faults, self._episode = faults.world, faults, episode

@@ -31,7 +31,7 @@ from reprise.nemesis.episodes.schedule import Scope, Steps
 from reprise.nemesis.episodes.steps import VERBS
 
 PLANNED_FAULTS: Final = "everyday faults"
-"""The kind of run whose episodes are planned faults."""
+"""The stored name of the kind of run whose episodes are planned faults."""
 
 ABSENCE_S, FAILOVER_S = 1.5, 1.5
 """What a crash site costs more if its node must first be away, and if that is one of a cluster."""

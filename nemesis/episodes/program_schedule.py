@@ -41,7 +41,7 @@ CLOCK_ERRORS_MS: Final = (2_000, 60_000, 3_600_000)
 
 
 class ProgramAuthor(Author):
-    """Has a method for each opening of its own."""
+    """Writes the steps of one episode; has a method for each opening of this module."""
 
     def cut_off(self) -> str:
         """Draw a fault, mostly one that leaves a leader running with writes that it

@@ -19,7 +19,7 @@ from reprise.nemesis.episodes.program_schedule import upgrade_steps
 from reprise.nemesis.episodes.schedule import Scope, Steps
 
 RECORDING_RUN: Final = "life"
-"""The kind of run."""
+"""The stored name of this kind of run."""
 STAGE: Final = "stage"
 """The field that names an episode of it."""
 UNDER_LOAD: Final = "load"

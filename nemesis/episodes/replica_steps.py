@@ -44,7 +44,7 @@ NUDGE_NS: Final = 3 * SECOND_NS
 
 
 class ReplicaSteps:
-    """Has the verb ``await-agreement``."""
+    """Executes the step ``await-agreement``."""
 
     def __init__(self, faults: Faults, clients: ClientProgress, episode: EpisodeState) -> None:
         self._world, self._faults, self._clients = faults.world, faults, clients

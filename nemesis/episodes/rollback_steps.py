@@ -30,8 +30,8 @@ gone when it gets its current one back.
 
 
 class RollbackSteps:
-    """Has the verbs ``roll-back`` and ``wipe``. Each is one step: a part of it would be a fault
-    that no store has to survive.
+    """Executes the steps ``roll-back`` and ``wipe``. Each is one step: a part of it would be a
+    fault that no store has to survive.
     """
 
     def __init__(

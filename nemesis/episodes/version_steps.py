@@ -21,8 +21,8 @@ WRITES: Final = 5
 
 
 class VersionSteps:
-    """Has the verbs ``upgrade`` and ``downgrade``. As in an operator's rolling upgrade, each node
-    stops cleanly, and serves again before the next one does.
+    """Executes the steps ``upgrade`` and ``downgrade``. As in an operator's rolling upgrade, each
+    node stops cleanly, and serves again before the next one does.
     """
 
     def __init__(

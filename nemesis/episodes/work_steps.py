@@ -31,7 +31,7 @@ still, and a slow worker would never catch up.
 
 
 class WorkSteps:
-    """Has a method for each of these verbs."""
+    """Executes the steps ``burst`` and ``await-busy``, and waits for the backlog."""
 
     def __init__(self, faults: Faults, clients: ClientProgress, episode: EpisodeState) -> None:
         self._world, self._faults, self._clients = faults.world, faults, clients

@@ -24,8 +24,8 @@ _NUMBER_OR_ID: Final = re.compile(r"[\w-]*\d[\w-]*")
 
 
 class ExpectedRefusals:
-    """Those that an operation declares. If it `learns`, also that of a write which has worked, and
-    was then only refused before any fault: it has used something up.
+    """Expects the refusals that an operation declares. If it `learns`, also that of a write which
+    has worked, and was then only refused before any fault: it has used something up.
     """
 
     def __init__(self, *, learns: bool) -> None:

@@ -1,4 +1,6 @@
-"""The client and the checkers of `workloads.append` on the reference cluster."""
+"""The workload ``append`` (Elle's list-append transactions) on the reference cluster, Reprise's own
+Raft store. It joins the operations of `workloads.append` with that cluster's client and checkers.
+"""
 
 from collections.abc import Mapping
 from functools import partial

@@ -1,4 +1,9 @@
-"""The client and the checkers of `workloads.counter` on the reference cluster."""
+"""The workload ``counter`` (increments and reads of one number) on the reference cluster, Reprise's
+own Raft store.
+
+`workloads.counter` generates the operations. This module has the client that turns them into
+requests to that store, and chooses the checkers.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""The client and the checkers of `workloads.register` on the reference cluster."""
+"""The workload ``register`` (reads, writes and compare-and-sets that must be linearizable) on the
+reference cluster, Reprise's own Raft store.
+
+`workloads.register` generates the operations. This module has the client that turns them into
+requests to that store, and chooses the checkers.
+"""
 
 from collections.abc import Mapping
 from typing import Any

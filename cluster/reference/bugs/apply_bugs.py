@@ -1,6 +1,9 @@
 """Seeded bugs of applying and replaying entries: effects that do not match the applied index.
 
 Known from real stores.
+
+A seeded bug is a deliberate mistake that a run can switch on in the reference cluster, to show that
+the checkers find it. `BUGS` gives each a scenario that does.
 """
 
 from collections.abc import Iterator, Sequence

@@ -1,7 +1,9 @@
-"""The definition of a seeded bug: the replica parts it replaces, its source, and a scenario that
-finds it. Data only.
+"""The definition of a *seeded bug*: a deliberate mistake that a run can switch on in the reference
+cluster, to show that the checkers find it. Data only.
 
-`PendingBug` describes known bugs of other systems that cannot be planted here yet.
+A `Bug` has the parts of a replica that it replaces, the system or paper from which the mistake is
+known, and a scenario that finds it. `PendingBug` describes known bugs of other systems that cannot
+be seeded here yet.
 """
 
 from typing import Any

@@ -1,6 +1,9 @@
 """Seeded bugs of commitment and membership: which nodes count towards a commit, and from when.
 
 Known from real Raft implementations.
+
+A seeded bug is a deliberate mistake that a run can switch on in the reference cluster, to show that
+the checkers find it. `BUGS` gives each a scenario that does.
 """
 
 from typing import Any

@@ -6,6 +6,9 @@ validation. The log stays correct. `Stamping` writes the leader's applied index 
 proposal id, which no state machine reads. `_KeepsPastValues` stores recent values of each key
 beside the data, so that all replicas make the same mistake, also after a restart. Each bug is one
 wrong use of the old state.
+
+A seeded bug is a deliberate mistake that a run can switch on in the reference cluster, to show that
+the checkers find it. `BUGS` gives each a scenario that does.
 """
 
 from collections.abc import Sequence

@@ -3,6 +3,9 @@ implementations.
 
 They only show when two nodes campaign in one term. So their scenarios cause constant elections:
 election timeouts hardly longer than the message delay, late heartbeats, and crashes within a term.
+
+A seeded bug is a deliberate mistake that a run can switch on in the reference cluster, to show that
+the checkers find it. `BUGS` gives each a scenario that does.
 """
 
 from typing import Any

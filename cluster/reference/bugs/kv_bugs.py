@@ -3,6 +3,9 @@
 Each is a small override of one decision; its docstring names the mistake and, where known, a system
 that made it. Bugs that evaluate a request too early, when the leader receives it, are in
 `early_bugs`.
+
+A seeded bug is a deliberate mistake that a run can switch on in the reference cluster, to show that
+the checkers find it. `BUGS` gives each a scenario that does.
 """
 
 from typing import Any

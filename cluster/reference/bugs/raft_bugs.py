@@ -3,6 +3,9 @@ decision.
 
 The default scenario of ``register`` or ``set`` finds most of them. For ``R-A`` and ``R-D`` the
 source names a system that had the mistake; ``R-P`` omit a rule of the paper.
+
+A seeded bug is a deliberate mistake that a run can switch on in the reference cluster, to show that
+the checkers find it. `BUGS` gives each a scenario that does.
 """
 
 from reprise.cluster.reference.bugs.bug import BugScenario, bug_of

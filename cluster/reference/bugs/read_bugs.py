@@ -1,6 +1,9 @@
 """Seeded bugs of reads and replies: which node may answer, from when, and to which request.
 
 Known from real systems.
+
+A seeded bug is a deliberate mistake that a run can switch on in the reference cluster, to show that
+the checkers find it. `BUGS` gives each a scenario that does.
 """
 
 from typing import Any

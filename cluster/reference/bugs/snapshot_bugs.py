@@ -1,5 +1,8 @@
 """Seeded bugs of snapshots: wrong order of file, record and log, and mistakes at the boundary of
 snapshot and log.
+
+A seeded bug is a deliberate mistake that a run can switch on in the reference cluster, to show that
+the checkers find it. `BUGS` gives each a scenario that does.
 """
 
 from typing import Any

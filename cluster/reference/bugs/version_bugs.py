@@ -2,6 +2,9 @@
 
 Most are hazards or old mistakes of elastickv, whose rules
 `cluster.reference.machine.versioned_rows` and `cluster.reference.node.commit_stamps` repair.
+
+A seeded bug is a deliberate mistake that a run can switch on in the reference cluster, to show that
+the checkers find it. `BUGS` gives each a scenario that does.
 """
 
 from collections.abc import Generator, Iterator

@@ -1,4 +1,5 @@
-"""What a pass of transactions on lists needs beyond isolation: appends that others see.
+"""A wrapper for the isolation checker of list-append transactions: it returns unknown, in place of
+a pass, unless others have seen some append.
 
 A store that refuses every append is strictly serializable, and one that throws each away at its
 commit has read committed.

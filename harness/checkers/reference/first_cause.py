@@ -1,4 +1,5 @@
-"""Finds the first thing that went wrong on each replica, so that one bug is one cause.
+"""After the checkers have judged a run of the reference cluster, find the first thing that went
+wrong on each replica. That is reported as the *cause*, and later findings as its consequences.
 
 A replica that has skipped an entry also has another state than its peers, writes a wrong snapshot
 and answers wrongly. Several checkers report that. Only the order of events decides what follows
@@ -11,7 +12,7 @@ from what; there is no table of checkers.
 * A finding without an event showed at the end of the run, or to a client. It comes after all
   others, and follows from the first cause: a node may lag because another has failed.
 
-An accepted finding taints nothing: a bug behind it must still fail the run.
+A finding that the user has accepted taints nothing: a bug behind it must still fail the run.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -40,7 +41,7 @@ _WRONG_STATE: Final = frozenset(
 """Rules about the data of a replica, whose checkers otherwise judge its conduct."""
 
 
-class _Sign(NamedTuple):
+class _TimedFinding(NamedTuple):
     """A finding as its checker holds it, with what decides its position."""
 
     found: Finding
@@ -71,31 +72,31 @@ def _mark_followers(
     verdicts: Mapping[str, Verdict], traits: Mapping[str, Traits], trace: Sequence[Event]
 ) -> None:
     """Make each finding a consequence that follows from an earlier one, and name that cause."""
-    signs = _in_order_of_events(verdicts, traits, trace)
-    accepted = [sign for sign in signs if sign.found.is_accepted]
+    timeline = _in_order_of_events(verdicts, traits, trace)
+    accepted = [timed for timed in timeline if timed.found.is_accepted]
     cause_of: dict[Cause, Cause] = {}
     taints: dict[str, _Taint] = {}
-    for sign in (sign for sign in signs if not sign.found.is_accepted):
-        if repeated := _same_event(sign, accepted):
-            sign.found.update(is_consequence=True, follows=repeated.stored)
+    for timed in (timed for timed in timeline if not timed.found.is_accepted):
+        if repeated := _same_event(timed, accepted):
+            timed.found.update(is_consequence=True, follows=repeated.stored)
             continue
-        if sign.signature not in cause_of:
-            cause_of[sign.signature] = _tainted_by(sign, taints) or sign.signature
-        cause = cause_of[sign.signature]
-        if cause != sign.signature:
-            sign.found.update(is_consequence=True, follows=cause.stored)
-        since_ns = _harmful_from_ns(sign, trace)
+        if timed.signature not in cause_of:
+            cause_of[timed.signature] = _tainted_by(timed, taints) or timed.signature
+        cause = cause_of[timed.signature]
+        if cause != timed.signature:
+            timed.found.update(is_consequence=True, follows=cause.stored)
+        since_ns = _harmful_from_ns(timed, trace)
         if since_ns is None:
-            sign.found["is_latent"] = True
+            timed.found["is_latent"] = True
         else:
-            _spread(_Taint(since_ns, cause), sign.found.node, taints, trace)
+            _spread(_Taint(since_ns, cause), timed.found.node, taints, trace)
 
 
 def _in_order_of_events(
     verdicts: Mapping[str, Verdict], traits: Mapping[str, Traits], trace: Sequence[Event]
-) -> list[_Sign]:
+) -> list[_TimedFinding]:
     """Return the findings of the failed checkers. At one event they keep the checkers' order."""
-    signs = []
+    timeline = []
     for name, verdict in verdicts.items():
         if verdict.valid is not False:
             continue
@@ -105,13 +106,13 @@ def _in_order_of_events(
             at_ns = signed.time_ns if signed.event and signed.time_ns is not None else inf
             if signed.invariant in LOSSES and signed.event == Started.__struct_config__.tag:
                 at_ns = _last_exit_ns(signed.node, at_ns, trace)
-            signs.append(_Sign(found, cause_in(signed).signature, at_ns, is_wrong_data))
-    return sorted(signs, key=_place)
+            timeline.append(_TimedFinding(found, cause_in(signed).signature, at_ns, is_wrong_data))
+    return sorted(timeline, key=_position)
 
 
-def _place(sign: _Sign) -> tuple[float, bool, tuple[int, bool]]:
-    is_loss = sign.found.invariant in LOSSES and sign.at_ns != inf
-    return sign.at_ns, not is_loss, moment(sign.found)
+def _position(timed: _TimedFinding) -> tuple[float, bool, tuple[int, bool]]:
+    is_loss = timed.found.invariant in LOSSES and timed.at_ns != inf
+    return timed.at_ns, not is_loss, moment(timed.found)
 
 
 def _last_exit_ns(node: str, before_ns: float, trace: Sequence[Event]) -> float:
@@ -119,38 +120,38 @@ def _last_exit_ns(node: str, before_ns: float, trace: Sequence[Event]) -> float:
     return max((stop.at_ns for stop in exits if stop.at_ns <= before_ns), default=before_ns)
 
 
-def _same_event(sign: _Sign, accepted: Sequence[_Sign]) -> Cause | None:
-    """Return the accepted cause that `sign` only repeats in the words of another checker."""
-    if sign.is_wrong_data or sign.at_ns == inf:
+def _same_event(timed: _TimedFinding, accepted: Sequence[_TimedFinding]) -> Cause | None:
+    """Return the accepted cause that `timed` only repeats in the words of another checker."""
+    if timed.is_wrong_data or timed.at_ns == inf:
         return None
-    place = (sign.at_ns, sign.found.node)
-    same = (other.signature for other in accepted if (other.at_ns, other.found.node) == place)
+    event = (timed.at_ns, timed.found.node)
+    same = (other.signature for other in accepted if (other.at_ns, other.found.node) == event)
     return next(same, None)
 
 
-def _tainted_by(sign: _Sign, taints: Mapping[str, _Taint]) -> Cause | None:
-    """Return the cause that had tainted the node of `sign`, or any node if it has no event."""
+def _tainted_by(timed: _TimedFinding, taints: Mapping[str, _Taint]) -> Cause | None:
+    """Return the cause that had tainted the node of `timed`, or any node if it has no event."""
     before = [
         taint
         for tainted, taint in taints.items()
-        if taint.since_ns <= sign.at_ns and (sign.at_ns == inf or tainted == sign.found.node)
+        if taint.since_ns <= timed.at_ns and (timed.at_ns == inf or tainted == timed.found.node)
     ]
     return min(before, key=lambda taint: taint.since_ns).cause if before else None
 
 
-def _harmful_from_ns(sign: _Sign, trace: Sequence[Event]) -> float | None:
-    """Return from when other findings can follow from `sign`; None if none can.
+def _harmful_from_ns(timed: _TimedFinding, trace: Sequence[Event]) -> float | None:
+    """Return from when other findings can follow from `timed`; None if none can.
 
     A missing fsync changes nothing until its node loses power. It often shows at every write, and
     would otherwise hide every other bug.
     """
-    if sign.found.event != FalseClaim.__struct_config__.tag:
-        return sign.at_ns
+    if timed.found.event != FalseClaim.__struct_config__.tag:
+        return timed.at_ns
     power_losses_ns = (
         event.at_ns
         for event in rare_events(trace)
-        if type(event) is Stopped and (event.node, event.cause) == (sign.found.node, "power")
-        if event.at_ns >= sign.at_ns
+        if type(event) is Stopped and (event.node, event.cause) == (timed.found.node, "power")
+        if event.at_ns >= timed.at_ns
     )
     return next(power_losses_ns, None)
 

@@ -1,8 +1,9 @@
-"""Checks the failures of operations for two things that no fault explains.
+"""Checks the failed operations of a history for two things that no fault explains, and that other
+checkers ignore.
 
-To other checkers a failure says nothing. But a client that fails an ``assert`` at a healthy node,
-or cannot decode its reply, has seen a wrong answer. And a kind of operation that is always refused
-was not tested. Either may also be a mistake of the client, so the verdict is unknown.
+A client that fails an ``assert`` at a healthy node, or cannot decode its reply, has seen a wrong
+answer. And a kind of operation that is always refused was not tested. Either may also be a mistake
+of the user's client, so the verdict is unknown.
 """
 
 from collections import defaultdict

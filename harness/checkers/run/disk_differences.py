@@ -1,6 +1,8 @@
-"""Turns a failure into unknown if a node's disk has refused a call that ext4 would carry out.
+"""Turn a checker's failure into unknown if a node's disk has refused a system call that ext4 would
+carry out.
 
-The failure may follow from that refusal, which is Reprise's and not the program's.
+Nodes run on Reprise's own FUSE file system, which can lose unsynced data but does not support every
+call. The failure may follow from such a refusal, which is Reprise's fault and not the program's.
 """
 
 from collections.abc import Mapping, Sequence

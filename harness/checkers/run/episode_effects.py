@@ -49,7 +49,9 @@ EvidenceTest = Callable[[Mapping[str, Any]], bool]
 
 @dataclass(frozen=True)
 class ExpectedEffect:
-    """This `fault` has fired during the episode, whose completion has the `evidence`."""
+    """What shows that a planned fault has fired: this `fault` is among those that took effect
+    during its episode, and the completion of the episode passes the test `evidence`.
+    """
 
     fault: FiredName | None = None
     evidence: EvidenceTest | None = None

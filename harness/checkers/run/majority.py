@@ -66,7 +66,9 @@ class _Outage(NamedTuple):
 
 
 class MajorityServes:
-    """`limit_ns` is the recovery timeout, and `timeout_ns` that of a client. A limit that
+    """Reports a time in which a healthy majority took no write.
+
+    `limit_ns` is the recovery timeout, and `timeout_ns` that of a client. A limit that
     `is_stated` by the system holds as it is; a slow machine may need more than the default.
     """
 

@@ -103,7 +103,9 @@ def _ticks(disk: WrongDiskKind, demand: str) -> tuple[Tick, ...]:
 
 
 class Rollbacks:
-    """`demand` and `message` are `System.on_old_disk` and `System.old_disk_message`, or the same
+    """Judges each start of a node on an old or wiped disk.
+
+    `demand` and `message` are `System.on_old_disk` and `System.old_disk_message`, or the same
     for another `disk`.
     """
 

@@ -1,5 +1,8 @@
-"""Counts the writes that were read back after a power loss of a cluster. Always valid: the checkers
-of the workloads find those that are lost.
+"""A checker that only counts: the acknowledged writes that were read back after a majority of the
+nodes had lost power at once.
+
+The count is the evidence behind a pass's claim that synced writes survive. The verdict is always
+valid: the checkers of the workloads find the writes that are lost.
 """
 
 from bisect import bisect_right

@@ -1,4 +1,5 @@
-"""Which halts took effect.
+"""Find in the trace the halts that took effect. A replica of the reference cluster *halts* at a log
+entry that it must not apply, such as an invalid encryption entry.
 
 A replica reports `Halted` when it refuses an entry. It then makes its commit index durable, and its
 process exits. A crash in between leaves a replica that has not halted, and may never do so.

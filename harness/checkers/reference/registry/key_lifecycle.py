@@ -1,9 +1,10 @@
-"""Checks the data keys of a cluster: each node's own copy, its epochs, and what is encrypted.
-
+"""Checks the encryption keys (*data keys*) of the reference cluster from its trace: each node's own
+copy, the *epochs* that keep its nonces unique, and what is encrypted.
 docs/reference-cluster.md#invariants states the rules.
-Other groups than 0 must encrypt values from the moment at which
-their node has applied the storage cutover. 15 s after the last fault, no leader may refuse a valid
-change of keys, unless a member that must agree does not run.
+
+Other groups than 0 must encrypt values from the moment at which their node has applied the *storage
+cutover*, the log entry that turns encryption on. 15 s after the last fault, no leader may refuse a
+valid change of keys, unless a member that must agree does not run.
 
 The verdict is unknown if no epoch was begun, because then nothing was encrypted.
 """
