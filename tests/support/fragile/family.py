@@ -2,7 +2,7 @@
 
 import sys
 
-from tests.support.fragile import system as fragile
+import system as fragile
 
 PARENT = """
 import os, sys, time

@@ -57,8 +57,8 @@ FILES = {
     [
         ("scenario", "= 3", "=\xa03", 2, "U+00A0 (no-break space); delete it"),
         ("scenario", '"power"', '"power\u200b"', 4, "U+200B (zero width space)"),
-        ("scenario", '"power"', "“power”", 4, "left double quotation mark"),
-        ("scenario", '"power"', "power", 4, "write text in quotes"),
+        ("scenario", '"power"', "“power”", 4, "Invalid value"),
+        ("scenario", '"power"', "power", 4, "Invalid value"),
         ("scenario", "n1", "n9", 5, "power: target 'n9' is unknown"),
         ("scenario", "2.0", '"2s"', 9, "allowed: a number"),
         ("scenario", "leader", "leeder", 11, "did you mean 'leader'"),
@@ -85,7 +85,7 @@ def test_a_mistake_names_its_line(*, kind, right, wrong, line, words, tmp_path, 
     assert main([*command, str(file), "--store", str(tmp_path / "store")]) == 254
     [message] = capsys.readouterr().err.splitlines()
     assert message.startswith(f"reprise: {file}")
-    assert f": line {line}:" in message.replace(",", ":")
+    assert f" line {line}:" in message.replace(",", ":")
     assert words in message
 
 

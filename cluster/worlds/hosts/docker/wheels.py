@@ -10,14 +10,17 @@ from __future__ import annotations
 
 import sys
 import tempfile
+import tomllib
 import venv
 from collections.abc import Sequence
 from importlib.metadata import version
 from importlib.util import find_spec
 from pathlib import Path
+from typing import Any
 
 import msgspec
 
+from reprise.cluster.python_path import IMPORT_FOLDER
 from reprise.cluster.systems.compose.engine import IMAGE_S
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.waits import run_within
@@ -26,6 +29,7 @@ IMAGE = Path(__file__).parents[3] / "image"
 """The folder with the Dockerfile."""
 
 _QUIET = ("--quiet", "--disable-pip-version-check")
+_COMMANDS = ("reprise/reference_client.py", "reprise/reference_node.py")
 _DEPENDENCIES = ("apsw", "crc32c", "msgspec")
 _ENCRYPTION = ("cffi", "cryptography", "pycparser")
 """What data keys need; installed here with the extra ``encryption``."""
@@ -51,12 +55,36 @@ def pins() -> list[str]:
     return [f"{name}=={version(name)}" for name in (*_DEPENDENCIES, *encryption)]
 
 
+def program_sources() -> list[Path]:
+    """Return the files and folders that the wheel of a node's program has."""
+    return [*map(Path, _wheel_table(_build_configuration())["force-include"])]
+
+
+def _build_configuration() -> dict[str, Any]:
+    """Return that of `IMAGE` with absolute paths, and with the commands for Compose's nodes.
+
+    The file cannot name these: a checkout has them in another folder than an installed package.
+    """
+    configuration = tomllib.loads((IMAGE / "pyproject.toml").read_text())
+    wheel = _wheel_table(configuration)
+    included = {IMAGE / source: target for source, target in wheel["force-include"].items()}
+    included |= {IMPORT_FOLDER / module: module for module in _COMMANDS}
+    wheel["force-include"] = {str(path.resolve()): target for path, target in included.items()}
+    return configuration
+
+
+def _wheel_table(configuration: dict[str, Any]) -> Any:
+    return configuration["tool"]["hatch"]["build"]["targets"]["wheel"]
+
+
 def make_wheels(directory: Path, python: ImagePython) -> None:
     """Put wheels for `python` into the folders ``program`` and ``dependencies`` of `directory`.
 
     Raises WorldFailed with pip's output.
     """
-    _run_pip("wheel", "--wheel-dir", str(directory / "program"), str(IMAGE))
+    with tempfile.TemporaryDirectory(prefix="reprise-node-") as project:
+        Path(project, "pyproject.toml").write_bytes(msgspec.toml.encode(_build_configuration()))
+        _run_pip("wheel", "--wheel-dir", str(directory / "program"), project)
     fetch_wheels(directory / "dependencies", python, pins())
 
 

@@ -11,7 +11,6 @@ import hashlib
 import os
 import shutil
 import tempfile
-import tomllib
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta
@@ -24,7 +23,13 @@ from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.hosts.docker.base import base_image, has_image, known_base
 from reprise.cluster.worlds.hosts.docker.command_output import output_of
 from reprise.cluster.worlds.hosts.docker.waits import await_image
-from reprise.cluster.worlds.hosts.docker.wheels import IMAGE, ImagePython, make_wheels, pins
+from reprise.cluster.worlds.hosts.docker.wheels import (
+    IMAGE,
+    ImagePython,
+    make_wheels,
+    pins,
+    program_sources,
+)
 
 if TYPE_CHECKING:
     from docker import DockerClient
@@ -73,12 +78,9 @@ def program_files() -> list[Path]:
     """Return the files of a node's program, as listed in the build configuration, in a
     fixed order.
     """
-    config = tomllib.loads((IMAGE / "pyproject.toml").read_text())
-    included = config["tool"]["hatch"]["build"]["targets"]["wheel"]["force-include"]
-    roots = [(IMAGE / source).resolve() for source in included]
     return sorted(
         path
-        for root in roots
+        for root in program_sources()
         for path in ([root] if root.is_file() else root.rglob("*"))
         if path.is_file() and "__pycache__" not in path.parts
     )

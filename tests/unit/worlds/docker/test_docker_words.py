@@ -64,7 +64,8 @@ def test_a_label_says_whether_its_harness_is_dead():
 def test_the_image_holds_all_of_a_node_and_nothing_of_its_worlds():
     """The wheel has every part of `cluster` that a node needs; decide here for each new part."""
     root = Path(cluster.__file__).parent
-    packed = {path.relative_to(root).parts[0] for path in program_files()}
+    files = [path for path in program_files() if path.is_relative_to(root)]
+    packed = {path.relative_to(root).parts[0] for path in files}
     parts = {path.name for path in root.iterdir()} - {"__pycache__", "py.typed"}
 
     assert parts - packed == {
