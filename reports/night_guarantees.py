@@ -49,7 +49,7 @@ def night_standing(view: NightView, link: Callable[[Path], str]) -> GuaranteeSta
 
 
 def further_evidence(view: NightView) -> Iterator[Path]:
-    """Yield the reports that `night_guarantees` may link to, and write those that are missing."""
+    """Yield the reports that `night_standing` may link to, and write those that are missing."""
     for row in (row for row in view.rows if row.expect != "invalid"):
         for folder, results in _runs_of(row):
             for breach in breaches_of_search(results, str):

@@ -118,7 +118,7 @@ def ticking(bar: ProgressReporter, budget_s: float | None) -> Iterator[Callable[
 def _rich(what: str, total: int, unit: str) -> Iterator[ProgressReporter]:
     from rich.console import Console
     from rich.progress import BarColumn, MofNCompleteColumn, TextColumn, TimeElapsedColumn
-    from rich.progress import ProgressReporter as Bar
+    from rich.progress import Progress as Bar
     from rich.table import Column
 
     def words(text: str, style: str = "none") -> TextColumn:

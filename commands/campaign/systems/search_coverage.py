@@ -100,7 +100,7 @@ def left_out(
     is_blind = bool(episodes.get("messages not watched"))
     if profiles and _draws_messages(scenario) and not is_blind:
         counts["a crash at a message"] = ("kill", episodes.get("crashes at messages"))
-    idle = kinds_without_effect(facts)  # `search_coverage` lists these
+    idle = kinds_without_effect(facts)  # `went_through` lists these
     counts = {what: count for what, count in counts.items() if count[0] not in idle}
     soon, never = [], []
     is_yaml = is_only_yaml(type(system))
@@ -273,7 +273,7 @@ def _installs(facts: Mapping[str, Any], system: type[System]) -> tuple[str, int,
 def _of_a_cluster(
     facts: Mapping[str, Any], system: type[System]
 ) -> list[tuple[str, int, CoverageGap]]:
-    """Return the rows of `search_coverage` that need several nodes."""
+    """Return the rows of `went_through` that need several nodes."""
     same_leader = _not_yet("the leader never changed", *_ANY_FAULT)
     if system.leader is System.leader:
         advice = _in_python(system, "method leader")
