@@ -120,7 +120,7 @@ class FileOperation(msgspec.Struct, frozen=True, gc=False):
         return self.length if self.kind == "insert" else -self.length
 
     @property
-    def words(self) -> str:
+    def description(self) -> str:
         """How it is shown, such as ``write db[0+512]``."""
         path = legible(self.path) or "."
         if self.kind == "write":

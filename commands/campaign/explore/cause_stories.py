@@ -188,7 +188,7 @@ class Stories:
     def line(self, label: str, index: int) -> OperationSource:
         """Return the line of an operation."""
         operation = self._operations[index]
-        description = operation.words
+        description = operation.description
         if operation.kind == "output":
             printed = masked(self._disk.printed(operation).decode(errors="replace")).strip()
             text = legible(" / ".join(printed.splitlines()))

@@ -113,7 +113,7 @@ def test_an_open_file_that_is_replaced_is_never_missing(tmp_path):
     replayed = disk.replayed()
 
     later = replayed.operations[replayed.recording.start :]
-    assert [operation.words for operation in later] == ["rename log.new log"]
+    assert [operation.description for operation in later] == ["rename log.new log"]
 
 
 def test_a_time_that_the_program_has_set_is_on_the_rebuilt_file(tmp_path):

@@ -41,7 +41,7 @@ class PowerLossImage(msgspec.Struct, frozen=True, kw_only=True):
     """One legal image: the disk after the power loss, and a description of what was kept."""
 
     disk: SimDisk
-    words: str
+    description: str
 
 
 class ImageSummary(msgspec.Struct, kw_only=True):
@@ -106,7 +106,7 @@ def _images_of_masks(
     for mask in masks:
         disk = photograph.image()
         disk.power_loss(_Answers(mask).below)
-        yield PowerLossImage(disk=disk, words=_description(counts, mask))
+        yield PowerLossImage(disk=disk, description=_description(counts, mask))
     yield from _torn(photograph)
 
 
@@ -122,8 +122,8 @@ def _with_zeros(
         for node in short:
             node.content = node.content.ljust(sizes[node], b"\0")
         if short:
-            words = f"{_description(counts, mask)}; zeros in place of lost appends"
-            yield PowerLossImage(disk=disk, words=words)
+            description = f"{_description(counts, mask)}; zeros in place of lost appends"
+            yield PowerLossImage(disk=disk, description=description)
 
 
 def _description(counts: _ChoiceCounts, mask: int) -> str:
@@ -183,12 +183,13 @@ def _torn(photograph: SimDisk) -> Iterator[PowerLossImage]:
     """Generate images with everything kept except the end of one file's last write."""
     paths = [node.path() for node in photograph.dirty if isinstance(node, Inode)]
     for path in paths:
-        for words, arrived in TEARS:
+        for description, arrived in TEARS:
             disk = photograph.image()
             if path is not None and _tear(disk, path, arrived):
                 disk.power_loss(_Answers(-1).below)
                 yield PowerLossImage(
-                    disk=disk, words=f"all kept; of the last write of {path}, {words} was written"
+                    disk=disk,
+                    description=f"all kept; of the last write of {path}, {description} was written",
                 )
 
 

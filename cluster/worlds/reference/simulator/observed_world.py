@@ -24,7 +24,7 @@ class WorldObserver(Protocol):
     def passed(self, node: str, group: int, point: str, disk: SimDisk, config: NodeConfig) -> None:
         """`node`, started with `config`, passes `point` in `group`; `disk` is its disk now."""
 
-    def said(self, group: int, message: Message) -> None:
+    def sent(self, group: int, message: Message) -> None:
         """A node sends `message`."""
 
 
@@ -51,7 +51,7 @@ class _ObservedOutbox:
         self._watcher = watcher
 
     def send(self, group: int, message: Message) -> None:
-        self._watcher.said(group, message)
+        self._watcher.sent(group, message)
         self._inner.send(group, message)
 
     def complete(self, request: int, reply: Reply) -> None:

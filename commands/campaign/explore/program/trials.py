@@ -227,7 +227,7 @@ class WorkerTasks:
         with self._opened(recording) as disk:
             stories = Stories(disk, self._callers)
             trial, reduced = self._try(disk, states_after_error(disk, failed), end_s)
-            trial.hung_at = recording.operations[failed].words if ending.code is None else ""
+            trial.hung_at = recording.operations[failed].description if ending.code is None else ""
             for cause in reduced:
                 if cause.signature not in known:  # else it needs no error
                     how = "short" if fault.only else "error"

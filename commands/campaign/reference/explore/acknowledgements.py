@@ -73,7 +73,7 @@ class Acknowledgements:
         """Return how many cutovers of data keys `node` has stored."""
         return self._of_group(node, 0).cutovers
 
-    def said(self, group: int, message: Message) -> None:
+    def sent(self, group: int, message: Message) -> None:
         """Record a message that was sent. Pre-votes promise nothing."""
         if not isinstance(message, _PROMISING) or getattr(message, "pre", False):
             return

@@ -94,7 +94,7 @@ class _Counter:
         if nth <= self._occurrences:
             self.steps.setdefault(node, []).append(CrashPointPass(node, point, nth))
 
-    def said(self, group: int, message: Message) -> None:
+    def sent(self, group: int, message: Message) -> None:
         """Messages are not needed."""
 
 

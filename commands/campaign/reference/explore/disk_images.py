@@ -121,8 +121,8 @@ class _Capturer:
             )
         )
 
-    def said(self, group: int, message: Message) -> None:
-        self.promises.said(group, message)
+    def sent(self, group: int, message: Message) -> None:
+        self.promises.sent(group, message)
 
 
 def explore_images(
@@ -213,7 +213,7 @@ def _boot(capture: DiskCapture, image: PowerLossImage, parts: Components) -> Che
         node=capture.node,
         group=group,
         point=capture.point,
-        words=f"pass {capture.nth} of it, {image.words}",
+        words=f"pass {capture.nth} of it, {image.description}",
         dump=dump["groups"].get(str(group), {"log": {"unreadable": "no directory"}}),
         epochs=dump["epochs"],
         first=first,

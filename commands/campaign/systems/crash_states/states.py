@@ -236,7 +236,7 @@ def _around(disk: ReplayedDisk, image: CrashImage) -> AroundCrash:
         operations = (disk.operations[index] for index in indexes)
         return [
             *islice(
-                (operation.words for operation in operations if operation.kind not in UNSEEN),
+                (operation.description for operation in operations if operation.kind not in UNSEEN),
                 _SHOWN,
             )
         ]
