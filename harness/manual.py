@@ -1,5 +1,5 @@
-"""Messages refer to pages of the manual as ``docs/NAME.md``. An installed package has these pages
-in its own folder, so this module puts their full paths into a message.
+"""Messages refer to pages of the manual by their paths in a checkout. An installed package has
+these pages in its own folder, so this module puts their full paths into a message.
 """
 
 import re

@@ -10,12 +10,12 @@ import pytest
 from checkout_copy import copy_source
 
 HICCUP = """
-from reprise.nemesis.fault_arguments import Drawn, Duration, FaultKind
+from reprise.nemesis.fault_arguments import DrawnTargets, Duration, FaultKind
 from reprise.nemesis.package import ListedNemesis, random_faults
 from reprise.nemesis.targets import shuffled, targets_of
 
 class HiccupNemesis(ListedNemesis):
-    faults = {"hiccup": FaultKind({"pause"}, untargeted=Drawn, targeted=Duration)}
+    faults = {"hiccup": FaultKind({"pause"}, untargeted=DrawnTargets, targeted=Duration)}
 
     async def invoke(self, world, operation):
         targets = await targets_of(world, operation.value)
@@ -51,7 +51,7 @@ print(json.dumps([hit(nemesis=["hiccup"]), hit(faults=exact()), hit(faults=exact
 
 @pytest.mark.slow
 def test_one_file_and_one_row_make_a_nemesis(tmp_path: Path) -> None:
-    """It strikes at random and as an exact fault, and its arguments are checked."""
+    """It fires at random and as an exact fault, and its arguments are checked."""
     source, copy = copy_source(tmp_path), tmp_path / "nemesis"
     (copy / "hiccup.py").write_text(HICCUP)
     row = (
