@@ -1,5 +1,6 @@
-"""Words for how a search accounts for its runs (`commands.campaign.search.accounts`), and for one
-that is thin.
+"""Phrases for the summary of a search: how many of its runs ended in which way (see
+`commands.campaign.search.accounts`), and what a *thin* search lacks, which is one that passed but
+had too little time for all that it wanted to try.
 """
 
 import re

@@ -1,4 +1,6 @@
-"""What a bisection has found, in the words that pages and the terminal share."""
+"""The text about the result of a bisection, shared by the HTML pages and the terminal: the hunks
+that introduced a bug, the runs that prove it, or why no commit is blamed.
+"""
 
 from __future__ import annotations
 

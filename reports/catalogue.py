@@ -1,4 +1,7 @@
-"""What the reference cluster adds to a report. Each part is imported only for a run that has it."""
+"""The parts of a report that exist only for the reference cluster (Reprise's own Raft store), such
+as its Raft logs and seeded bugs. Each function imports its part only for a run that has it, so
+reports of other systems do not load that code.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""The scripts of a run's page, and their data."""
+"""Collect the data for the charts of a run's HTML report, such as operations, rates, faults,
+replicas and clocks, as one JSON object. `SCRIPTS` lists the scripts that draw them in the browser.
+"""
 
 from collections.abc import Sequence
 from typing import Any, Final

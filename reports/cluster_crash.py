@@ -1,4 +1,7 @@
-"""The words for the crash with which a crash state of a cluster begins."""
+"""Describe the crash with which a run on a *crash state* begins. Such a run starts a cluster on the
+disks that a crash of all nodes could have left. The text says how and when they were crashed, and
+lists the file operations around that moment.
+"""
 
 from typing import Final
 

@@ -1,4 +1,6 @@
-"""The code behind the steps of a story of the reference cluster."""
+"""For the report of a failed run of the reference cluster: look up the stack (file, line and
+function) behind each trace event that the report shows, and format it as one line.
+"""
 
 from collections.abc import Collection, Sequence
 from typing import Final

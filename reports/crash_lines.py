@@ -1,4 +1,6 @@
-"""The lines of the terminal that say where nodes stood when they were crashed."""
+"""The lines of the terminal output that say at which code the nodes of a failed simulated run stood
+when they were crashed (the *crash sites*), and the ``replay --debug`` command that stops there.
+"""
 
 from __future__ import annotations
 

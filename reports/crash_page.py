@@ -1,4 +1,6 @@
-"""The page of an exploration: each cause, with the operations that were kept and lost."""
+"""The HTML page of ``reprise explore``, which checks every disk state that a crash of a program
+could leave. It shows each cause of failure, with the file operations that the crash kept and lost.
+"""
 
 import shlex
 from pathlib import Path

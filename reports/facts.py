@@ -1,4 +1,5 @@
-"""The facts of a run as single values and tables.
+"""Lay out the *facts* of a run for its report, as single values and tables. Facts are what checkers
+count and measure beside their verdict, such as the number of leader changes.
 
 A fact that maps names to numbers becomes a table with two columns, and a map of such maps a table
 with a column for each inner name, so a new fact needs no change here.

@@ -1,6 +1,8 @@
-"""What has gone wrong if a guarantee is broken. A new tick needs a row here.
+"""For each guarantee that a checker can confirm, the sentence that says what went wrong if it is
+broken.
 
-The words of a tick tell of a pass. They are the key, so that runs of every release get these.
+A *tick* is the line that a passing run shows for a guarantee. Its text is the key of the table, so
+that stored runs of every release get these sentences. A new tick needs a row here.
 """
 
 from typing import Final

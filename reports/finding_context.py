@@ -1,4 +1,6 @@
-"""The records of a run from which the card of a finding is made."""
+"""`FindingContext`: all stored records of a run, such as history, trace, logs and stacks, from
+which a report builds the *card* (the section that explains one finding of a checker).
+"""
 
 from collections.abc import Sequence
 

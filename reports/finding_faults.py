@@ -1,4 +1,5 @@
-"""The faults of a finding, each with its beginning and its end, and their words on a card.
+"""Choose the faults that a report shows beside a checker's finding, and word the beginning and the
+end of each. The section of a report that explains one finding is its *card*.
 
 The trace of the reference cluster says which node did what, so `reports.story` chooses its faults.
 Any node of another program may have taken part in an operation, so there the time decides.

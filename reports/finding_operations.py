@@ -1,4 +1,7 @@
-"""The operations that a finding names, each with its invocation, and their words on a card."""
+"""Look up in the history the client operations that a checker's finding names, pair each completion
+with its invocation, and word them for the *card*, the section of a report that explains the
+finding.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Any, Final, NamedTuple

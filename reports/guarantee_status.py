@@ -1,4 +1,6 @@
-"""What became of each guarantee in runs that did not all pass. Pure.
+"""For runs that did not all pass, decide for each guarantee whether it held, was broken, or is
+undecided, and link each broken one to its evidence. Reports and the terminal show one line for
+each. Pure.
 
 A cause that breaks no listed guarantee gets a line of its own, so a failure always has a ✗. It
 leaves the others undecided: a node that cannot start may well have lost synced writes.

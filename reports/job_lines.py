@@ -1,4 +1,6 @@
-"""What the terminal and the page say alike about a job: its guarantees, and its rollbacks.
+"""The lines about guarantees that the terminal and the HTML page show for a *job*: one scenario
+that ran in several worlds, each of which is a *part*. Also the phrase that says which rollbacks
+real nodes got.
 
 A failed job keeps the line of each guarantee. One that any part has broken has no tick, however
 often it has held in the others.

@@ -1,4 +1,5 @@
-"""Put the causes of one bug on one card. Pure.
+"""Group the causes of failure of a nightly run, so that its page shows one *card* (section) for
+each bug. One bug may show as several causes, each with its own signature. Pure.
 
 Causes are one bug if the same reverted hunks cure them. Until that is known, a cause stays with
 another that its run shows too.

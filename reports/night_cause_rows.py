@@ -1,4 +1,6 @@
-"""The causes of a night as its page, summary, JUnit and JSON show them.
+"""Build a `CauseRow` for each cause of failure (a distinct bug) that the nightly runs of a plan
+know: its state, such as new, open or fixed, its reproducer, the guilty commit, and the commands to
+repeat it. The night's page, summary, JUnit and JSON all show these rows.
 
 A row holds all that is shown, so ``reprise serve`` needs only the results of the newest night.
 """

@@ -1,5 +1,6 @@
-"""What the pages of a night read from the folder of a run: the finding and timeline of its shrunk
-run, or what it proved. Of a run that is gone or damaged they show what the night's journal has.
+"""Read from the folder of a stored run what the pages of a nightly run show about it: the finding
+and timeline of its shrunk run, or what it proved. Of a run that is gone or damaged they show what
+the night's journal has.
 """
 
 from contextlib import suppress

@@ -1,4 +1,6 @@
-"""The guarantees of a night that has not passed, with links to the runs that have broken them."""
+"""For the page of a nightly run that has not passed: say for each guarantee whether it held or was
+broken, over all entries of the plan, with links to the runs that broke it.
+"""
 
 from collections.abc import Callable, Iterator
 from contextlib import suppress

@@ -1,4 +1,6 @@
-"""Reads parts of a node's log, with their times. It never holds more than a part in memory."""
+"""`NodeLog`: reads parts of a node's stored log for a report, with the time at which each line was
+written. Logs can be huge, so it never holds more than a part in memory.
+"""
 
 from bisect import bisect_left, bisect_right
 from collections.abc import Iterator, Mapping, Sequence

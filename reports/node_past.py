@@ -1,4 +1,7 @@
-"""What was last done to the node of a finding, what it said last, and whether it was only slow."""
+"""Background for a finding about a node, such as one that did not come back: the last faults and
+repairs that hit it, the last line that it logged, and whether it was only slow. Reports and the
+terminal show that below the finding.
+"""
 
 import re
 from collections.abc import Iterator, Sequence

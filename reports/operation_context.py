@@ -1,5 +1,5 @@
-"""What history and trace know of a client's operation: how a node answered it, and which crashes
-can have undone it.
+"""Look up in the history and the trace what happened around a client's operation, for the report of
+a finding: how a node answered it, and which crashes can have undone it.
 """
 
 from collections import Counter

@@ -1,4 +1,6 @@
-"""Chooses the messages and disk calls of a simulated run that a sequence diagram shows.
+"""Choose which messages and disk calls of a simulated run are shown in the sequence diagram of a
+finding. A run has far too many of these *records* to draw. The finding's *card* is its section of
+the report, with a line for each operation and fault.
 
 The lines of a finding's card cut the time into stretches. Of each stretch the first and the last
 records of each sort are chosen, more of them while an operation of the finding is open.

@@ -1,4 +1,6 @@
-"""The services of a run in words."""
+"""Phrases for reports and the terminal about what a run tested: the services of a system with their
+nodes, where the nodes ran, whether a slow machine stretched the run, and what it has not checked.
+"""
 
 from collections.abc import Sequence
 from typing import Final

@@ -1,4 +1,6 @@
-"""What the report of a whole run says about its shrunk runs."""
+"""Find the shrunk versions of a failing run, one for each cause that ``reprise shrink`` has
+reduced. The report of the whole run links to them, and names the faults that each failure needs.
+"""
 
 from collections.abc import Iterator
 from typing import NamedTuple

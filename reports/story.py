@@ -1,9 +1,10 @@
-"""The events that explain a finding, out of the many that happened near it.
+"""Choose the trace events that explain a checker's finding, out of the many that happened near it.
+Reports show them as the finding's *story*.
 
 For the finding's node: its last start and what had ended the process before, its last change of
-role and of version, and the faults in force. For an election: everybody who voted. For a log
-entry: who wrote it, committed it, removed it or restarted without it. An event far away that had
-no effect here, such as the end of an earlier partition, is left out.
+role and of version, and the faults in force. For an election: everybody who voted. For a log entry:
+who wrote it, committed it, removed it or restarted without it. An event far away that had no effect
+here, such as the end of an earlier partition, is left out.
 """
 
 import re

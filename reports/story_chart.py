@@ -1,4 +1,6 @@
-"""The story of a card for the charts: the events to mark, and the period to zoom to."""
+"""Mark a finding in the charts of a run's report: take the events that explain it (its *story*,
+from the finding's *card*), and compute the period to zoom to.
+"""
 
 from collections.abc import Sequence
 from typing import Final

@@ -1,4 +1,6 @@
-"""Sentences that explain words of the reference cluster, for the texts in which these appear."""
+"""Short explanations of terms of the reference cluster (Reprise's own Raft store). If the text of a
+finding uses one, reports and the terminal print its explanation beside it.
+"""
 
 import re
 from typing import Final

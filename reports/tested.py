@@ -1,4 +1,8 @@
-"""What the search of a system has tested, and what it has not: one table, and its short form."""
+"""Show what the search of a user's system has tested, and what it has not. The table has its
+*planned faults* (the faults that it wants to have tried) by target and crash site, with how far
+each has come. The phrases are the short form for the terminal, with the crash states and the
+*gaps*.
+"""
 
 from collections import Counter, defaultdict
 from collections.abc import Mapping

@@ -1,4 +1,6 @@
-"""What the console and the page count alike: the totals of a run or a search, and its findings."""
+"""Counts that the terminal and the HTML report both show, so that they agree: the totals of a run
+or a search, and the kinds of its findings.
+"""
 
 from collections.abc import Mapping
 from typing import Final

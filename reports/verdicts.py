@@ -1,4 +1,5 @@
-"""The top of a run's report: its headline, the stimuli, and the commands that repeat and shrink it.
+"""The top of a run's report: its headline, the *stimuli* (events that a run must have had for its
+pass to count), and the commands that repeat and shrink it.
 
 The headline of a failed run is its first finding, in the words of the checker that made it.
 """

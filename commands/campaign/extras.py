@@ -1,4 +1,6 @@
-"""Which of the libraries that not every installation has a system, a workload or a check needs."""
+"""Make sure that the optional libraries are installed which a system's client, encrypted data or
+the fast checkers need. They are extras of the package, so not every installation has them.
+"""
 
 import sys
 

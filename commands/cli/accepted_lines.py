@@ -1,4 +1,7 @@
-"""The lines of a verdict about what was accepted or allowed, and about how to accept a cause."""
+"""The lines that the terminal shows about *accepted* causes, which are known bugs that the user has
+listed so that they do not fail a run. Also those about exits and repairs that the verdict has
+allowed, and the advice on how to accept a new cause.
+"""
 
 from __future__ import annotations
 

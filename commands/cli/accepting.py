@@ -1,4 +1,7 @@
-"""``--accept`` and ``--accept-all`` of runs and searches."""
+"""The options ``--accept`` and ``--accept-all`` of runs and searches. They name a file of known
+causes of failure that shall not fail a run. The first reads it into the scenario; the second adds
+the causes that were found.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,6 @@
-"""The process that `reprise.child_process.call` starts, as a script:
-``child.py IMPORT_FOLDER COMMAND REQUEST``.
+"""The entry point of the child process in which the Python API (``reprise.run`` and others) carries
+out a command, because a run enters namespaces and handles signals. `reprise.child_process.call`
+starts it as a script: ``child.py IMPORT_FOLDER COMMAND REQUEST``.
 
 `reprise.child_process.explore` forks instead, and calls `explore`.
 """

@@ -1,4 +1,7 @@
-"""The causes of an exploration, as lines for the console."""
+"""Format the result of ``reprise explore`` for the terminal: the verdict, what was tried, and for
+each cause of failure its symptom, the file operations that the crash kept and lost, and the advised
+fix.
+"""
 
 from __future__ import annotations
 

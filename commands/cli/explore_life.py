@@ -1,4 +1,7 @@
-"""``reprise explore --system --phase life``: a search of only the crash states of a cluster."""
+"""``reprise explore --system --phase life``: a search of only the crash states of a cluster. It
+records the file operations of a run, builds the disks that a crash of all nodes could leave at its
+moments, and checks that the cluster recovers from each.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""The findings of a run as lines for the terminal."""
+"""Format the *findings* of a run, the violations that its checkers report, for the terminal: the
+first of each kind, with the number of others like it.
+"""
 
 from __future__ import annotations
 

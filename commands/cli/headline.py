@@ -1,4 +1,6 @@
-"""The first line of every verdict."""
+"""Format the first line that a command prints about its result: the verdict, what was tested, and a
+few details.
+"""
 
 from reprise.harness.checkers.checker import Valid, verdict_word
 

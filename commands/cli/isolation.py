@@ -1,4 +1,7 @@
-"""Make this process and the worlds of scenarios ready for real nodes."""
+"""Before a command runs real nodes: get the right to create Linux namespaces, which may start the
+command again in a user namespace, and prepare the world of each scenario, for example by building
+its Docker image.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""What an entry of a night prints into its log."""
+"""The functions with which one entry of a nightly plan (a search, a run or an exploration) prints
+its result. The entry runs in a process of its own, whose output goes to the entry's log.
+"""
 
 from __future__ import annotations
 

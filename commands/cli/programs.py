@@ -1,4 +1,6 @@
-"""What programs call instead of the command line: the functions of ``import reprise``."""
+"""The Python API behind ``import reprise``: `run`, `search`, `replay`, `shrink`, `explore` and
+`check`. Each does what the command of that name does, and returns its result as a value.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Judges the stored history of a run with restores, as the run itself has done."""
+"""For ``reprise check``: judge the stored history of a run in which a backup was restored. A
+restore takes acknowledged writes back, so the history is judged across its restores, as the run
+itself has done.
+"""
 
 from pathlib import Path
 from tempfile import TemporaryDirectory

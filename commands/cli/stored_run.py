@@ -1,5 +1,6 @@
-"""What ``replay``, ``shrink`` and ``search --like`` share: the job for a stored run, and how its
-conclusion is shown.
+"""What ``replay``, ``shrink`` and ``search --like`` share. Each works on a stored run: this module
+builds their `RepeatJob` from the command's options, and then writes the pages of the result, prints
+it and returns the exit code.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
-"""Find the line that a mistake in a Python system or in ``x-reprise`` is about.
+"""Add the line number to an error message about the user's description of a system: a Python file,
+or the key ``x-reprise`` of a compose file.
 
-Such a message begins with the file, perhaps a service, and the attribute or key:
-``app.py: service cache: port: 'x' is not allowed; ...``. For TOML see `harness.toml_locations`.
-Every mistake passes through here, so the modules of systems are loaded only for such a message.
+Such a message begins with the file, perhaps a service, and the attribute or key: ``app.py: service
+cache: port: 'x' is not allowed; ...``. For TOML see `harness.toml_locations`. Every mistake passes
+through here, so the modules of systems are loaded only for such a message.
 """
 
 import ast

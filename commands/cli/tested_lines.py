@@ -1,4 +1,6 @@
-"""Fit what a search has tested into the few lines of a pass."""
+"""Shorten the terminal output of a search that has passed, so that it fits a screen: the *ticks*
+(one line for each guarantee that held), and the *gaps* (what was not tested).
+"""
 
 from collections.abc import Sequence
 from typing import Final

@@ -1,4 +1,6 @@
-"""Where the program stood at each crash, with the user's own frames first."""
+"""Prepare the stacks that the report of a finding shows: where the program stood at each crash,
+with the user's own frames first.
+"""
 
 from collections.abc import Sequence
 from typing import Final

@@ -1,4 +1,7 @@
-"""Puts the story of an element together from all records of a run."""
+"""Build the *story* that a report shows for a finding about one *element*, such as a lost write, a
+job or a key. It follows that value through the history, the logs, and in a simulated run the
+messages and disk writes, and adds the faults of that time.
+"""
 
 from collections import Counter
 from collections.abc import Iterator, Mapping, Sequence

@@ -1,4 +1,7 @@
-"""The messages and writes of a simulated run that carry a value, and the fate of each write."""
+"""For the report of a finding about one value, such as a lost write: find the messages and disk
+writes of a simulated run that carry the value. Each write gets its *fate*, for example that it was
+synced, or lost with the power. The record of these calls is the run's *activity*.
+"""
 
 import re
 from typing import Final

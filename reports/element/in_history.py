@@ -1,4 +1,6 @@
-"""The operations of a story, and their answers, cut to the part that matters."""
+"""For the report of a finding about one value, such as a lost write: find the operations in the
+history that wrote or read the value, and cut their long answers to the part that matters.
+"""
 
 from collections.abc import Iterator, Sequence
 from typing import Any, Final

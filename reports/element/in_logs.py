@@ -1,4 +1,7 @@
-"""The lines of logs for a story. The stored logs are masked already."""
+"""For the report of a finding about one value, such as a lost write: find the lines in the nodes'
+logs that name the value, and the last lines before a crash. Secrets in the stored logs are masked
+already.
+"""
 
 from itertools import islice
 from typing import Final

@@ -1,4 +1,6 @@
-"""Finds a value in the bytes of logs, messages and files, and cuts out the part around it."""
+"""`Needle`: finds a value in the bytes of logs, messages and files, and cuts out the part around
+it. Reports use it to follow the value of a finding, such as a lost write, through a run.
+"""
 
 import re
 from collections.abc import Iterator, Sequence

@@ -1,4 +1,7 @@
-"""The story of a card in a few lines, for the terminal."""
+"""Shorten the *story* of a finding to a few lines for the terminal. The story is the list of
+operations, faults and events that led to a violation, which the HTML report shows in full on the
+finding's *card*.
+"""
 
 import textwrap
 from typing import Final

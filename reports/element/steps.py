@@ -1,7 +1,8 @@
-"""The steps of a story, and the choice of a few among very many.
+"""`StoryStep`: one thing that a node did with the value of a finding, such as logging or sending
+it. `Mentions` chooses the few that a report shows among very many.
 
 A program that polls names a value a thousand times in the same words. So steps are grouped by their
-words, and every group gets a place before any gets a further one.
+words, and every group gets one step shown before any gets a second.
 """
 
 import re

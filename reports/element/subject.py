@@ -1,4 +1,7 @@
-"""Chooses the value that the story of a finding follows."""
+"""Choose the value that a report follows through a run to explain a checker's finding, such as the
+lost element of a set, or the disputed value of a register. `accesses` says which keys and values an
+operation reads and writes.
+"""
 
 import re
 from collections import Counter

@@ -1,4 +1,6 @@
-"""The lines of a story that say where the nodes waited; see `harness.records.stuck_nodes`."""
+"""For the report of a finding: the lines that say where the threads of stuck nodes waited, from the
+stacks that the run took of them; see `harness.records.stuck_nodes`.
+"""
 
 from collections.abc import Sequence
 

@@ -1,5 +1,6 @@
-"""What passing runs of the workload ``registry`` have tried under data keys, and what they have
-left out. Both come from the facts of the runs, so an option of the user changes them too.
+"""Two phrases for the summary of passing runs of the reference cluster's workload ``registry``:
+which rollbacks and replays they tried with encryption (under *data keys*), and what they left out.
+Both come from the counts of the runs, so an option of the user changes them too.
 """
 
 from collections.abc import Sequence

@@ -1,4 +1,6 @@
-"""Which log entries hold the request of a client's operation."""
+"""For the report of a failed run of the reference cluster: find in the trace which Raft log entries
+hold the request of a client's operation, and describe them.
+"""
 
 from collections.abc import Sequence
 

@@ -1,1 +1,3 @@
-"""Find the commit that brought a cause."""
+"""``reprise bisect``: find the commit that introduced a bug, by repeating a failing run on older
+commits.
+"""

@@ -1,5 +1,6 @@
-"""The course of a bisection: test both ends, then the commits that git chooses, and then the guilty
-one without some of its hunks.
+"""The steps of ``reprise bisect``, which finds the commit that introduced the bug of a failing run:
+test both ends of the range, then the commits that git chooses, and then the guilty commit without
+some of its hunks.
 
 A rare failure needs many runs for each good commit. So one clean run a step first gives a guess,
 and only that is then tested in full. A wrong guess costs time, and decides nothing.

@@ -1,4 +1,5 @@
-"""The runs of one commit of the reference cluster, in a process of their own.
+"""Test one commit of the reference cluster (Reprise's own Raft store) during a bisection: repeat
+the failing run on that commit's code, in a process of its own.
 
 Today's harness runs the commit's nodes, so a new rule finds an old bug. If the two do not fit
 together, the commit's own harness runs them. Either uses this Python and its libraries.

@@ -1,4 +1,6 @@
-"""The runs of one commit of a bisection, in a process of their own.
+"""Test one commit of a user's system during a bisection: repeat the failing run with several seeds,
+in a process of its own. The parent writes a `CommitRequest` to a file, and the process writes
+beside it how many runs showed the bug.
 
 Python would keep the modules of the commit before, and without root a run enters a namespace in
 which the next build would have no network.

@@ -1,4 +1,6 @@
-"""Check out and build one commit of a bisection, and start the process of its runs."""
+"""Test one commit for ``reprise bisect``: check it out in a temporary clone, build it, and start
+the process that repeats the failing run there. The result says whether the commit has the bug.
+"""
 
 from __future__ import annotations
 

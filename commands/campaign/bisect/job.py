@@ -1,4 +1,7 @@
-"""The work of ``reprise bisect``: find the repository of a run, clone it, and bisect the clone."""
+"""The work of ``reprise bisect``, which finds the commit that introduced a failure: find the git
+repository of the program that a stored run tested, clone it, and bisect the clone. The guilty hunks
+are noted with the run, so that ``replay --debug`` can stop there.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Read the hunks of a commit, and make commits in the clone that lack some of them."""
+"""Read the hunks of the commit that a bisection has blamed, and make commits in the temporary clone
+that revert some of them. Testing these commits shows which hunks introduced the bug.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""When the runs of a commit say enough about it, and how sure a bisection is. Pure.
+"""The statistics of a bisection: how many runs of a commit are enough to call it good or bad, and
+how sure the result is. Pure.
 
 One run that shows the cause proves a commit bad. No number of runs proves it good, so the chance of
 a wrong answer is shared out among the steps of the bisection.

@@ -1,4 +1,5 @@
-"""Which of today's files a commit is tested with. Pure.
+"""Choose which files of today's checkout are laid over an older commit while a bisection tests it.
+The *rules* are the user's files that define the test, such as promises and workloads. Pure.
 
 Rules are often younger than their bug, so they come from today. The program, its commands and its
 client must be the commit's own, or every commit would have the bug.

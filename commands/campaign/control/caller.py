@@ -1,4 +1,6 @@
-"""Who asks for a control container: a user's shell, or the service ``chaos`` of docker-compose.yml.
+"""Find out who starts the control container, the privileged Docker container in which ``reprise
+control`` runs a command: a user's shell, or the service ``chaos`` of docker-compose.yml. That
+decides who owns the new files, and which folder is shared.
 
 That service is root in a container, and has the checkout at another path than Docker's engine.
 """

@@ -1,4 +1,7 @@
-"""Run a command in a control container, with nothing but Docker's client."""
+"""The outer half of ``reprise control``: start a privileged Docker container, the *control
+container*, run a command of Reprise in it, pass on Ctrl-C, and return the exit code. It needs
+nothing on this machine but Docker's client.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""Reprise's own files and dependencies as an installation has them, from a checkout or a package.
+"""Collect Reprise's own files and its list of dependencies, from a checkout or an installed
+package, for the image of the container in which ``reprise control`` runs a command.
 
 They are copied into the image, because Docker's engine may not see where Reprise is installed.
 """

@@ -1,4 +1,5 @@
-"""Give the user what control containers have written in shared folders.
+"""Change the owner of the files that ``reprise control`` has written as root in shared folders, so
+that they belong to the user who started its container.
 
 A container works as root with the user's group, so its files differ from those of ``sudo`` and of
 other containers. It leaves a locked note for each folder. The kernel unlocks the note of a killed

@@ -1,4 +1,5 @@
-"""What a control container gets: the user's command, folders, variables, and Docker's options.
+"""What ``reprise control`` passes to its privileged container: the user's command, the shared
+folders, environment variables, and the options of ``docker run``.
 
 Pure. The caller resolves the links in all paths.
 """

@@ -1,4 +1,5 @@
-"""The first process of a control container: it runs the command of a `ContainerRequest` as root.
+"""The first process of the privileged container of ``reprise control``. It reads a
+`ContainerRequest` from standard input, and runs its command as root.
 
 Before and afterwards it undoes what killed runs have left, and gives new files to the user.
 """

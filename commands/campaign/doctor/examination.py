@@ -1,4 +1,7 @@
-"""The table of probes, and the rows that their outcomes make."""
+"""The table of probes of ``reprise doctor``. A *probe* tries one feature on this machine, such as
+the simulator or Docker. Its outcome becomes a row that says whether the feature works, and what to
+install if it does not.
+"""
 
 from __future__ import annotations
 

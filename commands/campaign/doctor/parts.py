@@ -1,4 +1,7 @@
-"""The probes of further worlds and programs; see `Probe.call`."""
+"""Probes of ``reprise doctor`` for optional parts: Docker, SSH hosts, FUSE disks, the programs of
+the shipped systems, and a browser. Each function tries one of them on this machine;
+`MachineProbe.call` says what it returns and raises.
+"""
 
 from __future__ import annotations
 

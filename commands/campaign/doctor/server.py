@@ -1,4 +1,6 @@
-"""The server that `doctor` tests: a set of numbers, each an empty file."""
+"""A tiny server that ``reprise doctor`` tests, to see whether this machine can run a system under
+faults. It stores a set of numbers, each as an empty file.
+"""
 
 import os
 import socket

@@ -1,4 +1,6 @@
-"""How to start `server` and talk to it. `doctor` gives a copy of this file to ``--system``."""
+"""The description of the tiny server in `server`: how to start it, and its client. ``reprise
+doctor`` gives a copy of this file to ``--system``, to see whether this machine can test a system.
+"""
 
 import socket
 import sys

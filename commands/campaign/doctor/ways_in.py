@@ -1,5 +1,6 @@
-"""The probes of the ways to use Reprise. Each runs the command as a user would, on a small case
-with a power loss, and works only if the verdict is the right one.
+"""Probes of ``reprise doctor`` for the main ways to use Reprise: the reference cluster, a server in
+real time and in simulation, a compose file, and a library. Each runs the command as a user would,
+on a small case with a power loss, and works only if the verdict is the right one.
 """
 
 from __future__ import annotations

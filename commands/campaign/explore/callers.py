@@ -1,4 +1,7 @@
-"""Which of an operation's callers tells its cause: the first that is no wrapper of I/O. Pure."""
+"""Choose the line of a stack that a report blames for a file operation: the innermost caller that
+is no mere wrapper of I/O. ``reprise explore`` names the cause of a failed crash state by that line.
+Pure.
+"""
 
 from __future__ import annotations
 

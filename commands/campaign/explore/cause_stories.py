@@ -1,4 +1,8 @@
-"""A cause in words: what was kept and lost, where a sync belongs, and the operations around it."""
+"""Describe a failure that ``reprise explore`` has found. Its input is a crash state (the disk that
+a crash could leave) that fails its check, reduced to the fewest lost file operations. The *story*
+says which operations were kept and which were lost, shows those around them, and advises where an
+fsync belongs.
+"""
 
 from __future__ import annotations
 

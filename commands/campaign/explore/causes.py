@@ -1,4 +1,6 @@
-"""Reduces each failure to the fewest lost operations, and groups failures by those. Pure.
+"""Group the failing crash states of ``reprise explore`` by cause. A crash state is the disk that a
+crash could leave, with some unsynced file operations lost. Each failure is reduced to the fewest
+lost operations, and failures are grouped by those. Pure.
 
 A smaller state stands for a failure only if it fails with the same message. Otherwise a harmless
 bug would explain a grave one that happens at the same time, and hide it.

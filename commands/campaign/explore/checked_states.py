@@ -1,4 +1,6 @@
-"""Tries crash states, equal ones once, and keeps the failures. Pure: the check is handed in."""
+"""Check the crash states of one recorded run, which are the disks that a crash at some moment could
+leave. Equal states are checked only once, and the failures are kept. Pure: the check is handed in.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""One node of a system by itself: recorded once under a load, then started on crash images."""
+"""Run one node of a system alone, for ``reprise explore --system``. `SingleNode` first records the
+node's file operations during its start or under a load of writes. It then starts the node on each
+disk image that a crash could have left, and checks that it serves and has every acknowledged write.
+"""
 
 from __future__ import annotations
 

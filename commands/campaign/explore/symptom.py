@@ -1,4 +1,7 @@
-"""What is wrong with a crash state. Pure."""
+"""`Symptom`: how the check of a crash state (a disk that a crash could leave) has failed, such as
+an error or a hang. ``reprise explore`` compares symptoms to decide whether two states fail in the
+same way. Pure.
+"""
 
 from __future__ import annotations
 

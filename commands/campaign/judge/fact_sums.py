@@ -1,4 +1,6 @@
-"""Add up the facts of the runs of a search. Pure."""
+"""Add up the *facts* of the runs of a search. Facts are the counts that checkers report beside a
+verdict, such as the number of kills or of acknowledged writes. Pure.
+"""
 
 from __future__ import annotations
 

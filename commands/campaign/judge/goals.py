@@ -1,4 +1,9 @@
-"""What a search wants to have tried, and how long ago earlier nights have tried it."""
+"""The *goals* of a search: what it must have tried before it passes, such as a planned fault or a
+kind of crash state. `judge` compares them with the runs that were made.
+
+Nightly runs store the *age* of each goal, the nights since its last try, so that the next night
+begins with the oldest.
+"""
 
 from __future__ import annotations
 

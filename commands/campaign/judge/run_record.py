@@ -1,4 +1,7 @@
-"""What is remembered of an attempt, and the outcome with which it has ended.
+"""`RunRecord`: what a search remembers of one *attempt*, which is one of its runs: a seed, a
+recording, a crash state or a control. It has the verdict, the causes of failure and the counts,
+without history or trace. `RunRecord.outcome` sorts it into passed, failed, masked, unknown, error
+or cut off.
 
 The values of states and kinds are stored by nights, and printed in JSON.
 """

@@ -1,4 +1,6 @@
-"""Which attempts are tried once more, and what the first try then counts for.
+"""Decide which runs (*attempts*) of a search are tried a second time, and what the first try then
+counts for. These are the runs that proved nothing, and controls whose failure may be a fault of
+their recording.
 
 No other attempt is ever replaced: a bug that needs luck would pass the second time.
 """

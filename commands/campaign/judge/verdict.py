@@ -1,4 +1,7 @@
-"""The verdict on attempts.
+"""The verdict of a search: valid, invalid or unknown. `judge` gets the records of all *attempts*
+(the runs of the search) and its *goals* (what it must have tried). A failed attempt makes it
+invalid; errors, or too little evidence, make it unknown. A valid search is *thin* if more time
+would reach further goals, and then gets advice on its budget.
 
 `judge` alone makes it. What is printed, what is stored, the exit code, and whether a night or a
 bisection believes in a fix all copy it.

@@ -1,4 +1,7 @@
-"""After its entries, a night looks for the commit and the hunks that have brought each cause."""
+"""The last phase of a nightly run: after the entries of its plan, bisect each cause of failure, to
+find the commit and the hunks that introduced it. A bisection that does not finish in its time goes
+on in the next night.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Whether a night may bisect a cause, for how long, and between which commits."""
+"""Decide whether a nightly run may bisect a cause of failure, for how long, and between which
+commits. A bisection that an earlier night began is resumed.
+"""
 
 from __future__ import annotations
 

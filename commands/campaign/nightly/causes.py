@@ -1,4 +1,6 @@
-"""What an entry does about its causes, before and after its own runs.
+"""What an *entry* of a nightly plan (one search or run) does about its *causes*, the distinct bugs
+that it has found, before and after its own runs. A *reproducer* is the stored run that shows a
+cause.
 
 It first tries the reproducers of its known causes. After its own runs, each new cause is shrunk and
 its rate is measured: by the next night the program may have been fixed.

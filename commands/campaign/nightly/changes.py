@@ -1,4 +1,7 @@
-"""Note with the run of a new cause what has changed since the last night without it."""
+"""When a nightly run finds a new cause of failure, note with its stored run what has changed since
+the last night that did not show it, such as the commits in between. The reports of the night show
+that.
+"""
 
 from __future__ import annotations
 

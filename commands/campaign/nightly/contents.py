@@ -1,4 +1,7 @@
-"""Gather the `Contents` of an entry's program from the records of its runs, and from the disk."""
+"""Identify the program that an entry of a nightly plan has tested. `Contents` has the hashes of its
+files, installed programs and images; they are gathered from the records of its runs, and from the
+disk. Nights compare them to tell whether the program has changed.
+"""
 
 from __future__ import annotations
 

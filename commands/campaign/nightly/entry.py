@@ -1,4 +1,5 @@
-"""One entry of a night. It has a process of its own, so that its failure affects no other entry.
+"""Carry out one *entry* of a nightly plan: a search, a run or an exploration, with a time budget.
+It has a process of its own, so that its failure affects no other entry.
 
 Its output goes to the entry's log, each finished run leaves a line in the entry's folder, and
 ``error.txt`` says why it failed.

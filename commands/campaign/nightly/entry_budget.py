@@ -1,4 +1,6 @@
-"""Start the process of an entry, stop it when its budget is used up, and return its outcome."""
+"""Run one entry of a nightly plan (a search, a run or an exploration) in a child process, stop that
+process when the entry's time budget is used up, and return its outcome.
+"""
 
 from __future__ import annotations
 

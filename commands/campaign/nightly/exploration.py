@@ -1,4 +1,7 @@
-"""An exploration of crash states as an entry of a night."""
+"""Carry out an entry of a nightly plan that has the key ``explore``: check every crash state of a
+program, as ``reprise explore --run`` does, and turn the result into the entry's line in the
+summary.
+"""
 
 from __future__ import annotations
 

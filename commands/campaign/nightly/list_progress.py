@@ -1,4 +1,7 @@
-"""Where the search of a night goes on with its goals."""
+"""Store how far the search of a nightly run has come with its goals (planned faults and crash
+states), and read that in the next night. So a list that is too long for one night is completed over
+several.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Make a plan ready for a night: build the user's program, check the entries, note the commits."""
+"""Make a nightly plan ready to run: build the user's program, validate the plan's entries (its
+searches and runs), and note which commit each of them tests.
+"""
 
 from __future__ import annotations
 

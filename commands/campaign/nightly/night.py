@@ -1,4 +1,5 @@
-"""The course of a night: run the entries of a plan one after the other, and bisect their causes.
+"""The main loop of ``reprise nightly``: run the entries of a plan (searches, runs and explorations)
+one after the other, and then bisect the causes of failure that they found.
 
 The outcome of each entry goes to a journal, so that the same command continues an interrupted
 night. The pages are written after every entry, so that an interrupted night has them too.

@@ -1,4 +1,6 @@
-"""Collect the `Observation` of one part of an entry's work from its runs.
+"""Write down what the runs of a nightly plan's entry have shown: which causes of failure appeared,
+in how many runs, and on which program. That record is an `Observation`. The state of each cause
+(new, open, fixed) is later derived from the observations of all nights.
 
 It is written as soon as a run shows another cause, so a night that is killed and never continued
 still remembers what it has found.

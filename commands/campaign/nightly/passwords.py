@@ -1,4 +1,6 @@
-"""Hand the passwords in the options of an entry to the processes that repeat its stored runs."""
+"""Stored scenarios have names of environment variables in place of passwords. Set these variables
+from the options of a nightly plan's entry, so that child processes can repeat its stored runs.
+"""
 
 import os
 

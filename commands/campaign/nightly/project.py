@@ -1,4 +1,7 @@
-"""The commit, the files and the build of the project that a night tests."""
+"""The user's project, as a nightly run sees it: run the plan's build command, find the git commit
+that each entry tests, and hash the inputs, so that an interrupted night notices if they have
+changed.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""After its entries, a night gives more runs to the causes that may have been fixed."""
+"""After the entries of its plan, a nightly run repeats the reproducers of bugs that may have been
+fixed. A rare bug needs many passing runs before it counts as fixed, more than its entry has time
+for.
+"""
 
 from __future__ import annotations
 

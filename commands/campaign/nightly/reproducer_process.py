@@ -1,4 +1,7 @@
-"""Run the reproducers of an entry in a child process, within their share of its budget."""
+"""Start the child process in which a nightly run tries *reproducers*: the stored runs that show the
+known bugs of one entry of its plan. They get a share of that entry's time budget, and show whether
+each bug is still there.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""Try the reproducers of known causes on today's program, options and images.
+"""In a nightly run, test whether known bugs (*causes*) are still there. Each has a *reproducer*, a
+stored scenario that showed it. These are run on today's program, options and images.
 
 A reproducer runs with its own seed first, which finds a cause that is still there at once. That
 seed was chosen because it failed, so only the fresh seeds after it count for rates and fixes.

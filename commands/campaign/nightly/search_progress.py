@@ -1,4 +1,6 @@
-"""The finished seeds of a nightly search, so that it continues after an interruption."""
+"""Record each finished seed of a nightly run's search in a file, and read these files again, so
+that the search continues after an interruption.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Choose the new causes that a night shrinks, and shrink each in a child process."""
+"""Choose the new causes of failure that a nightly run shrinks, and shrink each in a child process.
+Shrinking reduces a failing run to the smallest scenario that still fails for the same cause.
+"""
 
 from __future__ import annotations
 

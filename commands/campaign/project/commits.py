@@ -1,4 +1,6 @@
-"""The commit of the program that a run tests, and the commits before it."""
+"""Ask git about the program that a run tests: its commit, the commits before it, and the text and
+last change of its files. Runs store the commit, and nightly runs list the commits since a pass.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Complete the copy that a run has kept with the files that it has left out.
+"""A failing run keeps a copy of the user's files for its replay, but leaves out some, such as
+private ones. This module completes that copy with the missing files, from the current or the
+original folder.
 
 They may be secret, and a store gets uploaded. So the complete copy is a temporary folder.
 """

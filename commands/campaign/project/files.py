@@ -1,4 +1,6 @@
-"""Questions about single files: whether one can be read, whether it is installed, and its hash."""
+"""Questions about single files, for deciding which belong to the user's program and must be kept
+with a run: whether one can be read, whether it is installed software or a cache, and its hash.
+"""
 
 from __future__ import annotations
 

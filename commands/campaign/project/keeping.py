@@ -1,4 +1,8 @@
-"""Record which files of the user took part in a run, and copy them if it did not pass."""
+"""Record which files of the user took part in a run, with their hashes, and copy them into the
+run's folder if it did not pass. These files are the run's *project*. With the copy, a failure can
+be replayed after the program has changed, or on another machine. Passwords in the copies are
+masked.
+"""
 
 from __future__ import annotations
 

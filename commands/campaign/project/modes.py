@@ -1,4 +1,6 @@
-"""Make the programs among a run's copies executable. A zip, as CI jobs make it, keeps no modes."""
+"""Restore the executable bit of the programs that a stored run has copied from the user's project,
+before a replay. A zip, as CI jobs make it, keeps no modes.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""Which folders of a simulated run are elsewhere for its replay.
+"""Find the folders of a simulated run that are at another path when it is replayed, such as a
+project that was copied. An exact replay needs the same paths.
 
 `cluster.worlds.hosts.simulator.moved_folders` shows them to the nodes where they were.
 """

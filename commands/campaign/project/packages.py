@@ -1,4 +1,7 @@
-"""Installed packages of Python: which one a file belongs to, its content, and its release."""
+"""Identify installed Python packages: which one a file belongs to, the hash of its content, and its
+release. Runs record that, so that a replay or a remote worker can tell whether it has the same
+libraries.
+"""
 
 from __future__ import annotations
 

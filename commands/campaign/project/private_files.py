@@ -1,4 +1,7 @@
-"""Which files of the user a run never copies: stores get uploaded."""
+"""Decide which files of the user are private, such as keys and files with passwords. A failing run
+copies the user's program into its folder, but never these files, because stores of runs get
+uploaded.
+"""
 
 from __future__ import annotations
 

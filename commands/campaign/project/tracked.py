@@ -1,4 +1,6 @@
-"""The files that git tracks. They stand for a program whose own files cannot be observed."""
+"""List the files of the user's repository that git tracks, without documents. They stand for the
+program under test where Reprise cannot observe which files it really opens.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""The file, line and function behind each event of a failed run.
+"""Add source locations to a failed simulated run of the reference cluster (Reprise's own Raft
+store): the file, line and function behind each trace event, for its report.
 
 They come from a second run, so a seed that passes pays nothing.
 """

@@ -1,4 +1,5 @@
-"""The three guarantees of the workload ``registry``, and what a run must show of them.
+"""The three guarantees of the reference cluster's workload ``registry``, and what a run must have
+exercised before its pass says something about each of them.
 
 Under the nemesis ``crash-replay`` a pass needs a replayed entry: of a run that stands alone, and of
 the seeds of a search together. A single valid run names the guarantees that it did not exercise;

@@ -1,4 +1,7 @@
-"""Watch a simulated run for the moments at which a node enters a guilty hunk."""
+"""For ``replay --debug`` after a bisection: watch a simulated run of the reference cluster, and
+report each time that a node begins to execute the lines that the bisection has blamed (the *guilty
+hunks*).
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""The main job: what ``reprise run`` tests if the user names no workload."""
+"""The defaults of the *main job*, which is what ``reprise run`` tests if the user names no
+workload: the reference cluster (Reprise's own Raft store) with crashes while it replays its log.
+"""
 
 from __future__ import annotations
 

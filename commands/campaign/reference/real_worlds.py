@@ -1,4 +1,6 @@
-"""Make the world in which real nodes of the reference cluster run."""
+"""Make the world in which the reference cluster (Reprise's own Raft store) runs in real time: local
+processes, Docker containers or hosts over SSH. Also build the Docker image of its nodes.
+"""
 
 from __future__ import annotations
 

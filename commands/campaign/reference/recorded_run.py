@@ -1,4 +1,7 @@
-"""The plan and the exact schedule of a recorded run of the reference cluster. Runs nothing."""
+"""Read a stored run of the reference cluster (Reprise's own Raft store) back into its plan and its
+exact schedule: each client operation and each fault with its time. Shrinking starts from that
+schedule. Runs nothing.
+"""
 
 from __future__ import annotations
 

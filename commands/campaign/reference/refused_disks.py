@@ -1,4 +1,6 @@
-"""Read the disks of the nodes that have failed, before their world is taken down."""
+"""Read the disks of those nodes of the reference cluster whose last process exited with an error,
+before their world is taken down. Checkers get them as `Run.refused_disks`.
+"""
 
 from __future__ import annotations
 

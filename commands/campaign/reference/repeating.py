@@ -1,4 +1,7 @@
-"""How a run of the reference cluster is replayed and shrunk: in simulation."""
+"""``reprise replay`` and ``reprise shrink`` for a stored run of the reference cluster (Reprise's
+own Raft store). `ReferenceRepeating` implements the interface `Repeating`, and does both in
+simulation.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""``replay --until``: keep the disks and the trace of the reference cluster as they are then."""
+"""``replay --until`` for the reference cluster: replay a simulated run up to a given time, stop it
+there, and write the nodes' disks and the trace so far into a folder for inspection.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Watch a simulated run for the steps behind its events, while the node's code is on the stack.
+"""Find the code behind each trace event of a simulated run of the reference cluster. A *step* is
+the moment at which a node does what an event reports; its stack is taken while the node's code is
+still on it. Reports and ``replay --debug`` use these stacks.
 
 Most events are emitted where their step is taken. Those of Raft and of the state machine are
 emitted later by the replica, so these two objects get a subclass that reports the step itself.

@@ -1,6 +1,8 @@
-"""Choose the event of a run at which a debugger stops. Pure.
+"""Choose the trace event at which ``replay --debug`` stops a simulated run of the reference
+cluster: the first *wrong step*, which is the earliest event that a checker's finding is about, or
+the event nearest to a given time. Pure.
 
-`candidates` are places in the trace: those of the events at which it may stop.
+`candidates` are indexes into the trace: those of the events at which the debugger may stop.
 """
 
 from __future__ import annotations

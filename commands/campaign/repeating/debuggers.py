@@ -1,4 +1,6 @@
-"""The commands that show the stopped processes of a simulated node in gdb and py-spy."""
+"""``replay --debug`` leaves a node of a simulated system stopped. This module lists that node's
+processes, and builds the gdb and py-spy commands with which the user can look into them.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Replay the stored run of a simulated system, and shrink it."""
+"""``reprise replay`` and ``reprise shrink`` for a user's system that ran in the simulator, where a
+seed repeats a run exactly.
+
+A replay simulates the stored run again and compares the two. If the program was edited since,
+further seeds show whether the failure is gone.
+"""
 
 from __future__ import annotations
 

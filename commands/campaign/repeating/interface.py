@@ -1,4 +1,7 @@
-"""`Repeating`: what ``replay`` and ``shrink`` need of a subject, and what they give and get."""
+"""The interface `Repeating`, through which ``reprise replay`` and ``reprise shrink`` work on a
+stored run, whether it tested a user's system or the reference cluster. A command passes in a
+`RepeatJob`, and gets a `Conclusion` to print.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""The crash points that other code has in place of one that it never reaches. Pure.
+"""Test a fix when the changed program no longer reaches the crash point of the original failure.
+The *neighbours* are the crash points that the new code has in its place. Pure.
 
 A bug may add the very step at which its reproducer crashes a node. Code without the bug then passes
 without that crash, and so does code that only has another name for the file. So the same seed is

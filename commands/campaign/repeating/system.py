@@ -1,5 +1,6 @@
-"""How the run of a system is replayed and shrunk: in real time by repeats, in
-simulation exactly.
+"""``reprise replay`` and ``reprise shrink`` for a stored run of a user's system. `SystemRepeating`
+implements the interface `Repeating`. A simulated run is repeated exactly. A run in real time is not
+deterministic, so it is repeated several times.
 """
 
 # ruff: noqa: PLC0415 - the simulator can be imported on Linux only, and workers need no pages

@@ -1,4 +1,5 @@
-"""Let a search cut off the run of this process, which then ends early and is still judged.
+"""End a run early when the time budget of its search is used up. Such a run is *cut off*: the
+history so far is still checked for violations, but the run cannot pass.
 
 A process carries out one run at a time, so the time of the cut belongs to the process, as the
 listeners of `commands.campaign.run.stages` do.

@@ -1,4 +1,6 @@
-"""Keep the logs of a run that ends without a verdict, and say where they are."""
+"""Keep the logs of the nodes when a run ends with an error or Ctrl-C and so has no verdict, and say
+in the error message where they are.
+"""
 
 from __future__ import annotations
 

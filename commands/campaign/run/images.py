@@ -1,4 +1,6 @@
-"""Where the image of a system's containers comes from."""
+"""Decide where the container image of each service of a system comes from. The system's description
+says that, and an option of the scenario can replace it.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Give this process the right to isolate nodes in namespaces."""
+"""Make sure that this process may create Linux namespaces, which give each node its own network and
+mounts. Without root, the command starts itself again in a user namespace.
+"""
 
 # ruff: noqa: PLC0415 - `--help` imports this module, and must not load a world
 from __future__ import annotations

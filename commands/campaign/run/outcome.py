@@ -1,4 +1,6 @@
-"""Judge a finished run of any world, and write its run folder."""
+"""The last steps of a test in any world: `judge_run` runs the checkers on the history and the
+trace, and returns a `Finished` run with its verdict. `store_run` writes that to a run folder.
+"""
 
 from __future__ import annotations
 

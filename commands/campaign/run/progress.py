@@ -1,4 +1,6 @@
-"""`ProgressReporter`: how long work reports to the command that shows it."""
+"""`ProgressReporter`: the interface through which long work, such as a search or shrinking, reports
+its progress to the command that shows it. `Silent` shows nothing.
+"""
 
 from __future__ import annotations
 

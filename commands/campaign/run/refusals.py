@@ -1,4 +1,5 @@
-"""The rule for a world that this machine refuses: name another only after it has been tried.
+"""Write the error for a world (local processes, Docker, the simulator) that this machine cannot
+run. The message suggests another world only after that has been tried and works.
 
 A world names its obstacle and what removes it (`WorldUnavailable`), and never another world.
 """

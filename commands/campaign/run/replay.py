@@ -1,4 +1,7 @@
-"""Replay a stored run from its tape and report whether it is the same run."""
+"""Replay a stored simulated run from its *tape*, the record of all its random draws, and report
+whether fingerprint, verdict, history and trace are the same. Also choose which of a run's causes of
+failure a command is about.
+"""
 
 from __future__ import annotations
 

@@ -1,6 +1,7 @@
-"""What the plans of the reference cluster (`plan`) and of systems
-(`commands.campaign.systems.plan`) share: the names of nodes, random and exact faults, the phases of
-a run and the checkers of its faults.
+"""The parts of planning a test that the reference cluster and users' systems share: the names of
+nodes, random and exact faults, and `make_test`, which composes the phases of a run (load with
+faults, healing, final operations) and the checkers of its faults. A *package* is a nemesis with its
+generator, as in Jepsen.
 """
 
 from __future__ import annotations

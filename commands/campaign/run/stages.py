@@ -1,4 +1,6 @@
-"""The stage that the run of this process is in, for progress and for saying what took the time.
+"""Report which *stage* the current run is in, such as the start of the nodes or the load. Progress
+displays listen to that, and `StageTimes` adds up how long each stage took, for the message about a
+run that was too slow.
 
 A process carries out one run at a time, so listeners belong to the process.
 """

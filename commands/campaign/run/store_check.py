@@ -1,4 +1,6 @@
-"""Refuse a store that cannot be written, before any work is done."""
+"""Check that the *store*, the folder that gets the results of runs, can be written, before any work
+is done.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Store a finished run with the command that repeats it."""
+"""Write a finished run to its folder in the store, together with the command line that repeats it,
+and return the summary that commands print.
+"""
 
 from __future__ import annotations
 

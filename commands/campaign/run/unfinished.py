@@ -1,4 +1,6 @@
-"""Store a run that could not judge itself: it is unknown, and says why."""
+"""Complete the folder of a run that never reached its checkers, for example because it was killed
+when the budget of its search ended. Its verdict is unknown, and its results say why.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Turn the errors of a world into those of the harness, which say who is at fault."""
+"""Turn the exceptions of a world (the hosts, network and disks of the nodes) into the errors that
+commands report: `UserMistake` with a remedy if this machine lacks something, and `RunFailed` if the
+world broke.
+"""
 
 from __future__ import annotations
 

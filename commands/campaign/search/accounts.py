@@ -1,4 +1,5 @@
-"""Account for every run that a search began. Pure.
+"""Summarise all runs that a search began, for its result: how many ended in which way, and which
+causes of failure they showed. Pure.
 
 Each seed has one run that gives it its verdict. The other runs are counted in groups, by their
 state and their causes. Crash states have counts of their own, and are here only if they are kept.

@@ -1,4 +1,6 @@
-"""An `Attempt`: one run of a search as a value, from which any process can carry it out again."""
+"""An `Attempt` describes one run of a search: a seed, a recording, a crash state or a control. It
+is a plain value, from which any process can carry the run out, or repeat it.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The result of an attempt, as it comes from a worker. Pure."""
+"""`AttemptResult`: what a worker returns for one run (*attempt*) of a search. It has the
+`RunRecord` that the search keeps, and data that is needed only to plan the next runs, such as
+coverage or a recording of file operations. Pure.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,11 @@
-"""How far a search has come with its list of faults, across seeds, jobs and nights. Pure."""
+"""`Checklist`: hands out the *planned faults* of a search to its seeds, and tracks which were
+tried.
+
+A planned fault is a short script that a search wants to have run on a system, such as a power loss
+of all nodes, or a crash at one fsync. The list grows as runs reveal *crash sites*, the file
+operations and messages at which a program can be crashed. The progress carries over between seeds,
+jobs and nights. Pure.
+"""
 
 from __future__ import annotations
 

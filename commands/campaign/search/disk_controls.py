@@ -1,6 +1,9 @@
-"""The disk controls of a search: one for each workload that has passed through a fault of disks.
+"""Plan the *disk controls* of a search. A disk control is a short run in which the disks are put
+back to an earlier state, so that the data must be gone. It shows that the system keeps its data on
+the disks that faults reach, without which a pass through power losses would mean nothing.
 
-A search that fails, or that never touches a disk, has none. Pure.
+There is one for each workload that has passed through a fault of disks. A search that fails, or
+that never touches a disk, has none. Pure.
 """
 
 from __future__ import annotations

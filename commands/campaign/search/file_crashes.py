@@ -1,8 +1,10 @@
-"""A search of only the list's crashes at files: ``explore --phase cluster`` and ``rejoin``.
+"""The planner of ``explore --phase cluster`` and ``rejoin``: a search that only crashes one node of
+a running cluster at its file operations.
 
-A run without crashes shows the places: those of the leader and of a follower under load, or those
-of a node that starts again. Each further run crashes one node at one of them. The others must serve
-while it is down, it must serve again, and no acknowledged element may be missing.
+A run without crashes shows the *crash sites*: the file operations of the leader and of a follower
+under load, or those of a node that starts again. Each further run crashes one node at one of them.
+The others must serve while it is down, it must serve again, and no acknowledged element may be
+missing.
 """
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-"""The search loop: start what the planner plans, and give every result to the recorder.
+"""The main loop of a search over many seeds: start the runs (*attempts*) that the planner chooses
+on an executor, and give every result to the recorder.
 
 Two needs pull against each other. A failure must be known at once, whenever it arrives. But a
 simulated search must give the same result on one core and on a hundred, so its seeds must count in

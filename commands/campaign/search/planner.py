@@ -1,4 +1,6 @@
-"""Decide what a search runs next. Pure.
+"""`Planner`: decides which run (*attempt*) a search makes next, and learns from each result. It
+chooses among ordinary seeds, seeds with planned faults from the checklist, recordings and their
+crash states, trials of joint workloads, and disk controls. Pure.
 
 Run number n has the scenario's seed plus n. A *wide* search also draws the settings that nobody
 chose (`commands.campaign.reference.swarm_config`).

@@ -1,4 +1,10 @@
-"""When a search records a life or tries a crash state, and when other seeds run. Pure."""
+"""Share the time of a search between crash states and ordinary seeds.
+
+A *recording* is a run of a cluster whose file operations are recorded. A *crash state* is the set
+of disks that a crash at one of its moments could leave, on which the nodes must recover.
+`StateTurns` says when the search makes another recording, when it tries a state, and when other
+seeds run. Pure.
+"""
 
 from __future__ import annotations
 

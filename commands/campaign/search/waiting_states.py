@@ -1,6 +1,8 @@
-"""Tell the crash states that only wait, as for a node that is stuck, from those that work. Pure.
+"""Keep stuck runs from using up a search. Each crash state (the disks that a crash could leave) is
+tested by a run that starts the nodes on it. This module tells the runs that only wait, as for a
+node that is stuck, from those that work. Pure.
 
-The first to wait get their whole timeout, and leave their place to other attempts meanwhile. Each
+The first to wait get their whole timeout, and leave their worker slot to other runs meanwhile. Each
 still has its nodes running, so further ones are cut off, and a later recording tries them again.
 """
 

@@ -1,4 +1,10 @@
-"""Plan the runs that a search records for the crash states of a cluster. Pure."""
+"""Plan the *recordings* of a search: runs of a cluster whose file operations are recorded, so that
+crash states (the disks that a crash could leave) can be built from them.
+
+Each goes through fixed *stages*, such as a failover or a change of members, under a light load.
+Successive recordings vary the workload and the *draws*, the settings that a system offers for
+variation. If a search can have none, the plan names the *obstacle*. Pure.
+"""
 
 from __future__ import annotations
 

@@ -1,7 +1,10 @@
-"""Plan one seed of a system's search, from the tables of `commands.campaign.seeds.kinds_of_run`.
+"""Turn one seed of a search of a user's system into a scenario, from the tables of
+`commands.campaign.seeds.kinds_of_run`.
 
-The seed's place in the search decides its kind of run, its length and its first episodes. Load and
-the system's safe settings are drawn from the seed itself. What the user chose stays.
+The seed's position in the search decides its kind of run, its length and its first *episodes*
+(short scripts of faults and waits). Some seeds take *planned faults*, the episodes that the search
+wants to have tried; a scenario stores their names as ``drawn.entries``. Load and the system's safe
+settings are drawn from the seed itself. What the user chose stays.
 """
 
 from __future__ import annotations

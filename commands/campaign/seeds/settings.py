@@ -1,5 +1,5 @@
-"""Draw the size of a run and the settings of its nodes, network and workload, now and then at an
-extreme.
+"""For one seed of a search of the reference cluster, draw the size of the run and the settings of
+its nodes, network and workload, now and then at an extreme.
 
 What is not drawn here keeps the moderate values that every plan draws
 (`commands.campaign.reference.plan`). A seed has few extremes, so that they seldom keep each other

@@ -1,4 +1,6 @@
-"""The fault that a finding points at, and scenarios that have no other. Nothing is run here."""
+"""A first guess for shrinking a failing run: find the one fault that best explains a checker's
+finding, by its time, and make scenarios that have no other fault. Nothing is run here.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""The loop that all three shrinkers share, and the ways in which it ends. Runs nothing itself.
+"""The greedy loop that all three shrinkers share: go from a failing scenario to the first smaller
+one that fails too, until none does. It may also end by its budget or by Ctrl-C. Runs nothing
+itself.
 
 They differ in what they make smaller, and in how they find out that a candidate still fails:
 `exact` and `simulated` by one run, `statistical` by several.

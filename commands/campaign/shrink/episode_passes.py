@@ -1,4 +1,5 @@
-"""Passes that leave out steps of episodes.
+"""Passes of shrinking that leave out steps of *episodes*, the short scripts of faults and waits in
+a failing run. A pass takes a schedule and yields smaller ones to try.
 
 Sleeps stay at first. The operations have fixed times, so without a sleep all later faults would
 miss the operations that they need.

@@ -1,6 +1,6 @@
-"""What a finding says that its failure needs: one fault, its workload, keys and clients, and
-nothing after its last operation. Shrinking tries these guesses first, the boldest first. Nothing is
-run here.
+"""The first candidates for shrinking a failing run, guessed from the checker's finding. The finding
+hints at what the failure needs: one fault, one workload, certain keys and clients, and nothing
+after its last operation. The boldest guess comes first. Nothing is run here.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
-"""Which of the changes that power losses took a simulated failure needs.
+"""Find out which of the unsynced writes and changes of names that power losses dropped are needed
+for a simulated failure. That tells the user which fsync is missing.
 
 The seed runs again with everything kept. If it passes then, it runs with only half of the kinds of
-files and names lost, and so on. Each loss that is named has thus been seen to fail. If power
-losses have left zeros, it also runs on disks that leave none.
+files and names lost, and so on. Each loss that is named has thus been seen to fail. If power losses
+have left zeros, it also runs on disks that leave none.
 """
 
 from __future__ import annotations

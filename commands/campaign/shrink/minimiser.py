@@ -1,5 +1,6 @@
-"""Apply passes and sweeps until nothing more can be left out. Decides what to try; runs nothing
-itself.
+"""The strategy for shrinking the schedule (operations and faults) of a failing run: apply *passes*,
+which simplify it, and *sweeps*, which leave out ranges, until nothing more can go. Decides what to
+try; runs nothing itself.
 
 Candidates are tried with the schedule's own seed first. When no pass helps any more, each candidate
 is tried with a few other seeds as well: leaving something out shifts all later draws of the

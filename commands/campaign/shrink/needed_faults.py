@@ -1,4 +1,7 @@
-"""Notes which faults a shrunk failure of a system needs. Only these may stand in a headline."""
+"""After shrinking the failure of a system, store which faults are left, in words. Shrinking has
+tried to do without each, so the failure needs them, and only these may be named in the headline of
+a report.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Write the result of shrinking: the smallest run, its test and the closest run that passes."""
+"""Write the result of ``reprise shrink`` into the folder ``shrunk`` of a run: the smallest run that
+still fails, a regression test for it, and the most similar run that passes.
+"""
 
 from __future__ import annotations
 

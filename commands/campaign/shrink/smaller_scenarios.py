@@ -1,5 +1,6 @@
-"""Smaller versions of a scenario with exact faults: fewer workloads and faults, less time, fewer
-nodes, clients and operations. Nothing is run here.
+"""Candidates for shrinking a failing run of a system: smaller versions of a scenario whose faults
+have exact times. They have fewer workloads and faults, less time, and fewer nodes, clients and
+operations. Nothing is run here.
 
 The largest reductions come first, and those that make later runs shorter.
 """

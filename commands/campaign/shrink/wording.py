@@ -1,4 +1,6 @@
-"""Progress and result of shrinking in simulation, as text."""
+"""The text that ``reprise shrink`` prints for a simulated run: its progress, the size of the
+result, the faults that the failure needs, and the seeds of the regression test.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""`Subject`: what a scenario tests, as every command sees it.
+"""`Subject`: the interface through which all commands use the program under test. It has two kinds:
+a user's system, and the reference cluster (Reprise's own Raft store). It gives defaults, validates
+a scenario, and runs it.
 
 Commands never ask which kind they have. If they need something that differs between the kinds, add
 a method here. Whether a run repeats exactly depends on its world (`Scenario.simulated`), not on the

@@ -1,4 +1,6 @@
-"""The names that a scenario may contain: workloads, worlds, nemeses, faults and seeded bugs."""
+"""Collect the names that a scenario may contain: workloads, worlds, nemeses, faults and seeded
+bugs. The reader of scenario files checks names against them.
+"""
 
 # ruff: noqa: PLC0415 - `--help` needs the constants, and must not load the catalogues
 from __future__ import annotations

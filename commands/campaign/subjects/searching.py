@@ -1,4 +1,7 @@
-"""`Searching`: what a search of many seeds needs of a subject."""
+"""`Searching`: what a search of many seeds needs to know about the program under test (its
+*subject*), such as the workloads, the scenario of each seed, and what a pass must have exercised. A
+user's system and the reference cluster each implement it.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,6 @@
-"""A system (``--system``) as a `Subject`. Its default faults and their pace are in
-`commands.campaign.systems.faults`.
+"""A user's system (``--system``) as a `Subject`: the interface through which commands use the
+program under test. The methods mostly call `commands.campaign.systems`; its default faults and
+their pace are in `commands.campaign.systems.faults`.
 """
 
 from __future__ import annotations

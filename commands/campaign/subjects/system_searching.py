@@ -1,4 +1,7 @@
-"""How a system is searched."""
+"""What ``reprise search`` needs to know about a user's system: its workloads, the scenario of each
+seed, its planned faults and recordings, and what the search has and has not covered.
+`SystemSearching` implements the interface `Searching`, mostly by calls of other modules.
+"""
 
 # ruff: noqa: PLC0415 - the simulator can be imported on Linux only
 from __future__ import annotations

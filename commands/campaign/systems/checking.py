@@ -1,4 +1,6 @@
-"""Run the checkers on the history of a system, and add what the results say about the system."""
+"""The last step of a test of a user's system: run the checkers on its history and trace, and add to
+the results what is known about the system and the run.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""Check how a system's client reports a lost reply: the outcome is unknown then, and nothing else.
+"""``reprise lint``: check how a system's client reports a lost reply. The outcome is unknown then,
+so the client must neither report a failure nor send the request again.
 
 Each method is called again and again; the first time its first reply is lost, then its second,
 until it has no more. Each time the connection breaks; at the reply that confirms the effect, the

@@ -1,4 +1,6 @@
-"""What the verdict on a compose file does not cover, and what may be wrong in the file. Pure."""
+"""Remarks for the verdict on a Docker Compose project: what a run has not checked, and advice for a
+compose file in which separate stores were taken for replicas of one. Pure.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,9 @@
-"""Carry out the disk control for a single run that has passed; a search plans its own."""
+"""Carry out the *disk control* for a single run that has passed through faults of disks; a search
+plans its own.
+
+The control is a short run in which the disks are put back, so that the data must be gone. If it is
+not, the system keeps its data where the faults do not reach, and the pass does not count.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Takes the stack at each armed crash of a simulation, while the thread still stands there."""
+"""Take the stack of a simulated program at each crash that a fault aims at one of its system calls,
+while the thread still stands there. Reports show it as the code at which the node crashed. Both
+Python and native stacks are read.
+"""
 
 from __future__ import annotations
 

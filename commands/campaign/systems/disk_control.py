@@ -1,7 +1,9 @@
-"""Plan the disk control of a system, and add its result to a run that needs it. Pure.
+"""Plan the *disk control* of a system, and add its result to a run that needs it. Pure.
 
-`harness.checkers.run.disk_control` says what the control is. It is a run of its own, so a failure
-keeps its disks and its logs, and only a pass pays for it.
+The control is a short run in which the disks are put back, so that the data must be gone. Otherwise
+the system keeps its data where faults of disks do not reach, and a pass through them means nothing.
+`harness.checkers.run.disk_control` judges it. It is a run of its own, so a failure keeps its disks
+and its logs, and only a pass pays for it.
 """
 
 from __future__ import annotations

@@ -1,4 +1,7 @@
-"""What the run of a system accepts, and which nodes may exit while which others are away. Pure."""
+"""Decide which exits of a system's nodes are no bug. A node may give up while a service that it
+needs is down, and the user may have accepted a known cause. The world asks `RulesOfRun` about that
+during a run. Pure.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Which faults a system can have in its world, and which ones its scenario has chosen."""
+"""Choose the random faults (nemeses) for a run of a user's system: those that the scenario names,
+or else the usual ones. A fault that the system or its world cannot have is refused before the run.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The list of faults of a system: from its description, and the places that runs saw. Pure."""
+"""Build the list of *planned faults* of a system: the short scripts of faults that a search wants
+to have tried on each of its services. It follows from the system's description, and from the *crash
+sites* (file operations and messages) that earlier runs have seen. Pure.
+"""
 
 from __future__ import annotations
 

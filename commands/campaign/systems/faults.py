@@ -1,4 +1,9 @@
-"""The faults of a system's run: their generators, their pace, and what episodes may do."""
+"""Build the nemeses of a run of a user's system, with their generators and their pace.
+
+A run may have random faults, exact faults from its scenario, and *episodes*: short scripts of
+faults and waits. The *scope* of episodes says what they may do to which nodes. *Planned faults* are
+the episodes that a search has assigned to this seed.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""The scenario of a joint run (`workloads.joint`), and those of some of its workloads.
+"""Derive scenarios from that of a *joint run*, in which several workloads run at once
+(`workloads.joint`): keep only some of the workloads, with their options. Searches and shrinking
+need that.
 
 An option such as ``keys`` counts for each workload that has it; ``register.keys`` for that one.
 """

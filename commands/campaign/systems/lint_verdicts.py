@@ -1,4 +1,7 @@
-"""What followed the replies that ``lint`` has lost, and the verdict about a method. Pure."""
+"""The verdicts of ``reprise lint``, which drops replies of a database on purpose to test its
+client. `Lost` says what the client did after one lost reply, and `problem_of` whether that would
+make a history wrong, as a reported failure or a repeated write does. Pure.
+"""
 
 from collections.abc import Sequence
 

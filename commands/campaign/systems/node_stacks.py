@@ -1,4 +1,7 @@
-"""Takes the stacks of all threads of the nodes that a world shows, and sees what they wait for."""
+"""Explain a stuck node: take the stacks of all its threads while it still runs, and note which
+connections they wait for. The world decides when to look and at which nodes, and the report shows
+the result.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""`Observed`: what the test of a system leaves for its checkers, and how it is read off the world.
+"""`Observed`: all that the test of a user's system leaves for its checkers, such as the history,
+the trace and the final state of the nodes. The functions read these off the world at the end of the
+run.
 
 In a simulation, this value is all that leaves the simulator.
 """

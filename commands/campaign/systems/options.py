@@ -1,4 +1,7 @@
-"""The options that the scenario of any system may have, and the system that has them."""
+"""Validate the options (``-o name=value``) in the scenario of a user's system, and make the
+`System` object that has them. The tables list the options that every system takes, beside its own
+and those of its workload.
+"""
 
 from __future__ import annotations
 

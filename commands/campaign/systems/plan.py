@@ -1,4 +1,9 @@
-"""Plan the run of a system: the load of its client, its faults and its checkers."""
+"""Plan the test of a user's system, once its nodes run and the methods of its client are known.
+
+From the scenario and the seed, `plan_system` builds what Jepsen calls the test map: the generator
+of client operations, the nemeses, the final phases and the checkers. Several workloads may share
+one run, each on its own client threads.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Refuse a trigger that a system can never fire: its run would wait, and end as unknown."""
+"""Validate the *triggers* of a scenario's exact faults, which are the events that a fault waits
+for, such as a new leader. Refuse one that the system can never fire: its run would wait, and end as
+unknown.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,5 @@
-"""Prepare the nodes of a simulated system once for all seeds of this process.
+"""Run the setup commands of a simulated system (`System.prepare`) only once, and reuse the files
+that they leave for all seeds of this process.
 
 `cluster.worlds.hosts.simulator.prepared` says why that is a simulation of its own.
 """

@@ -1,4 +1,6 @@
-"""Check how a client reports a lost reply to an operation of a user's promise.
+"""The part of ``reprise lint`` for a *promise*, a workload that the user wrote with operations of
+their own. It drops replies to these operations, and checks that the client reports the outcome as
+unknown.
 
 Nothing tells how such an operation shows in a read. So its last reply is taken for the one that
 confirms it, and only what the client says and sends after that is judged.

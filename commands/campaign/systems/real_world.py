@@ -1,4 +1,5 @@
-"""Make the world of a system's run in real time.
+"""Make the world for a run of a user's system in real time: the hosts, network and disks of its
+nodes, as local processes, in containers or over SSH.
 
 The runner of a simulation must not import this: the code for SSH needs a home folder, which a user
 without an entry in /etc/passwd lacks there.

@@ -1,4 +1,7 @@
-"""The checkers that give a replicated store the lines of the reference cluster's verdict."""
+"""Choose the checkers that test a user's replicated store for the same guarantees as the reference
+cluster, Reprise's own Raft store. If the system lacks a method or an attribute that one of them
+needs, `NotTested` says so in the verdict.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Whether the run of a system can have the restore of a backup."""
+"""Decide whether a run of a user's system can have the fault that restores a backup, and if not,
+say what the system or the scenario lacks for it.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""The runner of a simulated system: its first guest, with the world, the clients and the faults.
+"""The part of Reprise that runs inside the simulator, beside the simulated nodes of a user's
+system. It is the simulator's first *guest* (simulated process): it starts the nodes, and runs the
+clients and the faults.
 
 `commands.campaign.systems.simulation` starts this module as a
 `cluster.worlds.hosts.simulator.server`. It sends a `Task`, and gets what was `Observed` or an error

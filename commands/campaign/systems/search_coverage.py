@@ -1,4 +1,7 @@
-"""What the runs of a system's search went through, and what never happened in them."""
+"""Summarise the coverage of a search of a user's system, from the counts of its runs: how often
+things such as restarts, failovers and snapshots happened, and which never did. Each `CoverageGap`
+says whether more time would close it, or how else to get it.
+"""
 
 from __future__ import annotations
 

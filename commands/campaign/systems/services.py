@@ -1,4 +1,9 @@
-"""What further services change in a run: its nodes, its faults, and what is refused."""
+"""Support for systems with several *services*, such as an application with its database and its
+workers. The system's *own* nodes are its main service, and the others are *further* services.
+
+This module validates them, spreads the faults over all services, allows the exits that a service
+declares, and gives advice if no client reaches a port.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,10 @@
-"""Run a system in simulation (`cluster.worlds.hosts.simulator`), and judge the run outside."""
+"""Test a user's unmodified programs in the deterministic simulator
+(`cluster.worlds.hosts.simulator`), where a seed repeats a run exactly.
+
+This is the side outside the simulator. It starts the simulation, in which nodes, clients and faults
+all run, gets the history back, and runs the checkers on it. A failure may be simulated twice, to
+confirm that it repeats.
+"""
 
 from __future__ import annotations
 

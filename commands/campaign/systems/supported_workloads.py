@@ -1,4 +1,6 @@
-"""Find out which workloads the client of a system supports."""
+"""Find out which workloads can run on a user's system. That depends on the methods of its client.
+If the code does not tell, the system is started once, only to look at a real client.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""The versions of a system's program: those of the options, and which node ran which one when."""
+"""For tests of upgrades: give a system the versions of its program that the scenario's options
+name, choose the version with which each node starts, and report which node ran which version when.
+"""
 
 from __future__ import annotations
 

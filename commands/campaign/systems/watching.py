@@ -1,4 +1,5 @@
-"""Learn which files the nodes open in the world ``local``, without disturbing a judged run.
+"""Learn which files the nodes open in the world ``local``, so that a failing run can keep a copy of
+the user's program. The watch must not disturb a run that is judged.
 
 Root watches every run, with a method that no program can notice. The method for other users can
 interrupt a system call (`cluster.worlds.linux.open_watch`), and a program that fails for that has

@@ -1,4 +1,6 @@
-"""The entries in the file of ``explore --accept``.
+"""The file of ``explore --accept``, which lists known causes of failure that shall not fail an
+exploration of crash states. This module reads and writes its entries, and marks the causes that
+they cover.
 
 An entry is ``KIND: CRASH; message: MESSAGE``. A *rough* entry has no message. It covers every
 failure that can be reduced to its crash, whatever the check says.

@@ -1,4 +1,10 @@
-"""What an exploration of a program tries in which order, and its verdict."""
+"""The main loop of ``reprise explore --run``, which tests whether any program survives crashes.
+
+It records the file operations of one run, builds the *crash states* (the disks that a kill or a
+power loss could leave), and has workers run the user's check on each. It may also crash a second
+run on such a state, and make file operations fail. `Explorer` decides the order of all that within
+the budget, groups failures into causes, and returns the verdict.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,10 @@
-"""The run without a crash: its recording, and all that it tells about the steps."""
+"""The first run of ``reprise explore --run``: prepare the data, run the user's program without a
+crash while its file operations are recorded, and check the undamaged result.
+
+Crash states are built from that recording. The run also shows how long the steps take, and whether
+the setup is unfit, for example because the check reads files that the program wrote outside the
+recorded folder.
+"""
 
 from __future__ import annotations
 

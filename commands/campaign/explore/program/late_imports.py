@@ -1,4 +1,6 @@
-"""Finds the modules that libraries import only when they are used, such as pandas in DuckDB.
+"""Speed up the checks of ``reprise explore``, each of which runs in a forked process: find the
+modules that libraries import only when they are used, such as pandas in DuckDB, and import them
+before the fork.
 
 A forked check would import them again each time, which can take a hundred times as long as the
 check. What the user's own code imports in a function stays there: it may not survive a fork.

@@ -1,4 +1,7 @@
-"""Check what the user asks of an exploration, and make its `ExplorationRequest`."""
+"""Validate the options of ``reprise explore --run``, which checks every crash state of a program,
+and turn them into an `ExplorationRequest`. Also refuse a machine that cannot record a program's
+file operations.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The secrets of an exploration, and how a check that has one in its command is stored."""
+"""Keep passwords out of what ``reprise explore --run`` stores. The *steps* are the user's commands
+to prepare, run and check. This module finds the secrets in them and in their environment, replaces
+those in a stored command by names of variables, and fills them in again for a replay.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Starts the steps of an exploration: shell commands, or functions in forked children."""
+"""Start the *steps* of ``reprise explore --run``: the user's ``prepare``, which makes the first
+data, ``run``, the program that is crashed, and ``check``, which judges a crash state. Each is a
+shell command, or a Python function that is called in a forked child.
+"""
 
 from __future__ import annotations
 

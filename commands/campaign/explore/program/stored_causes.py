@@ -1,4 +1,7 @@
-"""Keeps the user's files with a cause, and checks a stored cause again."""
+"""Make a failure of ``reprise explore --run`` repeatable. Each cause has a folder with the disk
+image that failed the user's check. This module copies the user's files into that folder, and runs
+the check on the image again for ``reprise replay``.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""Run an exploration in a new folder of the store, and write its result and its page there."""
+"""Run ``reprise explore --run``, which checks every crash state of a program, in a new folder of
+the store, and write its results and its HTML page there.
+"""
 
 from __future__ import annotations
 

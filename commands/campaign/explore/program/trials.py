@@ -1,4 +1,9 @@
-"""What a worker does: the recording, a check, and a whole second run or run with an error."""
+"""The tasks of a worker process of ``reprise explore --run``: record the user's program, and run
+the user's check on one crash state (a disk that a crash could leave).
+
+A `Trial` is the result of a larger task, which runs the program again: on a crash state, to crash
+it a second time, or with one file operation that fails.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""A forked process for each core, each with a `WorkerTasks` object in a workplace of its own."""
+"""The process pool of ``reprise explore --run``, which checks crash states in parallel. It forks a
+worker for each core. Each has a `WorkerTasks` object, whose methods the parent calls by name, and a
+private folder for the data.
+"""
 
 from __future__ import annotations
 

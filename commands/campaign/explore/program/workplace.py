@@ -1,4 +1,6 @@
-"""The folder in which one worker prepares, records and checks.
+"""The folder in which one worker of ``reprise explore --run`` runs the user's steps: it prepares
+the data there, records the program, lays out the image of a crash state, and runs the check.
+`StepEnding` says how a step has ended.
 
 Programs store whole paths in their files, so the folder has the same path for every worker and
 every image. Each worker mounts a file system in memory there that only it can see.

@@ -1,5 +1,6 @@
-"""Run candidates and return the first that fails alike, on several cores and within a budget. No
-scenario is run twice.
+"""Test the *candidates* of shrinking, which are smaller versions of a failing scenario of the
+reference cluster. Return the first that *fails alike*, that is for the same cause. They are
+simulated on several cores and within a budget, and no scenario is run twice.
 
 The first in order wins, whichever process finishes first, so the result does not depend on timing.
 Other processes are started only when runs take long enough to benefit.

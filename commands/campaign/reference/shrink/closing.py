@@ -1,4 +1,5 @@
-"""Give a shrunk schedule an end with which its run is valid once the bug is fixed.
+"""Add a closing phase to the schedule (operations and faults) that shrinking has left of a failing
+run, so that it works as a regression test: its run must be valid once the bug is fixed.
 
 Shrinking leaves out all that the failure does not need, and with it all that a pass needs. So after
 the healing the workload runs again, for `closing_operations` operations, and makes its final ones.

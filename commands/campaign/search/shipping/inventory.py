@@ -1,4 +1,6 @@
-"""What the program of a scenario consists of on this machine, with a hash of each part.
+"""List what the program of a scenario consists of on this machine, with a hash of each part. A
+search on remote workers compares the lists of both sides, to be sure that the workers test the
+user's program.
 
 Installed programs, libraries and packages go by their names, because their paths may differ between
 machines.

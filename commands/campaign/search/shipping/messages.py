@@ -1,4 +1,7 @@
-"""What a search and the sandboxes of its workers send each other."""
+"""The messages between a search and its remote workers. A `Shipment` carries the user's files to a
+worker. There a *sandbox* process runs seeds with them, and each `SandboxReply` has a result and the
+hashes of what the run used.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""On a worker: starts, asks and ends the sandboxes of searches.
+"""The part of a distributed search that runs in a dask worker. For each search it starts a
+*sandbox*, a child process that has the user's files and runs the seeds. It passes calls to that
+process, and ends it.
 
 A worker outlives searches, so it loads no code of users itself: modules and caches of an older
 build would stay.

@@ -1,4 +1,5 @@
-"""The process in which a worker runs the seeds of one search.
+"""The *sandbox*: the child process in which a remote dask worker runs the seeds of one search, with
+the user's files that the search has sent.
 
 It sees the sent files at their original paths, in a mount namespace of its own. So scenarios and
 stored runs need no other paths, a simulated seed makes the same run as on the user's machine, and

@@ -1,4 +1,5 @@
-"""What a search sends to its workers, and whether it believes their replies.
+"""The user's side of a search on remote workers: pack the files of the program into a *shipment*,
+and check that each reply comes from the same program.
 
 Not all files of a program are known before it runs: a command in `prepare` shows only then. So each
 reply says what its run used. If the worker had another version of that, the reply is about another

@@ -1,4 +1,7 @@
-"""How the reference cluster is searched: in simulation."""
+"""What ``reprise search`` needs to know about the reference cluster (Reprise's own Raft store): how
+the scenario of each seed is drawn, how it is simulated, and what the seeds together must exercise
+for a pass. It implements the interface `Searching`.
+"""
 
 from __future__ import annotations
 

@@ -1,5 +1,6 @@
-"""The reference cluster as a `Subject`. It runs in every world, and is searched, replayed and
-shrunk in simulation.
+"""The reference cluster, Reprise's own Raft store, as a `Subject`: the interface through which
+commands use the program under test. It runs in every world, and is searched, replayed and shrunk in
+simulation.
 """
 
 from __future__ import annotations

@@ -1,4 +1,6 @@
-"""One run that records a life, and tries the crash states of one stage: the test of a fix.
+"""The test of a fix for a failed crash state (the disks that a crash of all nodes could leave). The
+run records the cluster's file operations again, and tries all crash states of the *stage* in which
+the failure was, such as a failover.
 
 A fix may prevent a state rather than survive it, so the stored state cannot tell. This run ends as
 the state that has not passed, or else as the recorded run.

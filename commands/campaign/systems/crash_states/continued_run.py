@@ -1,4 +1,5 @@
-"""What a cluster goes through after it has recovered from a crash state.
+"""The phases of a *continued run*: one that starts a cluster on a crash state (the disks that a
+crash could leave), and goes on after the recovery. Stored results call it a "second life".
 
 A recovery may damage a disk, or leave a file that later work takes for its own. The first shows
 only at the next start, and a new snapshot would mend it. So all nodes restart at once, and again

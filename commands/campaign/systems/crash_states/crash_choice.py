@@ -1,4 +1,9 @@
-"""Choose the crash that stands for one kind of moment of a life, tried in one way. Pure."""
+"""Choose the moment at which to crash all nodes of a recorded run.
+
+A recording has too many moments to try, so they are sorted into *kinds*, by the file operations
+around them. Each kind is tried in several *variants*, such as a kill or a power loss. `CrashChoice`
+picks one crash for a kind and a variant: the most promising first, and random ones later. Pure.
+"""
 
 from __future__ import annotations
 

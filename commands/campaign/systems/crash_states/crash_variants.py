@@ -1,4 +1,10 @@
-"""The ways in which each kind of moment is tried, and the goals that they make. Pure."""
+"""The *variants* in which a crash of all nodes is tried at a moment of a recorded run: a kill, a
+whole or partial loss of unsynced data, a loss that leaves zeros, and a crash after which the run
+continues or the next version starts.
+
+Each variant at each kind of moment is one *goal* of a search, named like ``power loss at KIND``.
+Pure.
+"""
 
 from __future__ import annotations
 

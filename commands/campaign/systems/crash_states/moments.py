@@ -1,11 +1,12 @@
-"""The moments of a life at which all nodes may crash, sorted into kinds. Pure.
+"""Find the moments of a recorded run at which all nodes may be crashed, and sort them into kinds,
+so that a search needs to try only one moment of each kind. Pure.
 
 A moment lies between two changes that one node makes to its files. Most changes are *routine*:
 writes to a file that is written all the time, such as the log. The others are the *steps* of
 something rarer, such as a snapshot.
 
-Moments are of one kind if they lie between the same two steps, after the same change of a name,
-and in the same situation. Of the routine writes in between, only their presence counts. Otherwise a
+Moments are of one kind if they lie between the same two steps, after the same change of a name, and
+in the same situation. Of the routine writes in between, only their presence counts. Otherwise a
 second thread would multiply the kinds.
 """
 

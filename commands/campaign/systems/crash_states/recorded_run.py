@@ -1,4 +1,7 @@
-"""Test a system while its disks record every file operation; crash states are built from these."""
+"""Make a *recording*: test a user's cluster in real time while its disks record every file
+operation. The run is judged like any other. Its `ClusterRecording` is then used to build crash
+states, the disks that a crash at some moment could leave.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,10 @@
-"""Start a cluster on one crash state, and judge it with the ending and the checkers of any run."""
+"""Test one *crash state*: the disks that a crash of all nodes could leave at one moment of a
+recorded run.
+
+The nodes start on these disks, and the history goes on from that moment. The run has the final
+phases and the checkers of any run, so the cluster must recover and still have every acknowledged
+write.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""The crashes of one recording that are still to be tried, in their order. Pure."""
+"""The queue of the crashes that are still to be tried for one recorded run of a cluster, in their
+order. It builds their crash states (the disks that each crash leaves) a batch at a time, to bound
+the memory. Pure.
+"""
 
 from __future__ import annotations
 

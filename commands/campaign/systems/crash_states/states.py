@@ -1,4 +1,6 @@
-"""Build what a crash of all nodes leaves at one moment of a life. Pure.
+"""Build a *crash state*: what a crash of all nodes leaves at one moment of a recorded run. A kill
+keeps all that was written, and a power loss drops all or a part of what was not synced. A later run
+starts the nodes on that state. Pure.
 
 Disks, history and trace are all cut at the same time. One node's older disk beside the newer ones
 of its peers would be a rollback, which no store has to survive.

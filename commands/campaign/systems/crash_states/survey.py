@@ -1,4 +1,7 @@
-"""Decide which crash state is tried next, and which goals the recordings have shown. Pure.
+"""`Survey`: decides which crash state a search tries next, and counts what was covered. A *crash
+state* is the set of disks that a crash of all nodes could leave at one moment of a *recording*, a
+run whose file operations were recorded. Each kind of moment, with each variant of crash, is a
+*goal* of the search. Pure.
 
 Each recording begins with its *control*: the state of a crash that the recorded run has really
 survived. If that fails twice, the nodes may depend on something that was not recorded, and no state
