@@ -18,6 +18,7 @@ from functools import partial
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from reprise.cluster.python_path import ROOT
 from reprise.cluster.systems.compose.image_content import content_hash
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.hosts.docker.base import base_image, has_image, known_base
@@ -112,10 +113,9 @@ def _tag(client: DockerClient, base: str) -> str:
 
 def _hash_of(files: Iterable[Path], words: Iterable[str]) -> str:
     digest = hashlib.sha256()
-    root = IMAGE.parent
     for path in files:
         content = path.read_bytes()
-        digest.update(f"{path.relative_to(root)}\0{len(content)}\0".encode() + content)
+        digest.update(f"{path.relative_to(ROOT)}\0{len(content)}\0".encode() + content)
     for word in words:
         digest.update(f"{word}\0".encode())
     return digest.hexdigest()[:12]
