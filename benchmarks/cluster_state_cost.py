@@ -3,7 +3,7 @@
     sudo python benchmarks/cluster_state_cost.py [--system etcd] [--states 30]
     sudo python benchmarks/cluster_state_cost.py --habits [A,B+C] [--states 5]
 
-It records one life, and tries the same states in two ways, in turns. *Judged* is the way of a
+It makes one recording, and tries the same states in two ways, in turns. *Judged* is the way of a
 search. *Bare* writes the disks to memory, starts the programs on one loopback device, and waits
 until they have a leader and agree: no isolation, history, reads or write. The figures are the
 processor time of the whole machine, which must be idle.
@@ -105,13 +105,13 @@ async def agreement(system: System, nodes: list[Node]) -> None:
 
 
 def survey_of(system: str, *, power: bool, **options: object) -> Survey:
-    """Record one life, and return the survey of its states."""
+    """Make one recording, and return the survey of its states."""
     subject, recorded, survey = subject_of(system), RecordedRun(), Survey(power=power)
     size = subject.usual_size("local")
     scenario = Scenario(workload="append", system=system, world="local", options=options, **size)
     with tempfile.TemporaryDirectory() as folder:
-        life = subject.searching.recording_plan(scenario, ["append"]).scenario(0, seed=1)
-        recorded.execute(life, RunFolder(Path(folder)))
+        planned = subject.searching.recording_plan(scenario, ["append"]).scenario(0, seed=1)
+        recorded.execute(planned, RunFolder(Path(folder)))
     survey.take(recorded.recording)
     return survey
 

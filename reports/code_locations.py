@@ -18,7 +18,9 @@ CALLS_SHOWN: Final = 2
 def frames_of_events(
     locations: CodePlaces, trace: Sequence[Event], wanted: Collection[int]
 ) -> dict[int, Sequence[StackFrame]]:
-    """Return the stacks of the events with the `wanted` ids; none for places of another trace."""
+    """Return the stacks of the events with the `wanted` ids; none if `locations` are of another
+    trace.
+    """
     if len(locations.of_events) != len(trace):
         return {}
     return {

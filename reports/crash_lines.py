@@ -43,17 +43,17 @@ def first_card(run: RunFolder, results: RunResult) -> Card | None:
 
 
 def crash_of_story(run: RunFolder, card: Card) -> tuple[list[str], str]:
-    """Return the place of one crash of the story, and the options of ``replay`` that stop at it.
+    """Return the site of one crash of the story, and the options of ``replay`` that stop at it.
 
     The crashes of other nodes would lead away from it.
     """
     crashes = [line for line in card.lines if line.stack]
     nearest = [line for line in card.lines if line.is_nearest_fault] or crashes[-1:]
-    return _places(run, [line.at_us for line in nearest])
+    return _crash_sites(run, [line.at_us for line in nearest])
 
 
 def main_crash_lines(run: RunFolder) -> list[str]:
-    """Return the place of the crash that a search names; without one, those of other crashes."""
+    """Return the site of the crash that a search names; without one, those of other crashes."""
     if not (lines := crash_lines(run)):
         return []
     results = run.read_results()
@@ -62,8 +62,8 @@ def main_crash_lines(run: RunFolder) -> list[str]:
 
 
 def crash_lines(run: RunFolder, only_at_us: Collection[int] | None = None) -> list[str]:
-    """Return the places of some armed crashes, and the command that stops at the last of them."""
-    return _with_command(run, *_places(run, only_at_us))
+    """Return the sites of some armed crashes, and the command that stops at the last of them."""
+    return _with_command(run, *_crash_sites(run, only_at_us))
 
 
 def _with_command(run: RunFolder, lines: list[str], options: str) -> list[str]:
@@ -71,15 +71,15 @@ def _with_command(run: RunFolder, lines: list[str], options: str) -> list[str]:
     return [*lines, command] if options else lines
 
 
-def _places(run: RunFolder, only_at_us: Collection[int] | None) -> tuple[list[str], str]:
+def _crash_sites(run: RunFolder, only_at_us: Collection[int] | None) -> tuple[list[str], str]:
     """Those in the user's own code are preferred, and then the latest."""
     stacks = sorted(read_explanation(run.path).stacks, key=_is_in_own_code)
     if only_at_us is not None:
         stacks = [stack for stack in stacks if stack.time_ns // 1000 in only_at_us]
-    sites = [*dict.fromkeys(map(_place, reversed(stacks)))]
+    sites = [*dict.fromkeys(map(_site_phrase, reversed(stacks)))]
     lines = [f"  crashed:   {site}" for site in reversed(sites[:CRASH_SITES_MAX])]
     if more := len(sites[CRASH_SITES_MAX:]):
-        lines.append(f"             and {counted(more, 'more place')} in {EXPLANATION_FILE}")
+        lines.append(f"             and {counted(more, 'more crash site')} in {EXPLANATION_FILE}")
     if not (stacks and stacks[-1].frames):
         return lines, ""
     return lines, f"{until_option(stacks[-1].time_ns)} --debug {stacks[-1].node}"
@@ -89,7 +89,7 @@ def _is_in_own_code(stack: CrashStack) -> bool:
     return any(frame.is_own for frame in stack.frames)
 
 
-def _place(stack: CrashStack) -> str:
+def _site_phrase(stack: CrashStack) -> str:
     if not stack.frames:
         return f"no stack: {stack.why_missing}"
     frames = [frame for frame in stack.frames if frame.is_own] or stack.frames

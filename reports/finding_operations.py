@@ -67,7 +67,9 @@ def compared_operations(
 def shown_operations(
     found: Mapping[str, Any], named: Sequence[NamedOperation]
 ) -> list[NamedOperation]:
-    """Return those that a card has room for: the two of the headline, and the first others."""
+    """Return the operations that a card has room for: the two of the headline, and the first
+    others.
+    """
     kept = [*dict.fromkeys(map(id, (*compared_operations(found, named), *named)))][:OPERATIONS_MAX]
     return [operation for operation in named if id(operation) in kept]
 

@@ -39,7 +39,9 @@ class GuaranteeBreach(NamedTuple):
 
 
 class GuaranteeStatus(NamedTuple):
-    """By the words of each broken line: `links` to its evidence, and what went wrong where."""
+    """The `lines` of the guarantees. By the text of each broken line: `links` to its evidence, and
+    what went wrong where.
+    """
 
     lines: Sequence[Guarantee] = ()
     links: Mapping[str, str] = {}
@@ -71,8 +73,8 @@ def link_to_run(folder: str) -> str:
 
 
 def breaches_of_search(shown: RunResult, link: Callable[[str], str]) -> Iterator[GuaranteeBreach]:
-    """Yield those of the search that a run stands for. `link` gets the folder of a run, or ``""``
-    if none was kept.
+    """Yield the breaches of the search that a run stands for. `link` gets the folder of a run, or
+    ``""`` if none was kept.
     """
     search = shown.search or Summary()
     for violation in search.violations:

@@ -1,4 +1,5 @@
-"""What valid runs proved: one line for each guarantee, with its evidence.
+"""What passing runs have proved: one line for each guarantee, with its evidence, such as the number
+of operations that were checked. Such a line is a *tick*.
 
 The console, the page of a run and the page of a night show these lines. Each checker words its own,
 as the ticks of its `harness.checkers.traits.Traits`.

@@ -30,7 +30,9 @@ def job_guarantees(summaries: Sequence[Summary], world_labels: Sequence[str]) ->
 def job_standing(
     summaries: Sequence[Summary], world_labels: Sequence[str], link: Callable[[str], str]
 ) -> GuaranteeStatus:
-    """Return those of a job that has not passed. `link` gets the folder of a run."""
+    """Return the status of the guarantees of a job that has not passed. `link` gets the folder of a
+    run.
+    """
     breaches = []
     for summary, world_label in zip(summaries, world_labels, strict=False):
         found = [*violations_in(summary), *map(Finding.of, summary.violations)]

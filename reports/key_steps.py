@@ -1,4 +1,5 @@
-"""The timeline of a failure in a few steps, with the state of each node at each of them.
+"""Condense the events that led to a checker's finding into a timeline of a few steps, with the
+state of each node at each of them. Its input is the finding's *card*, its section of the report.
 
 The pages of a night and of a shrunk run draw it (``assets/parts.html``). Its steps are the most
 telling lines of the finding's card.

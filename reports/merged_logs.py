@@ -49,7 +49,7 @@ class LogPosition(NamedTuple):
 def logged_lines(
     evidence: Sequence[Mapping[str, Any]], logs: Sequence[NodeLog]
 ) -> dict[str, LogPosition]:
-    """Return the places of the lines that findings quote, by the words of these findings."""
+    """Return the positions of the lines that findings quote, by the messages of these findings."""
     positions: dict[str, LogPosition] = {}
     for log in logs:
         prefix = f"{log.node} logged: "
@@ -87,7 +87,7 @@ def merged_logs(
     timed = [log for log in logs if log.times is not None]
     rows: list[LogRow] = []
     for log in timed:
-        # One write may hold many lines, so a time does not tell the place of a quoted one.
+        # One write may hold many lines, so a time does not tell the position of a quoted one.
         quoted = {
             positions[card.what].offset: card
             for card in cards

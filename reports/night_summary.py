@@ -149,7 +149,7 @@ def _row(
 ) -> NightRow:
     failing = [cause for cause in causes if cause.entry == step.name and cause.fails_night]
     now = "unfinished" if outcome is None else grade(step, outcome)
-    message = _words(step, outcome)
+    message = _description(step, outcome)
     if failing and now in ("passed", "unknown", "skipped"):
         own = "it was skipped" if now == "skipped" else "its own runs"
         now, message = "failed", f"{counted(len(failing), 'cause')} still open; {own}: {message}"
@@ -191,7 +191,7 @@ def _flaky(grades: Sequence[str]) -> str:
     return f"not passed in {failed} of {len(finished)} ({failed / len(finished):.0%})"
 
 
-def _words(step: PlanEntry, outcome: EntryOutcome | None) -> str:
+def _description(step: PlanEntry, outcome: EntryOutcome | None) -> str:
     """Return why the entry did not finish, or the run with an unexpected verdict, or that all is as
     expected.
     """

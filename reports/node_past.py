@@ -39,13 +39,15 @@ class NodePast(NamedTuple):
     advice: str = ""
 
 
-class _Said(NamedTuple):
+class _LoggedLine(NamedTuple):
     at_ns: int
     line: str
 
 
 def past_of(found: Finding, at_ns: int, context: FindingContext) -> NodePast:
-    """Return it for the node of a finding. If the whole system does not serve, any may be slow."""
+    """Return the past of the node of a finding. If the whole system does not serve, any may be
+    slow.
+    """
     advice = "" if is_about_recovery(found) else found.advice
     if at_ns < 0 or not (found.node or is_about_recovery(found)):
         return NodePast(advice=advice)
@@ -55,11 +57,11 @@ def past_of(found: Finding, at_ns: int, context: FindingContext) -> NodePast:
         return NodePast(done, advice=advice)
     last_message, is_slow = "", False
     for log in logs:
-        since_ns, until_ns = _life_ns(log.node, at_ns, context)
+        since_ns, until_ns = _process_span_ns(log.node, at_ns, context)
         until_ns = until_ns if is_about_recovery(found) else at_ns
         lines = [*_lines(log, since_ns, until_ns)]
         is_slow |= _gets_on(lines, (since_ns + until_ns) // 2)
-        last_message = _last_said(log.node, lines, until_ns) if found.node else ""
+        last_message = _last_message(log.node, lines, until_ns) if found.node else ""
     if is_slow and found.advice and is_about_recovery(found):
         advice = f"the log still showed progress; {found.advice}"
     return NodePast(done, last_message, advice)
@@ -110,7 +112,7 @@ def _deed(event: Event, *, with_node: bool) -> str:
     return f"{noun}{whose} at {_seconds(event.at_ns)}"
 
 
-def _life_ns(node: str, at_ns: int, context: FindingContext) -> tuple[int, int]:
+def _process_span_ns(node: str, at_ns: int, context: FindingContext) -> tuple[int, int]:
     """Return when the process of a node began, and when something ended it after `at_ns`."""
     own = [event for event in rare_events(context.trace) if event.node == node]
     starts = [event.at_ns for event in own if isinstance(event, Started) and event.at_ns <= at_ns]
@@ -127,15 +129,15 @@ def _life_ns(node: str, at_ns: int, context: FindingContext) -> tuple[int, int]:
     return max(starts, default=0), min([*ends, last_ns])
 
 
-def _lines(log: NodeLog, since_ns: int, until_ns: int) -> Iterator[_Said]:
+def _lines(log: NodeLog, since_ns: int, until_ns: int) -> Iterator[_LoggedLine]:
     for offset, data in log.before(log.offset_at(until_ns), _ROOM):
         line = plain_text(data.decode(errors="replace")).strip()
         # The start is noted a moment after the program has begun to run.
         if line and (at_ns := log.time_of(offset)) >= since_ns - _SILENT_NS // 10:
-            yield _Said(at_ns, line)
+            yield _LoggedLine(at_ns, line)
 
 
-def _gets_on(lines: Sequence[_Said], after_ns: int) -> bool:
+def _gets_on(lines: Sequence[_LoggedLine], after_ns: int) -> bool:
     """Return whether a later line tells of a new step or share. A node that hangs may say the same
     again and again, with other numbers.
     """
@@ -152,7 +154,7 @@ def _gets_on(lines: Sequence[_Said], after_ns: int) -> bool:
     return False
 
 
-def _last_said(node: str, lines: Sequence[_Said], until_ns: int) -> str:
+def _last_message(node: str, lines: Sequence[_LoggedLine], until_ns: int) -> str:
     if not lines:
         return f"{node} has logged nothing since its start"
     at_ns, line = lines[-1]

@@ -1,4 +1,5 @@
-"""The keys that an operation names, for the filter of a run's page.
+"""Find the keys that an operation of the history names, so that the HTML report of a run can filter
+operations by key.
 
 A history does not declare its keys, so the shape of a value decides.
 """

@@ -199,7 +199,7 @@ class _Gap:
 
 
 def _gaps(keys: Sequence[tuple[int, int]], records: Iterable[Numbered]) -> dict[int, str]:
-    """Return the place of a row -> what is left out between it and the one before."""
+    """Return the index of a row -> what is left out between it and the one before."""
     gaps: dict[int, _Gap] = defaultdict(_Gap)
     for at_us, number, record in records:
         if sort_of(record) in ("", "client") or getattr(record, "operation", "") == "sync_begins":

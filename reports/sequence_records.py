@@ -28,7 +28,7 @@ _MENTIONS: Final = 8
 
 
 class Numbered(NamedTuple):
-    """A record, and its place among those of `records_of`."""
+    """A record, and its index among those of `records_of`."""
 
     at_us: int
     number: int

@@ -39,7 +39,7 @@ class StoryChart(msgspec.Struct, frozen=True):
 
 
 def story_chart(card: Card) -> StoryChart | None:
-    """Return None if neither the finding nor a line of its story has a time."""
+    """Return the marks of a card; None if neither its finding nor any of its lines has a time."""
     lines = [line for line in card.lines if line.at_us >= 0]
     events = [StoryEvent(line.at_us, line.who or "network", line.text, line.here) for line in lines]
     times_us = [line.at_us for line in lines]

@@ -26,11 +26,12 @@ _HEADINGS: Final = {
     "no effect": "no effect",
     "nothing to strike": "does not apply",
 }
-"""The states of entries as results store them, the best first -> the words that are shown."""
+"""The states of planned faults as results store them, the best first -> the words that are shown.
+"""
 
 
 class TestedRow(NamedTuple):
-    """The faults of one `target` at one `place`, by the heading of their state."""
+    """The faults of one `target` at one crash site, `place`, by the heading of their state."""
 
     target: str
     place: str
@@ -50,7 +51,7 @@ def table_of(search: Summary, results: RunResult) -> TestedTable:
     rows: list[TestedRow] = []
     for target, states in search.everyday.items():
         sites: dict[str, defaultdict[str, list[str]]] = {}
-        for fault_name, state in sorted(states.items(), key=lambda pair: _by_place(pair[0])):
+        for fault_name, state in sorted(states.items(), key=lambda pair: _by_site(pair[0])):
             fault, site = fault_and_site(fault_name)
             where = str(site).partition(" ")[2] if site else ""
             sites.setdefault(where, defaultdict(list))[_HEADINGS[state]].append(fault)
@@ -76,8 +77,8 @@ def _first_gaps(search: Summary) -> list[str]:
     ]
 
 
-def _by_place(fault_name: str) -> list[str]:
-    """Sort faults without a place first, then those at children, then by phase and file."""
+def _by_site(fault_name: str) -> list[str]:
+    """Sort faults without a crash site first, then those at children, then by phase and file."""
     site = fault_and_site(fault_name)[1]
     if isinstance(site, FileSite):
         return [site.phase, site.files, site.operation]
@@ -140,14 +141,14 @@ def gap_phrases(search: Summary) -> list[str]:
 def _phrase_of(table: TestedTable, *headings: str) -> str:
     """Return ``not yet: worker (kill, 3 at files or children), db (restart)``."""
     plain: defaultdict[str, list[str]] = defaultdict(list)
-    at_places: defaultdict[str, list[str]] = defaultdict(list)
+    at_sites: defaultdict[str, list[str]] = defaultdict(list)
     for row in table.rows:
         for fault in (fault for heading in headings for fault in row.faults.get(heading, ())):
             plain[row.target] += [] if row.place else [fault]
-            at_places[row.target] += [f"{fault}: {row.place}"] if row.place else []
+            at_sites[row.target] += [f"{fault}: {row.place}"] if row.place else []
     parts = []
     for target, faults in plain.items():
-        sites = at_places[target]
+        sites = at_sites[target]
         if len(sites) > 1:
             sites = [f"{len(sites):,} at files or children"]
         parts.append(f"{target} ({', '.join([*faults, *sites])})")

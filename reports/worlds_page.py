@@ -1,4 +1,5 @@
-"""The one page of a job: a scenario that ran in several worlds, such as the main job.
+"""The HTML page of a *job*: one scenario that ran in several worlds, such as simulation and local
+processes. The run or search in each world is a *part*.
 
 It has the lines that the console prints, and links the report of each part.
 """

@@ -1,4 +1,6 @@
-"""Keeps ``replay --debug`` waiting while the user looks at the stopped node."""
+"""Keep ``replay --debug`` waiting, until Enter or Ctrl-C, while the user looks at the stopped node
+with a debugger.
+"""
 
 from __future__ import annotations
 

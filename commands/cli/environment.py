@@ -139,7 +139,7 @@ def _say(text: str) -> None:
     print(f"reprise: {text}", file=sys.stderr, flush=True)  # noqa: T201 - rich is not installed yet
 
 
-def _show_life() -> None:
+def _show_activity() -> None:
     for count in itertools.count(1):
         time.sleep(_SILENCE_MAX_S)
         os.write(2, f"reprise: still installing, {count * _SILENCE_MAX_S} s so far\n".encode())
@@ -147,7 +147,7 @@ def _show_life() -> None:
 
 def _main(root: Path, lock: str, libraries: Sequence[str]) -> int:
     if sys.stderr:  # otherwise any file may get its descriptor
-        threading.Thread(target=_show_life, daemon=True).start()
+        threading.Thread(target=_show_activity, daemon=True).start()
     try:
         make(root, lock, libraries)
     except _Failed as failure:

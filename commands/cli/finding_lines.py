@@ -34,7 +34,9 @@ def finding_lines(results: RunResult) -> list[str]:
 
 
 def finding_blocks(results: RunResult, card: Card | None = None) -> list[Block]:
-    """Return those lines; with the `card` of the first finding, also what its node went through."""
+    """Return `finding_lines` as blocks; with the `card` of the first finding, also what its node
+    went through.
+    """
     kinds = shown_kinds(results) if results.valid is False else []
     kinds = kinds or alike(results.evidence)
     excused = [

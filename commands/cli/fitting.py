@@ -1,4 +1,5 @@
-"""Fit a failure into a terminal: 25 lines of 100 characters, with short paths.
+"""Fit the output about a failed run into one screen of a terminal: 25 lines of 100 characters, with
+short paths. The output comes in `Block`s, of which the least needed are left out first.
 
 What is meant to be copied is never wrapped or left out.
 """

@@ -1,4 +1,6 @@
-"""The summary of a night as lines for the terminal. If it has failed, that fits into one screen."""
+"""Format the summary of a nightly run for the terminal: the entries of its plan, and the causes of
+failure that they found. If it has failed, that fits into one screen.
+"""
 
 from pathlib import Path
 from typing import Final
@@ -16,7 +18,7 @@ _TO_COPY: Final = ("reproduce: ", "report: ")
 
 
 def night_lines(view: NightView, index: Path) -> list[str]:
-    """Return them for a `view` whose paths open from here."""
+    """Return the lines for a `view` whose paths open from here."""
     if not view.counts.keys() & {"failed", "error"}:
         return [*map(from_here, render_summary(view, index, is_portable=False).splitlines())]
     listed = [cause for cause in view.causes if not cause.is_history and cause.state != "accepted"]

@@ -45,7 +45,7 @@ def note_as_own(file: Path) -> None:
 
 
 def _notes_of(file: Path, *, makes_folder: bool = False) -> Iterator[Path]:
-    """Yield the places for the hash of `file`, the best one first."""
+    """Yield the paths for the hash of `file`, the best one first."""
     name = sha256(os.fsencode(file.resolve())).hexdigest()
     for folder_of in (_in_cache, _in_temporary_folder):
         with suppress(OSError, RuntimeError):  # the second: this user has no home

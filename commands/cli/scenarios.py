@@ -1,4 +1,6 @@
-"""Make one scenario for each world of a request, and check that the world supports its faults."""
+"""Turn the parsed options of a command (a `CommandRequest`) into one `Scenario` for each world that
+it names, and check that each world supports the scenario's faults.
+"""
 
 from __future__ import annotations
 

@@ -35,12 +35,12 @@ def short_story(card: Card) -> list[str]:
     if any(line.place for line in card.lines):
         return _last_steps(card)
     if not card.subject and (answers := _around_wrong_value(card)):
-        return _told("the wrong answer", answers, card)
+        return _formatted("the wrong answer", answers, card)
     stuck = [line for line in card.lines if line.sign == STUCK][:_STUCK_MAX]
     rest = [line for line in card.lines if line.sign not in (STUCK, WAIT)]
     shown = [*stuck, *_most_telling(rest, card, LINES_MAX - len(stuck))]
     name = card.subject or ("who is stuck" if stuck else "the last crash")
-    return _told(name, shown, card) if shown else []
+    return _formatted(name, shown, card) if shown else []
 
 
 def _around_wrong_value(card: Card) -> list[CardLine]:
@@ -96,10 +96,10 @@ def _last_steps(card: Card) -> list[str]:
     wrong = [at for at, line in enumerate(steps) if line.here]
     steps = steps[: wrong[-1] + 1] if wrong else steps
     shown = sorted([*steps[-STEPS_MAX:], *_around_wrong_value(card)], key=lambda line: line.at_us)
-    return _told("the last steps", shown, card) if shown else []
+    return _formatted("the last steps", shown, card) if shown else []
 
 
-def _told(name: str, shown: list[CardLine], card: Card) -> list[str]:
+def _formatted(name: str, shown: list[CardLine], card: Card) -> list[str]:
     width = max(len(line.who or "network") for line in shown)
     output = [f"{name} ({len(shown)} of {len(card.lines)} lines of the report)"]
     for line in shown:

@@ -251,8 +251,8 @@ def _by_importance(
     chosen = [
         bisect_right(states, at_us, key=lambda state: state.at_us) - 1 for at_us in moments_us
     ]
-    lives = [(state.process, state.phase) for state in states]
-    changes = [at for at in range(1, len(states)) if lives[at] != lives[at - 1]]
+    incarnations = [(state.process, state.phase) for state in states]
+    changes = [at for at in range(1, len(states)) if incarnations[at] != incarnations[at - 1]]
     yield from (0, len(states) - 1, *chosen)
     yield from range(0, len(states), 4 * len(states) // limit)
     yield from changes

@@ -1,4 +1,6 @@
-"""The picture of the steps from a committed entry to a durable snapshot, with the crashes at each.
+"""The data for a picture in reports of the reference cluster. It shows the steps from a committed
+log entry to a durable snapshot, and how many crashes hit each. In the *window* between apply and
+snapshot, a crash makes the node apply entries again.
 
 Its numbers are those of `harness.checkers.reference.replay_window`, summed over runs or searches.
 """

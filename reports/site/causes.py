@@ -1,4 +1,6 @@
-"""The causes of a plan for ``reprise serve``. Each night lists all, so only the newest is read."""
+"""Read the causes of failure that the nightly runs of one plan have found, for a page of ``reprise
+serve``. Each night lists all, so only the newest is read.
+"""
 
 from pathlib import Path
 

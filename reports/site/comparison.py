@@ -1,4 +1,6 @@
-"""Two runs side by side: scenario, verdicts, facts, latencies, and where their histories part."""
+"""The data for the page of ``reprise serve`` that compares two stored runs: scenario, verdicts,
+facts, latencies, and the first operation in which their histories differ.
+"""
 
 from collections.abc import Mapping, Sequence
 from itertools import zip_longest

@@ -1,4 +1,6 @@
-"""Filter the rows of a store by words, verdict, kind, workload, world, version and date."""
+"""The search form of ``reprise serve``: filter the list of stored runs by words, verdict, kind,
+workload, world, version and date.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Final

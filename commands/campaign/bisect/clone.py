@@ -1,4 +1,5 @@
-"""A temporary clone of the user's repository, in which ``git bisect`` runs.
+"""A temporary clone of the user's repository, in which ``reprise bisect`` drives ``git bisect`` to
+find the commit that introduced a failure.
 
 A worktree would be cheaper, but git records it in the user's repository. That is only read here.
 """

@@ -90,7 +90,7 @@ class CommitRequest(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class SystemCommitRequest(CommitRequest, frozen=True, kw_only=True):
-    """The question to a commit of a system."""
+    """The request for a commit of a user's system."""
 
     project: Project
     extensions: dict[str, str]
@@ -156,7 +156,7 @@ def try_seed(
         results = finished.results
         return finished, judge(Goals(fix=fix), [record_of(results)]).lack, results.facts
 
-    # The judge compares the faults of the runs, so they need not strike.
+    # The judge compares the faults of the runs, so they need not fire.
     return deciding_run(msgspec.structs.replace(scenario, must_strike=False), failed.facts, attempt)
 
 

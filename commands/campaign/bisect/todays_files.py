@@ -18,10 +18,10 @@ from reprise.harness.records.project import Project
 
 
 class TodaysFiles(NamedTuple):
-    """Paths are relative to the root of the project."""
+    """The files that a commit gets from today. Paths are relative to the root of the project."""
 
     rules: dict[str, str]
-    """Today's file -> its place in the clone, whatever the commit has there."""
+    """Today's file -> its path in the clone, whatever the commit has there."""
     if_missing: set[str]
 
 

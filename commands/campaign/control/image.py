@@ -1,4 +1,5 @@
-"""The image of the control container, built with Docker's client when it is missing or outdated.
+"""Build the Docker image of the *control container*, the privileged container in which ``reprise
+control`` runs a command, when it is missing or outdated.
 
 It has the base of the nodes' image, and on that three stages: tools and libraries, what the user
 installs, and Reprise. The tag of each is a hash of what went into it, so what changes least is

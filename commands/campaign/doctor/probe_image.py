@@ -1,4 +1,5 @@
-"""A container image for `server`, made of this machine's Python, ``sh`` and ``cp``.
+"""Build a container image for the tiny server that ``reprise doctor`` tests, from this machine's
+Python, ``sh`` and ``cp``.
 
 It needs neither a registry nor a build, and is removed after its use.
 """

@@ -1,4 +1,5 @@
-"""Run probes so that one that fails, crashes or hangs ends only itself, and leaves nothing behind.
+"""Run the *probes* of ``reprise doctor``, each of which tries one feature of this machine. A probe
+that fails, crashes or hangs ends only itself, and leaves nothing behind.
 
 Each probe has two processes. The worker calls it. The supervisor ends the worker when its time is
 up or the command has ended, even by SIGKILL, and then removes its processes, mounts and files.
@@ -36,7 +37,7 @@ _FORK: Final = multiprocessing.get_context("fork")
 
 
 class MachineProbe(msgspec.Struct, frozen=True):
-    """One thing to try."""
+    """One feature of this machine to try."""
 
     call: Callable[[Path], str]
     """Gets an empty folder. Returns what works, or raises WorldFailed."""

@@ -1,4 +1,4 @@
-"""Exploration of crashes: every case up to a bound.
+"""``reprise explore``: check every crash state, the disks that a crash could leave, up to a bound.
 
 =====================  =============================================================================
 `checked_states`       pure: tries each image once, and keeps the failures
@@ -7,7 +7,7 @@
 `cause_stories`        pure: a cause in words, with the operations around it
 `program`              all of that for any program: ``explore --run``
 `operation_crashes`    for a `single_node` of a system
-`disk_images`          for a node of the reference cluster, with its `promises`
-`crash_pairs`          all schedules of two crashes of the reference cluster
 =====================  =============================================================================
+
+The explorations of the reference cluster are in `commands.campaign.reference.explore`.
 """

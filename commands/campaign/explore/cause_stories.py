@@ -38,7 +38,7 @@ _ZEROS = OperationSource("and leaves", "zeros in its place")
 
 
 class Stories:
-    """Words for the operations of `disk`."""
+    """Describes the file operations of `disk`, and the failures of its crash states."""
 
     def __init__(self, disk: ReplayedDisk, callers: Callers) -> None:
         self._disk, self._operations, self._callers = disk, disk.operations, callers

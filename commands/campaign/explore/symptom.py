@@ -14,8 +14,9 @@ LINE_MAX = 300
 
 
 class Symptom(msgspec.Struct, frozen=True):
-    """`words` are for the user. Two states fail alike if they have one `message`, which has no
-    particulars (`cluster.error_line`).
+    """How a check has failed. `words` is the text for the user, and `place` the code that failed.
+    Two states fail alike if they have one `message`, which has no particulars
+    (`cluster.error_line`).
     """
 
     words: str

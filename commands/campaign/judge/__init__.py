@@ -1,4 +1,4 @@
-"""The one judge of all attempts: what they prove and lack, and whether they show a fix. Pure.
+"""The verdict on all runs (*attempts*) of a search: what they prove, lack and say of a fix. Pure.
 
 ===============  ===================================================================================
 `run_record`     what is remembered of an attempt, and the outcome with which it has ended

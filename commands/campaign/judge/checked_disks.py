@@ -1,4 +1,5 @@
-"""The verdict on the crash states of one program, whose disks are checked without a test run.
+"""The verdict on the *crash states* of one program: the disks that a crash could leave, each of
+which was checked without a full test run.
 
 ``explore --run``, ``--phase start`` and ``--phase load`` ask for it. They have no history, and so
 no `RunRecord`. This module imports little: each module makes the fork of every check slower.

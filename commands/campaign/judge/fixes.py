@@ -1,4 +1,5 @@
-"""Whether a repeat of a failed run shows that its bug is gone. Nights and bisections ask this.
+"""Decide whether a repeat of a failed run, on a changed program, shows that its bug is gone.
+Nightly runs and bisections ask this.
 
 A repeat that does not fail proves little: its faults may have missed, or another bug may have ended
 it first. Each function returns what the repeat lacks as evidence, or None if it lacks nothing.

@@ -24,7 +24,7 @@ _FORGOTTEN_AFTER_NIGHTS: Final = 30
 
 
 class Goal(msgspec.Struct, frozen=True):
-    """An entry of the list, a recording, or a kind of crash with a kind of loss.
+    """A planned fault, a recording, or a kind of crash with a kind of loss.
 
     An attempt of this `kind` covers it, in about `cost_s`.
     """
@@ -62,7 +62,7 @@ class Goals(msgspec.Struct, frozen=True, kw_only=True):
     fix: Fix | None = None
     untested_workloads: Sequence[str] = ()
     kinds_of_fault: Collection[str] = ()
-    """The nemeses that the seeds draw. At least one must have struck."""
+    """The nemeses that the seeds draw. At least one must have fired."""
     facts: Mapping[str, int] = {}
     """The smallest sum of each over all seeds."""
     guarantees: Mapping[str, str] = {}

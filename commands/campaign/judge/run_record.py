@@ -105,7 +105,7 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     state: AttemptState = msgspec.field(default=COUNTED, name="aside")
     kind: AttemptKind = SEED
     goals: tuple[str, ...] = ()
-    """Those that it was made for, apart from entries of the list."""
+    """Those that it was made for, apart from planned faults."""
     what: str = ""
     """Of a run without results: why. Of a trial or a crash state: what it found. Of a seed that was
     cut off: its overdue work.

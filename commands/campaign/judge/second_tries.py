@@ -19,7 +19,9 @@ from reprise.commands.campaign.judge.run_record import (
 
 
 def needs_second_try(first: RunRecord) -> bool:
-    """Return whether it proved nothing, or is a control whose failure may be the recording's."""
+    """Return whether an attempt proved nothing, or is a control whose failure may be the
+    recording's.
+    """
     return first.may_be_replaced or (first.kind == CONTROL and first.outcome == "failed")
 
 

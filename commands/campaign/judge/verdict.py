@@ -55,11 +55,12 @@ _STARTS_UNTIL_MEASURED: Final = 10
 """Until `_PASSES_MIN` attempts have shown the usual waits, one may last so many first starts."""
 _PASSES_MIN: Final = 3
 _ADVICE_MARGIN: Final = 1.25
-"""A longer search sees further places and kinds of crash, and its seeds grow."""
+"""A longer search sees further crash sites and kinds of crash, and its seeds grow."""
 
 
 class SearchVerdict(msgspec.Struct, frozen=True):
-    """One that is not valid has a `first` attempt to blame, or `reasons`, or both.
+    """The verdict of a search. One that is not valid has a `first` attempt to blame, or `reasons`,
+    or both.
 
     A valid one is `thin` if more time would bring further goals, see `Summary.thin`.
     """
@@ -207,7 +208,7 @@ def _kinds_missing(goals: Goals, facts: Mapping[str, Any]) -> list[str]:
 
 
 def _had_other_faults(facts: Mapping[str, Any]) -> bool:
-    """Return whether a fault has struck that is the kind of no nemesis."""
+    """Return whether a fault has fired that is the kind of no nemesis."""
     faults = facts.get("faults", {})
     return any(
         (facts.get("crash_points_hit"), faults.get("clean-stop"), faults.get("kill-process"))

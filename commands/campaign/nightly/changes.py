@@ -32,7 +32,7 @@ _COMMITS_MAX, _HUNKS_MAX, _DROPPED_MAX = 50, 60, 5
 
 
 def note_changes(plan: NightPlan, step: PlanEntry, cause: KnownCause, store: Path) -> None:
-    """Add them to the explanation of its reproducer, if an earlier night has tested a commit."""
+    """Add the changes to the reproducer of `cause`, if an earlier night has tested a commit."""
     run, good = RunFolder(store / cause.example.run), cause.good_commit
     if not (good and step.commit.id and cause.example.run and run.path.is_dir()):
         return

@@ -1,4 +1,5 @@
-"""The child processes of a night: how the night starts and stops them, and how they begin.
+"""Start and stop the child processes of a nightly run, in which the entries of its plan are carried
+out. The last functions run in the child, at its start.
 
 Each leads a session, so that Ctrl-C reaches only the night, which then stops the child. It exits
 when the night does, even if that was killed.

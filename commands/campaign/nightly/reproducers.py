@@ -167,7 +167,7 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
     def _attempts(self, cause: KnownCause, run: RunFolder) -> tuple[Attempt, Scenario]:
         """Return the `run` that has failed, and the scenario that repeats it with other seeds."""
         stored = load_scenario(run.read_scenario(), self.known)
-        # `lack_of` compares the faults of the runs, so they need not strike.
+        # `lack_of` compares the faults of the runs, so they need not fire.
         stored = repeatable = replace(stored, must_strike=False)
         subject = subject_of(stored.system)
         if not subject.quick_seeds:  # slow seeds cannot wait for the same faults to come by chance

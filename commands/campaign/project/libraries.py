@@ -1,4 +1,5 @@
-"""Name the installed programs and libraries that took part in a run, with their hashes.
+"""Name the installed programs and libraries that took part in a run, with their hashes. A *guest*
+is a process in the simulator.
 
 If a replay differs, these say whether that has a reason. What no guest opened does not count.
 """

@@ -1,4 +1,6 @@
-"""Find the user's project from a regression test, wherever the test was copied to."""
+"""`find_project`: used by the regression tests that ``reprise shrink`` writes. It finds the folder
+of the user's program, wherever the test was copied to.
+"""
 
 from __future__ import annotations
 

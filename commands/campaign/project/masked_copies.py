@@ -1,4 +1,7 @@
-"""Copy a file of the user into a run: without its passwords, and never more open than it was."""
+"""Copy a file of the user's program into the folder of a failing run, for its replay. Passwords in
+it are masked, and the copy is never readable by more users than the original, because stores of
+runs get uploaded.
+"""
 
 from __future__ import annotations
 

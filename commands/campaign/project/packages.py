@@ -1,6 +1,6 @@
 """Identify installed Python packages: which one a file belongs to, the hash of its content, and its
-release. Runs record that, so that a replay or a remote worker can tell whether it has the same
-libraries.
+release. With these, a replay, a nightly run or a remote worker can tell whether it has the same
+libraries as an earlier run.
 """
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-"""Follow commands to the files that they name, and these to the files that they import or name.
+"""Find the files of the user's program without running it: follow commands to the files that they
+name, and these to the files that they import or name.
 
 This finds what a copy of the project needs beside the files that nodes were seen to open: those of
 clients, of containers, and of other seeds. Workers get these files before their first run.

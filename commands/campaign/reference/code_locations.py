@@ -41,7 +41,7 @@ def explained(finished: Finished) -> Finished:
 
 @without_breakpoints()
 def with_code_locations(finished: Finished) -> Finished:
-    """Return a failed run with its places, unless a second run is not the same."""
+    """Return a failed run with its source locations, unless a second run is not the same."""
     if finished.results.valid is not False or finished.results.is_cut_off:
         return finished
     numbers: dict[_Calls, int] = {(): 0}

@@ -1,4 +1,5 @@
-"""The rows in which the states of two replicas differ.
+"""Explain a divergence of the reference cluster (Reprise's own Raft store): when a checker finds
+that two replicas differ, add to its finding the rows in which they do.
 
 A run records hashes of states, not the states. Where hashes differ, a simulated run is repeated
 from its tape, which gives the same run, and the rows are read at the entry in question.

@@ -1,5 +1,6 @@
 """The defaults of the *main job*, which is what ``reprise run`` tests if the user names no
-workload: the reference cluster (Reprise's own Raft store) with crashes while it replays its log.
+workload: the reference cluster (Reprise's own Raft store) under the workload ``registry``, with
+faults aimed at the replay of its log after a crash.
 """
 
 from __future__ import annotations
@@ -43,7 +44,7 @@ Each part has the aimed faults, and needs their effect for a pass (`needed_repla
 On real processes one run must itself show every guarantee: replays without effect, a rollback that
 halts, and synced writes that survive. In simulation many seeds do so together, with small log
 segments and with failing disks: a write whose fsync has failed must not be acknowledged. The seeds
-take turns at data keys of each age; real nodes get the longest life of keys.
+take turns at data keys of each age; real nodes get the longest history of keys.
 """
 
 

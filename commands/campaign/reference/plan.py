@@ -269,7 +269,7 @@ def _random_faults(
     asked: Collection[str],
 ) -> Package:
     """Return the random faults, aimed at the Raft groups. They stop `calm_s` before the end of the
-    load. Those in `asked` strike at least once.
+    load. Those in `asked` fire at least once.
     """
     by_user = PROFILE not in options
     rare = options.get("interval_s", FREQUENT_S) >= FREQUENT_S

@@ -1,6 +1,6 @@
 """Profiles: the kinds of run that a search of the reference cluster draws from, one for each seed.
 
-A profile says which faults strike and at what pace; most seeds have episodes. All other settings
+A profile says which faults fire and at what pace; most seeds have episodes. All other settings
 are drawn independently of it (`commands.campaign.seeds.settings`). The cluster must survive them
 all. What the user chose stays, and the option ``profile`` chooses one for all seeds.
 

@@ -29,7 +29,7 @@ SHRINK_BUDGET_S: Final = 60.0
 
 
 class ReferenceRepeating(Repeating):
-    """See `Repeating`."""
+    """Replays and shrinks runs of the reference cluster; see `Repeating`."""
 
     def replay(self, job: RepeatJob, times: int | None) -> Conclusion:
         if times is not None:

@@ -50,7 +50,7 @@ class StepWatch:
 
     def __init__(self, on_step: Callable[[CodeStep], None]) -> None:
         self.step_of_event: list[int | None] = []
-        """By place in the trace; None for an event that no node caused, such as a fault."""
+        """By index in the trace; None for an event that no node caused, such as a fault."""
         self._on_step = on_step
         self._steps = 0
         self._is_decided = False

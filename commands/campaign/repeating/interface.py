@@ -125,7 +125,9 @@ class Conclusion(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Repeating(Protocol):
-    """Methods raise UserMistake for what the subject cannot do."""
+    """Replays and shrinks the runs of one subject. Methods raise UserMistake for what the subject
+    cannot do.
+    """
 
     def replay(self, job: RepeatJob, times: int | None) -> Conclusion:
         """Repeat the run where it ran; `times` is how often, if the user says so."""

@@ -1,4 +1,6 @@
-"""Replay a simulated system up to a moment, to look at its disks, logs, system calls and stacks."""
+"""``replay --until`` and ``--debug`` for a user's system: replay a simulated run up to a moment,
+and keep its disks, logs, system calls and stacks as they are then, for inspection.
+"""
 
 from __future__ import annotations
 

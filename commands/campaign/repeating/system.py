@@ -37,7 +37,7 @@ SHRINK_BUDGET_S: Final = 300.0
 
 
 class SystemRepeating(Repeating):
-    """See `Repeating`."""
+    """Replays and shrinks runs of a user's system; see `Repeating`."""
 
     def replay(self, job: RepeatJob, times: int | None) -> Conclusion:
         if _is_simulated(job):

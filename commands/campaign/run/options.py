@@ -1,4 +1,4 @@
-"""Options of a scenario: which exist, and which values they take.
+"""Validate the options of a scenario (``-o name=value``): which exist, and which values they take.
 
 An option is a name with a type that msgspec can convert to. Options of the cluster are here; those
 of a workload are in its module.

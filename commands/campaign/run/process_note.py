@@ -33,7 +33,7 @@ _FROM_OUTSIDE = (signal.SIGKILL, signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
 
 
 class ProcessNote:
-    """The side of the parent; the child gives `path` to `writing_note`."""
+    """The note as the parent reads it; the child gives `path` to `writing_note`."""
 
     def __init__(self, file: BinaryIO | None = None) -> None:
         self._file = file or tempfile.TemporaryFile()  # noqa: SIM115 - closed in `close`

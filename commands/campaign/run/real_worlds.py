@@ -53,7 +53,7 @@ def ignore(*_given: object) -> None:
 
 
 class Needs(msgspec.Struct, frozen=True, kw_only=True):
-    """What a run needs of its place."""
+    """What a run needs of its world."""
 
     nodes: int
     image: Callable[[Say], object]

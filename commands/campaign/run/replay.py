@@ -120,7 +120,7 @@ def replay(
             "another; copy the run again"
         )
     others = other_causes(cause, now) if cause else []
-    message = _words(differs, reasons, now.fingerprint)
+    message = _description(differs, reasons, now.fingerprint)
     if cause and others:
         message = "\n".join([message, *another_way("it", others, cause)])
     return {
@@ -182,7 +182,7 @@ def _reasons(versions: dict[str, list[str]], copy: ProgramCopy, *, of_system: bo
     return reasons
 
 
-def _words(differs: list[str], reasons: list[str], fingerprint: str) -> str:
+def _description(differs: list[str], reasons: list[str], fingerprint: str) -> str:
     if not differs:
         return f"identical: fingerprint {fingerprint}, history and trace byte for byte"
     if not reasons:

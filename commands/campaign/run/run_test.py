@@ -5,8 +5,8 @@ a crash state, in real time or in simulation. What differs between them is their
 
 =========================================  =====================================================
 `systems.execution.RealTimeTestbed`        a user's system on real processes
-`systems.lives.recorded_run`               the same, and its disks record all file operations
-`systems.lives.resumed_run`                the same, on the disks that a crash could have left
+`systems.crash_states.recorded_run`        the same, and its disks record all file operations
+`systems.crash_states.resumed_run`         the same, on the disks that a crash could have left
 `systems.runner`                           a user's system in the simulator
 `reference.real_nodes`                     our own Raft store on real processes
 `reference.simulation`                     our own Raft store in its simulator

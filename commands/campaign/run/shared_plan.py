@@ -122,7 +122,7 @@ def with_ending(
     first: Collection[str] = (),
     steps: type[ExactSteps] = ExactSteps,
 ) -> Package:
-    """Compose `packages` and the nemeses that end a run. Those named in `first` strike at least
+    """Compose `packages` and the nemeses that end a run. Those named in `first` fire at least
     once. `steps` carries out single steps, such as the healing.
     """
     last = Composed([steps(), ProcessNemesis(), *ending])
@@ -189,7 +189,7 @@ def make_test(
 ) -> Test:
     """Return the test of `scenario`: load and faults, healing, final operations, and `ending`.
 
-    `strikes` has the operations of each nemesis that must strike. `clocks` takes part if a fault
+    `strikes` has the operations of each nemesis that must fire. `clocks` takes part if a fault
     changes wall clocks. `listed` is a load that the scenario spells out. If it `warms_up_before`,
     `before_faults` includes `WARM_UP_NS`.
     """

@@ -49,7 +49,7 @@ _endings: list[threading.Event] = []
 
 @contextmanager
 def showing_life() -> Iterator[None]:
-    """Break every long silence until the block ends."""
+    """Print a line after every long silence, until the block ends."""
     SILENCE.end()
     _endings.append(threading.Event())
     watch_silence()
@@ -61,7 +61,7 @@ def showing_life() -> Iterator[None]:
 
 @contextmanager
 def shown_otherwise() -> Iterator[None]:
-    """Print no such line in this block, because a progress bar or another process shows life."""
+    """Print no such line in this block, because a progress bar or another process is at work."""
     before, SILENCE.is_shown = SILENCE.is_shown, True
     try:
         yield

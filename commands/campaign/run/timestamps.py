@@ -1,4 +1,4 @@
-"""Start times in the names of run folders."""
+"""The current time in the form that names the folder of a run."""
 
 from __future__ import annotations
 

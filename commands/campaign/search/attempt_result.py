@@ -51,7 +51,7 @@ def result_of(attempt: Attempt, results: RunResult, run: str = "") -> AttemptRes
     record = record_of(results, run)
     is_harmless = attempt.is_trial and (not record.is_finding or is_excused(results))
     if is_harmless and record.state != CUT_OFF:
-        record = replace(record, state=TRIAL, what=_trial_words(results), blocks_pass=False)
+        record = replace(record, state=TRIAL, what=_trial_message(results), blocks_pass=False)
     if attempt.kind == DISK_CONTROL and record.state != CUT_OFF:
         record = replace(record, state=DISK_CONTROL)
     return replace(result_with(attempt, record), checkers=results.checkers)
@@ -64,7 +64,7 @@ def result_with(attempt: Attempt, record: RunRecord) -> AttemptResult:
     return AttemptResult(attempt, record, [])
 
 
-def _trial_words(results: RunResult) -> str:
+def _trial_message(results: RunResult) -> str:
     what = f"{results.workload} without faults"
     if results.valid is True:
         return what

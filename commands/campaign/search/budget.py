@@ -1,4 +1,5 @@
-"""The moments at which a search with a budget must end. Pure.
+"""Compute from the time budget of a search when its runs are cut off, and when it must be over.
+Pure.
 
 A search ends within a tenth of its budget or 5 s, whichever is more. That *slack* is shared: runs
 may go on for a part of it, then undo their faults and are judged, and the rest is for the report.
@@ -28,7 +29,9 @@ still undoes its faults, and a run that is cut off cannot pass.
 
 
 class SearchBudget(NamedTuple):
-    """Times are those of `time.time`, which other processes share; infinite without a budget."""
+    """When a search must end. Times are those of `time.time`, which other processes share; infinite
+    without a budget.
+    """
 
     end_s: float
     first_end_s: float

@@ -36,7 +36,7 @@ from reprise.nemesis.episodes.planned_fault_steps import AT_MESSAGE
 from reprise.nemesis.episodes.planned_faults import SeenSites
 
 TRIES_MAX: Final = 5
-"""An entry that is never completed must not keep the search from all other faults."""
+"""A planned fault that is never completed must not keep the search from all other faults."""
 MISSES_MAX: Final = 2
 """Nor must one whose fault has no effect."""
 REPEATS_RARER: Final = 3
@@ -61,29 +61,30 @@ _OF_JUDGED_RUNS: Final = (
 ChecklistProgress = Mapping[str, dict[str, Any]]
 """The sums of those facts that say what was seen and tried."""
 Costs = Mapping[str, float]
-"""Entries in their order, with the seconds that each takes."""
+"""Planned faults in their order, with the seconds that each takes."""
 
 
 class _Turn(msgspec.Struct):
-    """A seed with `entries`, and its `progress` once it has ended."""
+    """A seed with `planned_faults`, and its `progress` once it has ended."""
 
-    entries: Sequence[str]
+    planned_faults: Sequence[str]
     is_repeat: bool
     progress: ChecklistProgress | None = None
 
 
 class Checklist:
-    """Hands out the entries that `list_with` gives for the places seen, to one of `every` seeds
-    from the `first` on.
+    """Hands out the planned faults that `list_with` gives for the crash sites seen, to one of
+    `every` seeds from the `first` on.
 
     If it `is_repeatable`, what a seed gets does not depend on how many others run beside it. It
     goes on from the progress of `earlier` searches.
 
-    An entry at messages first gets a few kinds, so that it keeps no other entry waiting, and then a
-    seed of its own for the rest.
+    A planned crash at messages first gets a few kinds of message, so that it keeps no other planned
+    fault waiting, and then a seed of its own for the rest.
 
-    If every seed may take entries and there are several `cores`, the list has priority. An entry at
-    messages then gets its own seed at once, and other runs use only the cores that are left.
+    If every seed may take planned faults and there are several `cores`, the list has priority. A
+    planned fault at messages then gets its own seed at once, and other runs use only the cores that
+    are left.
     """
 
     def __init__(
@@ -101,7 +102,7 @@ class Checklist:
         self._list_with, self._every, self._is_repeatable = list_with, every, is_repeatable
         self._earlier = earlier or {}
         self._progress = deepcopy({**self._earlier})
-        # An entry that was tried and has no age counts as tried in the last night.
+        # A planned fault that was tried and has no age counts as tried in the last night.
         done = self._earlier.get(PLANNED_DONE, ())
         tried = [fault for fault in done if _state(fault, self._earlier) == "tried"]
         self.earlier_ages = dict.fromkeys(tried, 1) | self._progress.pop(AGES, {})
@@ -109,15 +110,17 @@ class Checklist:
         """The seeds whose results do not count yet, by their number."""
         self._numbers: list[int] = []
         self.failed: list[str] = []
-        """The entries of the runs that were invalid. A fix must meet them again."""
+        """The planned faults of the runs that were invalid. A fix must meet them again."""
         self._is_hurried = False
         self._next_number = first
         self._has_planned_faults = bool(list_with({}))
         self.is_repeating = False
-        """Whether the entries that were last `due` have all had their turn."""
+        """Whether the planned faults that were last `due` have all had their turn."""
 
     def due(self, number: int, draw: Stream) -> Costs | None:
-        """Return the entries that the seed `number` may take; None if it must wait for results."""
+        """Return the planned faults that the seed `number` may take; None if it must wait for
+        results.
+        """
         is_urgent = self._is_hurried and not self.earlier_ages.keys() >= self._open().keys()
         if not self._has_planned_faults or (number < self._next_number and not is_urgent):
             return {}
@@ -135,32 +138,32 @@ class Checklist:
         self.is_repeating = not found
         if found:
             return found
-        costs = self._entries(self._progress)
+        costs = self._planned_faults(self._progress)
         return _shuffled(
             {fault: costs[fault] for fault in costs if fault_of(fault) is not FIRST_POWER_LOSS},
             draw,
         )
 
     def hurry(self) -> None:
-        """Let each seed take entries, as long as some were never tried."""
+        """Let each seed take planned faults, as long as some were never tried."""
         self._is_hurried = True
 
-    def hand_out(self, number: int, entries: Sequence[str]) -> dict[str, tuple[str, ...]]:
-        """Give `entries` to a seed. Return the kinds of message that were tried, for each entry
-        that now gets all its remaining ones.
+    def hand_out(self, number: int, planned_faults: Sequence[str]) -> dict[str, tuple[str, ...]]:
+        """Give `planned_faults` to a seed. Return the kinds of message that were tried, for each
+        of them that now gets all its remaining ones.
         """
-        self._turns[number] = _Turn(entries, self.is_repeating)
+        self._turns[number] = _Turn(planned_faults, self.is_repeating)
         self._numbers.append(number)
-        # The first seed shows places, so the one that strikes them does not wait long.
+        # The first seed shows crash sites, so the one that crashes there does not wait long.
         step = min(self._every, 1 + len(self._numbers))
         self._next_number = number + step * (REPEATS_RARER if self.is_repeating else 1)
         tried = self._progress.get(MESSAGES_TRIED, {})
-        whole = [] if self.is_repeating else filter(self._fills_a_seed, entries)
+        whole = [] if self.is_repeating else filter(self._fills_a_seed, planned_faults)
         return {fault: tuple(sorted(tried.get(fault, ()))) for fault in whole}
 
-    def reserve(self, number: int, entries: Sequence[str]) -> None:
-        """Note that a seed has `entries` anyway. It takes no turn of the list."""
-        self._turns[number] = _Turn(entries, is_repeat=False)
+    def reserve(self, number: int, planned_faults: Sequence[str]) -> None:
+        """Note that a seed has `planned_faults` anyway. It takes no turn of the list."""
+        self._turns[number] = _Turn(planned_faults, is_repeat=False)
 
     def learn(self, number: int, record: RunRecord) -> None:
         """Take the `record` of a seed. What it has not completed, or not judged, is due again."""
@@ -168,7 +171,7 @@ class Checklist:
         if record.valid is False:
             self.failed += facts.get(PLANNED_BEGUN, ())
         names = (SITES_SEEN, *_OF_JUDGED_RUNS) if record.is_judged else (SITES_SEEN,)
-        tries = dict.fromkeys([*turn.entries[:1], *facts.get(PLANNED_BEGUN, ())], 1)
+        tries = dict.fromkeys([*turn.planned_faults[:1], *facts.get(PLANNED_BEGUN, ())], 1)
         turn.progress = {_TRIES: tries} | {name: facts[name] for name in names if name in facts}
         if not self._is_repeatable:
             sum_facts(self._progress, self._turns.pop(number).progress or {})
@@ -185,7 +188,7 @@ class Checklist:
     def transfer_turn(self) -> int:
         """The turn of the draws that have brought a transfer, or else the next to try."""
         missed = self._progress.get(PLANNED_MISSED, {})
-        misses = sum(count for entry, count in missed.items() if _is_transfer(entry))
+        misses = sum(count for planned, count in missed.items() if _is_transfer(planned))
         return int(self._progress.get(_TURNS, {}).get(TRANSFER, misses))
 
     def _take_results(self, numbers: Iterable[int]) -> bool:
@@ -197,31 +200,32 @@ class Checklist:
             sum_facts(self._progress, self._turns.pop(earlier).progress or {})
         return True
 
-    def _entries(self, progress: ChecklistProgress) -> Costs:
+    def _planned_faults(self, progress: ChecklistProgress) -> Costs:
         return self._list_with(progress.get(SITES_SEEN, {}))
 
     def _open(self) -> Costs:
-        """Return the entries that wait for a seed, those first that were tried least lately."""
-        taken = {fault for turn in self._turns.values() for fault in turn.entries}
-        tries, costs = Counter(self._progress.get(_TRIES, {})), self._entries(self._progress)
+        """Return the planned faults that wait for a seed, the least recently tried first."""
+        taken = {fault for turn in self._turns.values() for fault in turn.planned_faults}
+        tries, costs = Counter(self._progress.get(_TRIES, {})), self._planned_faults(self._progress)
         left = [fault for fault in costs if fault not in taken and _may_come(fault, self._progress)]
         if not left:  # what earlier nights have done comes before what this one has
             before = self._earlier.get(_TRIES, {})
             old = [fault for fault in costs if fault in self.earlier_ages and fault not in taken]
             left = [fault for fault in old if tries[fault] == before.get(fault, 0)]
-        # Many entries are known only after a transfer, so its next try does not wait.
-        left.sort(key=lambda entry: 0 if _is_transfer(entry) else tries[entry])
-        left.sort(key=lambda entry: turn_by_age(entry, self.earlier_ages))
-        # This entry begins its seed. If it fails for an accepted cause, no other gets its turn.
+        # Many planned faults are known only after a transfer, so its next try does not wait.
+        left.sort(key=lambda planned: 0 if _is_transfer(planned) else tries[planned])
+        left.sort(key=lambda planned: turn_by_age(planned, self.earlier_ages))
+        # This planned fault begins its seed. If it fails for an accepted cause, no other gets its
+        # turn.
         alone = {fault for fault in left if tries[fault] and fault_of(fault) is FIRST_POWER_LOSS}
         return {
             fault: inf if fault in alone or self._fills_a_seed(fault) else costs[fault]
             for fault in left
         }
 
-    def _fills_a_seed(self, entry: str) -> bool:
-        is_begun = entry in self._progress.get(MESSAGES_TRIED, ())
-        fault = fault_of(entry)
+    def _fills_a_seed(self, planned: str) -> bool:
+        is_begun = planned in self._progress.get(MESSAGES_TRIED, ())
+        fault = fault_of(planned)
         return is_begun or (self._goes_first and fault is not None and AT_MESSAGE in fault.needs)
 
     def _all_progress(self) -> ChecklistProgress:
@@ -234,80 +238,82 @@ class Checklist:
         """Return the list as all results show it, without what more time would not bring."""
         progress = self._all_progress()
         return {
-            entry: cost_s
-            for entry, cost_s in self._entries(progress).items()
-            if _state(entry, progress) != "no effect"
-            and _state(entry, self._earlier) != "nothing to strike"
+            planned: cost_s
+            for planned, cost_s in self._planned_faults(progress).items()
+            if _state(planned, progress) != "no effect"
+            and _state(planned, self._earlier) != "nothing to strike"
         }
 
     def tried_now(self) -> list[str]:
-        """Return the entries that have taken effect in this search."""
+        """Return the planned faults that have taken effect in this search."""
         progress = self._all_progress()
         done = progress.get(PLANNED_DONE, {})
         new = [fault for fault in done if done[fault] > _count(self._earlier, PLANNED_DONE, fault)]
         return [fault for fault in new if _state(fault, progress) == "tried"]
 
     def table(self) -> dict[str, dict[str, str]]:
-        """Return how far each entry has come, see `Summary.everyday`."""
+        """Return how far each planned fault has come, see `Summary.everyday`."""
         progress, table = self._all_progress(), dict[str, dict[str, str]]()
         earlier = self.earlier_ages.keys() - self.tried_now()
-        for entry in self._entries(progress):
-            state = _state(entry, progress)
-            target, fault = target_and_fault(entry)
-            is_earlier = entry in earlier and state in ("tried", "in part", "not yet")
+        for planned in self._planned_faults(progress):
+            state = _state(planned, progress)
+            target, fault = target_and_fault(planned)
+            is_earlier = planned in earlier and state in ("tried", "in part", "not yet")
             table.setdefault(target, {})[fault] = "tried earlier" if is_earlier else state
         return table
 
     def for_next_search(self) -> ChecklistProgress:
-        """Return where the next search goes on. After the last entry it begins anew, so that the
-        places of an earlier build are forgotten.
+        """Return where the next search goes on. After the last planned fault it begins anew, so
+        that the crash sites of an earlier build are forgotten.
         """
         progress = self._all_progress()
-        for entry in self.failed:
-            progress.get(PLANNED_DONE, {}).pop(entry, None)
+        for planned in self.failed:
+            progress.get(PLANNED_DONE, {}).pop(planned, None)
         return (
-            progress if any(_may_come(fault, progress) for fault in self._entries(progress)) else {}
+            progress
+            if any(_may_come(fault, progress) for fault in self._planned_faults(progress))
+            else {}
         )
 
 
-def _is_transfer(entry: str) -> bool:
-    return target_and_fault(entry)[1] == TRANSFER
+def _is_transfer(planned: str) -> bool:
+    return target_and_fault(planned)[1] == TRANSFER
 
 
-def _count(progress: ChecklistProgress, fact: str, entry: str) -> int:
-    return int(progress.get(fact, {}).get(entry, 0))
+def _count(progress: ChecklistProgress, fact: str, planned: str) -> int:
+    return int(progress.get(fact, {}).get(planned, 0))
 
 
-def _is_settled(entry: str, progress: ChecklistProgress) -> bool:
-    """Return whether an entry is done, or more time would not bring its effect."""
-    misses = _count(progress, PLANNED_MISSED, entry)
-    return _count(progress, PLANNED_DONE, entry) > 0 or misses >= MISSES_MAX
+def _is_settled(planned: str, progress: ChecklistProgress) -> bool:
+    """Return whether a planned fault is done, or more time would not bring its effect."""
+    misses = _count(progress, PLANNED_MISSED, planned)
+    return _count(progress, PLANNED_DONE, planned) > 0 or misses >= MISSES_MAX
 
 
-def _may_come(entry: str, progress: ChecklistProgress) -> bool:
-    return not _is_settled(entry, progress) and _count(progress, _TRIES, entry) < TRIES_MAX
+def _may_come(planned: str, progress: ChecklistProgress) -> bool:
+    return not _is_settled(planned, progress) and _count(progress, _TRIES, planned) < TRIES_MAX
 
 
-def _state(entry: str, progress: ChecklistProgress) -> str:
+def _state(planned: str, progress: ChecklistProgress) -> str:
     done, fired, missed = (
-        _count(progress, fact, entry) for fact in (PLANNED_DONE, PLANNED_FIRED, PLANNED_MISSED)
+        _count(progress, fact, planned) for fact in (PLANNED_DONE, PLANNED_FIRED, PLANNED_MISSED)
     )
-    if done > _count(progress, PLANNED_WITHOUT_TARGET, entry) or (done and fired):
+    if done > _count(progress, PLANNED_WITHOUT_TARGET, planned) or (done and fired):
         return "tried"
-    if _is_settled(entry, progress):
+    if _is_settled(planned, progress):
         return "no effect" if missed else "nothing to strike"
-    if not _may_come(entry, progress):
+    if not _may_come(planned, progress):
         return "never completed"
     return "in part" if fired else "not yet"
 
 
 def _shuffled(costs: Costs, draw: Stream) -> Costs:
-    """Return `costs` in a random order, in which a fault with many places comes no more often."""
+    """Return `costs` in a random order that does not favour faults with many crash sites."""
 
-    def without_place(entry: str) -> tuple[str, str]:
-        target, fault = target_and_fault(entry)
+    def without_site(planned: str) -> tuple[str, str]:
+        target, fault = target_and_fault(planned)
         return target, fault_and_site(fault)[0]
 
-    site_counts = Counter(map(without_place, costs))
-    order = sorted(costs, key=lambda fault: draw.fraction() * site_counts[without_place(fault)])
+    site_counts = Counter(map(without_site, costs))
+    order = sorted(costs, key=lambda fault: draw.fraction() * site_counts[without_site(fault)])
     return {fault: costs[fault] for fault in order}

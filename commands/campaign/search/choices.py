@@ -1,4 +1,7 @@
-"""Choose what the user leaves open in a search: its seeds, its mode and its joint workloads."""
+"""Choose what the user leaves open in ``reprise search``: the first seed and the number of seeds,
+how each seed draws its settings (the *mode*), and which workloads run together in one seed (*joint*
+workloads).
+"""
 
 from __future__ import annotations
 

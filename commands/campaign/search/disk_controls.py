@@ -35,7 +35,9 @@ class _Need(NamedTuple):
 
 
 class DiskControls:
-    """Plans them for the seeds of `scenario`, after the `earlier` attempts of the same search."""
+    """Plans the disk controls for the seeds of `scenario`, after the `earlier` attempts of the same
+    search.
+    """
 
     def __init__(self, scenario: Scenario, earlier: Sequence[RunRecord]) -> None:
         self._scenario = scenario
@@ -72,7 +74,7 @@ class DiskControls:
 
     @property
     def goals(self) -> list[Goal]:
-        """Those without which the search does not pass."""
+        """The controls without which the search does not pass."""
         names = (_goal(name, is_long=need.is_long) for name, need in self._needed.items())
         return [Goal(name, DISK_CONTROL, if_missing=_IF_MISSING) for name in names]
 

@@ -49,11 +49,13 @@ its largest share of the budget.
 """
 _AFTER_WARM_UP: Final = At(time_s=0.5)
 _ORDER: Final = ("rename", "write", "fsync")
-_STRUCK: Final = "disk_crashes"
+_FIRED: Final = "disk_crashes"
 
 
-class _Entry(NamedTuple):
-    """A crash of the leader, a follower or the first node, at a place that came within `wait_s`."""
+class _FileCrash(NamedTuple):
+    """A crash of the leader, a follower or the first node, at a crash site that was seen within
+    `wait_s`.
+    """
 
     target: str
     crash: DiskCrash
@@ -69,7 +71,9 @@ class _Entry(NamedTuple):
 
 
 class FileCrashes(Planner):
-    """Plans these runs for `scenario`. With `restart` the places are those of a start."""
+    """Plans the runs with one crash each for `scenario`. With `restart` the crash sites are those
+    of a start.
+    """
 
     def __init__(
         self, scenario: Scenario, budget_s: float, *, restart: bool, power: bool, most: int | None
@@ -79,7 +83,7 @@ class FileCrashes(Planner):
         self._restart, self._power, self._most = restart, power, most
         self._rare_s = 0.0 if restart else min(RARE_S, RARE_SHARE * budget_s)
         self._watched_s = WATCHED_S
-        self._entries: dict[str, _Entry] = {}
+        self._planned: dict[str, _FileCrash] = {}
         self._faults = deque([self._watching()])
 
     def next_attempt(self, left_s: float = inf) -> Attempt | None:
@@ -92,30 +96,30 @@ class FileCrashes(Planner):
         return Attempt(self._number - 1, scenario, goals=goals)
 
     def learn_from_seed(self, result: AttemptResult) -> tuple[Cell, ...]:
-        """Plan the crashes at the places that a run without any has seen."""
+        """Plan a crash at each site that a run without crashes has seen."""
         self._controls.learn(self.scenario.workload, result.record)
         if result.record.goals or result.record.valid is not True:
             return ()
-        for entry in self._entries_at(result.record.facts.get(SITES_SEEN, {})):
-            if self._watched_s == WATCHED_S or entry.crash.operation == "rename":
-                self._entries[entry.name] = entry
+        for planned in self._crashes_at(result.record.facts.get(SITES_SEEN, {})):
+            if self._watched_s == WATCHED_S or planned.crash.operation == "rename":
+                self._planned[planned.name] = planned
         if self._watched_s < self._rare_s and not self._operations()["rename"]:
             self._watched_s = self._rare_s
             self._faults.append(self._watching())
             return ()
-        counts = Counter(entry.kind for entry in self._entries.values())
+        counts = Counter(planned.kind for planned in self._planned.values())
 
-        def rank(entry: _Entry) -> tuple[int, ...]:
+        def rank(planned: _FileCrash) -> tuple[int, ...]:
             """So a limit leaves out what differs least from what was tried."""
-            return entry.crash.number, counts[entry.kind], _ORDER.index(entry.crash.operation)
+            return planned.crash.number, counts[planned.kind], _ORDER.index(planned.crash.operation)
 
-        ranked = sorted(self._entries.values(), key=rank)
+        ranked = sorted(self._planned.values(), key=rank)
         self._faults.extend(map(self._crashing, ranked[: self._most]))
         return ()
 
     def goals(self, attempts: Sequence[RunRecord]) -> Goals:
         """See `Planner`."""
-        return Goals(wanted=[*map(Goal, self._entries), *self._controls.goals], facts={_STRUCK: 1})
+        return Goals(wanted=[*map(Goal, self._planned), *self._controls.goals], facts={_FIRED: 1})
 
     def result(self, found: SearchResult) -> OperationCrashes:
         """Return what the search has covered. Raises RunFailed if it failed without a crash."""
@@ -134,8 +138,8 @@ class FileCrashes(Planner):
             valid=found.valid,
             operations={kind: operations[kind] for kind in KINDS},
             crashes=len(crashes),
-            struck=sum(bool(record.facts.get(_STRUCK)) for record in crashes),
-            left_out=len(self._entries) - len(crashes),
+            struck=sum(bool(record.facts.get(_FIRED)) for record in crashes),
+            left_out=len(self._planned) - len(crashes),
             start_s=found.records[0].first_start_s,
             findings=[self._finding(record) for record in crashes if record.is_failure],
             unknown=[
@@ -147,7 +151,7 @@ class FileCrashes(Planner):
         )
 
     def _operations(self) -> Counter[str]:
-        return Counter(entry.crash.operation for entry in self._entries.values())
+        return Counter(planned.crash.operation for planned in self._planned.values())
 
     def _watching(self) -> tuple[ExactFault, tuple[str, ...]]:
         steps = [f"sleep {round(1000 * self._watched_s)}"]
@@ -156,8 +160,8 @@ class FileCrashes(Planner):
         value = {PLANNED_FAULT: "places", "steps": steps}
         return ExactFault(f=EPISODE, when=_AFTER_WARM_UP, value=value), ()
 
-    def _entries_at(self, seen: Mapping[str, Mapping[str, int]]) -> list[_Entry]:
-        entries = []
+    def _crashes_at(self, seen: Mapping[str, Mapping[str, int]]) -> list[_FileCrash]:
+        planned_crashes = []
         for target, sites in seen.items():
             role = target.partition(" ")[2]
             # The counts are those of all nodes that have the role.
@@ -170,21 +174,23 @@ class FileCrashes(Planner):
                 if isinstance(site, FileSite) and site.operation in KINDS and site.phase == phase:
                     operation = cast("DiskOperation", site.operation)
                     crash = DiskCrash(operation, site.files, power=self._power)
-                    entries += [
-                        _Entry(role or "n1", replace(crash, number=number), self._watched_s)
+                    planned_crashes += [
+                        _FileCrash(role or "n1", replace(crash, number=number), self._watched_s)
                         for number in range(1, 1 + (count if self._restart else -(-count // nodes)))
                     ]
-        return entries
+        return planned_crashes
 
-    def _crashing(self, entry: _Entry) -> tuple[ExactFault, tuple[str, ...]]:
+    def _crashing(self, planned: _FileCrash) -> tuple[ExactFault, tuple[str, ...]]:
         value: dict[str, Any] = {
-            **arguments_of(entry.crash),
+            **arguments_of(planned.crash),
             REJOIN: True,
             "restart": self._restart,
-            "wait_ns": round(entry.wait_s * SECOND_NS),
+            "wait_ns": round(planned.wait_s * SECOND_NS),
         }
-        fault = ExactFault(f="disk-crash", targets=[entry.target], value=value, when=_AFTER_WARM_UP)
-        return fault, (entry.name,)
+        fault = ExactFault(
+            f="disk-crash", targets=[planned.target], value=value, when=_AFTER_WARM_UP
+        )
+        return fault, (planned.name,)
 
     def _finding(self, failure: RunRecord) -> CrashFinding:
         history = open_run(Path(failure.run)).read_history().operations
@@ -194,7 +200,7 @@ class FileCrashes(Planner):
             if operation.f == "disk-crash"
         ]
         path = "".join(at.partition(" of ")[2] for nodes in fired for at in nodes.values())
-        crash = self._entries[failure.goals[0]].crash
+        crash = self._planned[failure.goals[0]].crash
         return CrashFinding(crash, path, _first_findings(failure), failure.run)
 
 

@@ -60,7 +60,7 @@ NOTHING_YET = SearchState((), 0.0, ignore)
 
 
 class SearchResult(msgspec.Struct, frozen=True, kw_only=True):
-    """The result of a search. `valid`, `first`, `reasons` and `thin` are its `Judgement`.
+    """The result of a search. `valid`, `first`, `reasons` and `thin` are its `SearchVerdict`.
 
     `records` has a run for each seed, `others` all other runs. `facts` are summed over the seeds.
     """

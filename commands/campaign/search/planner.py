@@ -64,7 +64,9 @@ class SearchMode(msgspec.Struct, frozen=True, kw_only=True):
     workloads: tuple[str, ...] = ()
     is_long: bool = False
     lists_early: bool = False
-    """Whether the budget has time for a cluster's first episodes after its first entries too."""
+    """Whether the budget has time for a cluster's first episodes after its first planned faults
+    too.
+    """
     cores: int = 1
     """How many runs can compute at the same time."""
     needs_all_guarantees: bool = False
@@ -161,7 +163,7 @@ class Planner:
             earlier=listed,
         )
         self._listed: dict[int, Attempt] = {}
-        """The seeds that took entries from the checklist, by their number."""
+        """The seeds that took planned faults from the checklist, by their number."""
         for record in sorted(earlier, key=lambda record: record.seed):
             self._recall_planned_faults(record)
 
@@ -179,7 +181,7 @@ class Planner:
         return self.searching.everyday_faults(self.scenario, seen, has_states=has_states)
 
     def _recall_planned_faults(self, record: RunRecord) -> None:
-        """Plan an earlier seed again, to know which entries of the list it had."""
+        """Plan an earlier seed again, to know which planned faults it had."""
         number = record.seed - self.scenario.seed
         if PLANNED_BEGUN not in record.facts or record.kind == RECORDING:
             return
@@ -202,11 +204,11 @@ class Planner:
 
     def _attempt(self, number: int, due: Costs, left_s: float = inf) -> Attempt:
         workload = self._turns.workload(number) or self.scenario.workload
-        position = self._place(number)._replace(left_s=left_s, due=due)
+        position = self._position(number)._replace(left_s=left_s, due=due)
         given = replace(self.scenario, workload=workload)
         return _attempt_at(self.searching, given, position, self.mode)
 
-    def _place(self, number: int) -> SeedPosition:
+    def _position(self, number: int) -> SeedPosition:
         listed = sum(other < number for other in (*self._listed, *self._recording_turns))
         turn = self.checklist.transfer_turn
         return SeedPosition(number, is_long=self.mode.is_long, listed=listed, transfer_turn=turn)
@@ -229,7 +231,7 @@ class Planner:
 
     def next_attempt(self, left_s: float = inf) -> Attempt | None:
         """Return the next attempt, whose load may last `left_s`. None means that there is none
-        for now: the result of a trial or of entries of the list may allow more.
+        for now: the result of a trial or of planned faults may allow more.
         """
         if self.seeds is not None and self._number >= self.seeds:
             return None
@@ -265,7 +267,7 @@ class Planner:
         number = record.seed - self.scenario.seed
         workload = self._workloads.get(number, self.scenario.workload)
         given = replace(self.scenario, workload=workload)
-        position = self._place(number)
+        position = self._position(number)
         attempt = self._listed.get(number) or _attempt_at(
             self.searching, given, position, self.mode
         )
@@ -323,9 +325,11 @@ class Planner:
             missing = [] if counts.kinds_tried else [Goal("any", CRASH_STATE, if_missing=message)]
             wanted = [*states.goals, *missing, *self._controls.goals]
             return Goals(wanted=wanted, spent_s=states.spent_s)
-        entries = [Goal(name, cost_s=cost_s) for name, cost_s in self.checklist.wanted().items()]
+        planned_faults = [
+            Goal(name, cost_s=cost_s) for name, cost_s in self.checklist.wanted().items()
+        ]
         return Goals(
-            wanted=[*entries, *states.goals, *self._controls.goals],
+            wanted=[*planned_faults, *states.goals, *self._controls.goals],
             earlier=self.checklist.earlier_ages,
             spent_s=states.spent_s,
             untested_workloads=self._untested_workloads(),

@@ -36,7 +36,9 @@ from reprise.harness.records.cause_groups import CAUSES_KEPT_MAX
 
 
 class SearchRecorder:
-    """`keep` stores a simulated run that its worker did not; `on_record` gets each new record."""
+    """Collects the results of a search. `keep` stores a simulated run that its worker did not;
+    `on_record` gets each new record.
+    """
 
     def __init__(
         self,

@@ -1,4 +1,4 @@
-"""The rule for running a seed again, in every world.
+"""Decide when a search runs a seed again, and do so. The rule is the same in every world.
 
 A seed runs again at most once, and only if the time left is as long as its first run took:
 

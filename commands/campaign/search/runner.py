@@ -1,8 +1,9 @@
-"""Run one attempt of a search, in whichever process the executor has chosen, and store it.
+"""Carry out one *attempt* of a search (a seed, a recording, a crash state or a control), in
+whichever process the executor has chosen, and store the run.
 
-The process that finds a failure writes it to the store before it tells anybody, so that even
-``kill -9`` cannot lose it. Runs of systems are all stored, because running one again is slow or
-gives another run; `commands.campaign.search.recorder` removes those that nobody needs.
+The process that finds a failure writes it to the store before it tells anybody, so that even ``kill
+-9`` cannot lose it. Runs of systems are all stored, because running one again is slow or gives
+another run; `commands.campaign.search.recorder` removes those that nobody needs.
 """
 
 from __future__ import annotations

@@ -38,11 +38,11 @@ _FOR_SEEDS_S, _LONG_BUDGET_S = 60.0, 180.0
 """In a search that is not long, states wait so long: the first seeds find most."""
 BUDGET_MIN_S: Final = _FOR_SEEDS_S + 10
 _EXPLORATION_S: Final = 270.0
-"""Without a budget, no partial loss or second life begins later, so that five minutes will do."""
+"""Without a budget, no partial loss or continued run begins later, so that five minutes will do."""
 _FURTHER_SHARE: Final = 1 / 4
 """Once each kind was tried, other seeds promise more."""
 _RECORDING_S: Final = 20.0
-"""How long a life takes, until one was measured. It begins only if twice as much is left."""
+"""How long a recording takes, until one was measured. It begins only if twice as much is left."""
 _CRASHES_OF_A_RECORDING: Final = 450
 """So much are the goals of a recording expected to cost, until one was made."""
 _MOSTLY: Final = 2 / 3
@@ -83,7 +83,7 @@ class StateTurns:
         has_power = only.power if only else plan is not None and "power" in plan.scope.verbs
         self.survey = Survey(power=has_power, earlier=None if obstacle else earlier)
         self._used: list[int] = []
-        """The turn of each life."""
+        """The turn of each recording."""
         self._recordings_taken = self._begun = 0
         self._crashes: dict[int, list[str]] = {}
         """The goals that each turn has brought."""
@@ -101,7 +101,9 @@ class StateTurns:
 
     @property
     def replace_planned_faults(self) -> bool:
-        """Whether they stand for all crashes, so that the list of faults need not aim real ones."""
+        """Whether the crash states stand for all crashes, so that the list of faults need not aim
+        real ones.
+        """
         return self.is_on and not self.survey.gaps
 
     @property
@@ -143,7 +145,7 @@ class StateTurns:
 
     @property
     def has_turn(self) -> bool:
-        """Whether a life or a state would go before another seed now."""
+        """Whether a recording or a state would go before another seed now."""
         if not self.is_on:
             return False
         is_first_round = self._recordings_begun < len(self._turns) or (
@@ -206,7 +208,8 @@ class StateTurns:
         self._recordings_taken += 1
         if recording:
             if any(INSTALLED in stage.effects for stage in recording.stages):
-                # The draws are varied to get snapshots. One life with other values is enough then.
+                # The draws are varied to get snapshots. One recording with other values is enough
+                # then.
                 del self._turns[max(2, self._recordings_begun) :]
             self._recording_s = took_s
             is_last = not self._missing(self._turns[self._recordings_begun :])

@@ -21,7 +21,7 @@ class LoadChoices(NamedTuple):
 
 
 class Size(NamedTuple):
-    """Of a kind of run: its shares of the seeds, and the length and load of an early seed."""
+    """A kind of run's shares of the seeds, and the length and load of an early seed."""
 
     cluster_share: int
     single_share: int
@@ -52,8 +52,8 @@ _FULL: Final = LoadChoices((5000.0,))
 
 CRASH: Final = "crash"
 """A moment of load, and then the crash of all nodes that ends every run with episodes. It is the
-cheapest run that can lose a write, so a long search begins with it. It also has the entry that
-takes the files of a first start, for which the list of a cluster would begin too late.
+cheapest run that can lose a write, so a long search begins with it. It also has the planned fault
+that takes the files of a first start, for which the list of a cluster would begin too late.
 """
 FULL_SPEED: Final = "full speed"
 ONE_NODE: Final = "one node"
@@ -84,7 +84,7 @@ KINDS: Final = (
     RunKind(CRASH,      Size( 0, 0,  0.5, _MEDIUM), Size( 0, 0, 0.5, _BRISK)),
 )
 """Of two kinds with equal shares, the upper one comes first in a search. `PLANNED_FAULTS` has its
-own turns, and its seconds are what the entries of one seed may cost. `MESSAGES` is only for
+own turns, and its seconds are what the planned faults of one seed may cost. `MESSAGES` is only for
 clusters that name no leader: most other episodes are about the failover of a replicated log, which
 such a system need not have.
 """
@@ -105,8 +105,8 @@ CLUSTER_LIST_LENGTH: Final = 0.8
 Most bugs of a cluster need a sequence of faults, which only random episodes have.
 """
 SHORT_LISTED_SEEDS: Final = 2
-"""After so many seeds, the entries of an application get `LATER_FAULTS_S` in any world. The first
-ones find most bugs, and a short run is quick to confirm; later ones save starts and endings.
+"""After so many seeds, the planned faults of an application get `LATER_FAULTS_S` in any world. The
+first ones find most bugs, and a short run is quick to confirm; later ones save starts and endings.
 """
 LATER_FAULTS_S: Final = next(
     kind.real_time.seconds for kind in KINDS if kind.name == PLANNED_FAULTS

@@ -54,7 +54,7 @@ _LOADS: Final = {
 
 
 class RecordingPlan(msgspec.Struct, frozen=True, kw_only=True):
-    """The lives of one search. It has none if there is an `obstacle`."""
+    """The recordings of one search. It has none if there is an `obstacle`."""
 
     given: Scenario
     scope: Scope
@@ -65,12 +65,12 @@ class RecordingPlan(msgspec.Struct, frozen=True, kw_only=True):
 
     @property
     def first_recordings(self) -> int:
-        """So many lives have had each value of the draws, or else the most frequent values."""
+        """So many recordings have had each value of the draws, or else the most frequent values."""
         values = max((len(by_weight(values)) for values in self.draws.values()), default=1)
         return min(_FIRST_RECORDINGS_MAX, values)
 
     def scenario(self, turn: int, seed: int) -> Scenario:
-        """Return the life that has `turn` others before it."""
+        """Return the recording that has `turn` others before it."""
         workload = self.workloads[turn // self.first_recordings % len(self.workloads)]
         given = with_workloads(self.given, [workload])
         mix = _LOADS.get(workload, {})
@@ -90,7 +90,7 @@ class RecordingPlan(msgspec.Struct, frozen=True, kw_only=True):
 
     def _episode(self, stage: str, steps: Steps) -> ExactFault:
         value: dict[str, Any] = {STAGE: stage, "steps": steps}
-        if stage == CATCHING_UP:  # it is an entry of the list too, and shows the places of others
+        if stage == CATCHING_UP:  # it is a planned fault too, and shows the crash sites of others
             target = target_name(OWN, "follower" if self.scope.tells_leader else "")
             value[PLANNED_FAULT] = planned_fault_name(target, SNAPSHOT_TRANSFER.name)
         return ExactFault(f=EPISODE, when=_FIRST_STAGE, value=value)
@@ -99,7 +99,7 @@ class RecordingPlan(msgspec.Struct, frozen=True, kw_only=True):
 def plan_recordings(
     given: Scenario, system: System, workloads: Collection[str]
 ) -> RecordingPlan | None:
-    """Return the lives for a search of `workloads`; None unless it draws faults for a cluster."""
+    """Return the plan for a search of `workloads`; None unless it draws faults for a cluster."""
     if given.faults or given.nodes == 1 or is_application(system) or EXACT in given.options:
         return None
     scope = Scope(nodes=(), verbs=())

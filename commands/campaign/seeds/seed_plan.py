@@ -77,12 +77,12 @@ OVERRUN_S: Final = 5.0
 faults. Those of a cluster build on each other, so they go on as far as the budget allows.
 """
 PLANNED_FAULTS_SLOWER, BESIDE_EPISODES_SLOWER = 3.0, 1.5
-"""The entries of a seed may take so many times as long as estimated, because an unfinished entry
-needs another seed. The second factor is for a database in real time, whose random episodes need
-that time too.
+"""The planned faults of a seed may take so many times as long as estimated, because an unfinished
+planned fault needs another seed. The second factor is for a database in real time, whose random
+episodes need that time too.
 """
 FIRST_FAULTS_SHARE: Final = 0.45
-"""The first entries get at most this share of the time, since no ending was measured yet."""
+"""The first planned faults get at most this share of the time, since no ending was measured yet."""
 
 WAITING_HZ: Final = 50.0
 SIMULATED_WAITING_HZ: Final = 20.0
@@ -111,8 +111,8 @@ TRIAL_HZ, TRIAL_S = 50.0, 2.0
 class SeedPosition(NamedTuple):
     """Where a seed stands in its search: its `number` from 0, and the time that is left for its
     load. A search that `is_long` can spare its first seed for a `kinds.CRASH`. `due` are the
-    entries of the list of faults that it may take, with the seconds of each, and `listed` earlier
-    seeds have taken such, or were recorded. An entry that needs a snapshot gets the draws of
+    planned faults that it may take, with the seconds of each, and `listed` earlier seeds have taken
+    planned faults, or were recorded. A planned fault that needs a snapshot gets the draws of
     `transfer_turn`, see `drawn_together`.
     """
 
@@ -161,9 +161,9 @@ def listed_faults(
     if given.faults or not draws_its_kind(given):
         return {}
     plan = replace(given, nemesis=[EPISODES, *given.nemesis], drawn=Drawn(kind=PLANNED_FAULTS))
-    entries = everyday_list(resolve(plan, system), seen)
-    entries = beside_crash_states(entries) if has_states else entries
-    return {entry.name: entry.cost_s for entry in entries}
+    planned_faults = everyday_list(resolve(plan, system), seen)
+    planned_faults = beside_crash_states(planned_faults) if has_states else planned_faults
+    return {planned.name: planned.cost_s for planned in planned_faults}
 
 
 def listed_seeds(given: Scenario, system: System) -> tuple[int, int]:
@@ -318,8 +318,8 @@ def _with_faults(
         drawn=Drawn(kind=kind),
     )
     if kind == PLANNED_FAULTS:
-        entries = _entries(position.due, _planned_faults_s(plan, system, position))
-        return replace(plan, drawn=replace(plan.drawn, entries=entries))
+        planned_faults = _faults_that_fit(position.due, _planned_faults_s(plan, system, position))
+        return replace(plan, drawn=replace(plan.drawn, entries=planned_faults))
     first_power_loss = planned_fault_name(OWN, FIRST_POWER_LOSS.name)
     if kind == kinds.CRASH and first_power_loss in listed_faults(given, system, {}):
         return replace(plan, drawn=replace(plan.drawn, entries=(first_power_loss,)))
@@ -334,25 +334,28 @@ def _with_faults(
     return replace(plan, drawn=replace(plan.drawn, episodes=first, all_lead=all_lead))
 
 
-def _entries(due: Mapping[str, float], seconds: float) -> tuple[str, ...]:
-    """Return the first entry that is `due`, and each further one that still fits into `seconds`.
+def _faults_that_fit(due: Mapping[str, float], seconds: float) -> tuple[str, ...]:
+    """Return the first planned fault that is `due`, and each further one that still fits into
+    `seconds`.
 
     None follows the upgrade, since the old version is to get the faults. A restore comes early,
-    since it may take back the evidence of what earlier entries have lost.
+    since it may take back the evidence of what earlier planned faults have lost.
     """
     taken: list[str] = []
-    for entry, cost_s in due.items():
+    for planned, cost_s in due.items():
         if cost_s <= seconds or not taken:
-            taken.append(entry)
+            taken.append(planned)
             seconds -= cost_s
-            if fault_of(entry) is UPGRADE:
+            if fault_of(planned) is UPGRADE:
                 break
     first = (FIRST_POWER_LOSS, RESTORE)
-    return tuple(sorted(taken, key=lambda entry: [fault_of(entry) is not fault for fault in first]))
+    return tuple(
+        sorted(taken, key=lambda planned: [fault_of(planned) is not fault for fault in first])
+    )
 
 
 def _planned_faults_s(plan: Scenario, system: System, position: SeedPosition) -> float:
-    """Return what the entries of one seed may cost."""
+    """Return what the planned faults of one seed may cost."""
     if is_application(system) and position.listed >= kinds.SHORT_LISTED_SEEDS:
         return kinds.LATER_FAULTS_S
     is_cluster = not is_application(system) and not _is_single(plan, system)
@@ -401,14 +404,14 @@ def _with_deadline(
 
 
 def _costs_s(plan: Scenario, system: System) -> list[float]:
-    entries = planned_faults_of(resolve(plan, system)) if plan.drawn.entries else []
-    return [entry.cost_s for entry in entries]
+    planned_faults = planned_faults_of(resolve(plan, system)) if plan.drawn.entries else []
+    return [planned.cost_s for planned in planned_faults]
 
 
 def _time_for_planned_faults(
     plan: Scenario, system: System, position: SeedPosition, left_s: float
 ) -> float:
-    """Return the time limit of a seed that ends sooner if its entries are done."""
+    """Return the time limit of a seed that ends sooner if its planned faults are done."""
     cost_s = sum(_costs_s(plan, system))
     length_s = max(cost_s, _planned_faults_s(plan, system, position)) * _planned_faults_slower(
         plan, system
@@ -421,7 +424,7 @@ def _time_for_planned_faults(
 def _with_pace(plan: Scenario, system: System, draw: Stream) -> Scenario:
     """Return `plan` with the rates and the workloads of its kind."""
     is_light = plan.simulated or _leaves_backlog(plan)
-    # A database comes to its rare places, such as a snapshot, only under the load of episodes.
+    # A database comes to its rare crash sites, such as a snapshot, only under the load of episodes.
     is_of_database = plan.kind == PLANNED_FAULTS and not (
         is_application(system) or _leaves_backlog(plan)
     )

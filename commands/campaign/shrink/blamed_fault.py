@@ -35,7 +35,7 @@ _ROUNDING_S: Final = 0.005
 def blamed_s(
     found: Finding, named: Sequence[Operation], end_s: float, results: RunResult
 ) -> float | None:
-    """Return when the fault struck that best explains a finding; None if none came before `end_s`.
+    """Return when the fault fired that best explains a finding; None if none came before `end_s`.
 
     That is the power loss which has left a node stuck, else the first fault between the `named`
     operations, else the last before the finding. If files were lost, only power losses count.
@@ -55,7 +55,7 @@ def blamed_s(
 def with_blamed_fault(
     scenario: Scenario, history: Sequence[Operation], at_s: float | None
 ) -> Iterator[Scenario]:
-    """Yield `scenario` with only the fault that struck at `at_s` in `history`: first with little
+    """Yield `scenario` with only the fault that fired at `at_s` in `history`: first with little
     load and the least of its episode, then as it was. Listed operations need their times.
     """
     if at_s is None or EXACT in scenario.options or not are_timed(scenario.faults):

@@ -47,7 +47,7 @@ class Clue(msgspec.Struct, frozen=True):
     workload: str
     store: str = ""
     blamed_s: float | None = None
-    """When the fault struck that it points at."""
+    """When the fault fired that it points at."""
 
 
 def clue_of(cause: Cause, results: RunResult, history: Sequence[Operation]) -> Clue:

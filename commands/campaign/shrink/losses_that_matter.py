@@ -36,8 +36,8 @@ Rerun = Callable[[Sequence[Losable]], Sequence[Event] | None]
 
 
 def losses_that_matter(scenario: Scenario, run: RunFolder, until: float) -> str:
-    """Return those of the stored `run` of `scenario` in words; ``""`` if they are not known at the
-    time `until` (`time.time`), or after `TIME_MAX_S`.
+    """Return the needed losses of the stored `run` of `scenario` in words; ``""`` if they are not
+    known at the time `until` (`time.time`), or after `TIME_MAX_S`.
     """
     results = run.read_results()
     cause, trace = main_cause(results), run.read_trace()

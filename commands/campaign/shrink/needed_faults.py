@@ -22,7 +22,9 @@ from reprise.reports.wording import fault_phrase
 def note_needed_faults(
     shrunk: RunFolder, scenario: Scenario, cause: Cause, *, is_complete: bool
 ) -> list[str]:
-    """Store and return them. Only shrinking that `is_complete` has tried to do without each."""
+    """Store and return the needed faults. Only shrinking that `is_complete` has tried to do without
+    each.
+    """
     needed = []
     if is_complete:
         needed = listed_faults(scenario, shrunk.read_history().operations, shrunk.read_trace())
@@ -49,9 +51,9 @@ def listed_faults(
         return []
     begins = [fault.begin for fault in paired_faults(trace)]
     counts = Counter(
-        _words(begin)
+        _description(begin)
         for begin in begins
-        # An armed crash may strike after the fault that has armed it.
+        # An armed crash may fire after the fault that has armed it.
         if begin.at_ns <= times_ns[-1] or (isinstance(begin, Stopped) and begin.message)
     )
     return [
@@ -60,7 +62,7 @@ def listed_faults(
     ]
 
 
-def _words(fault: Event) -> str:
+def _description(fault: Event) -> str:
     service = service_of(fault.node)
     is_plain = service == OWN or service in fault.node
     node = fault.node if is_plain else f"{fault.node} ({service})"

@@ -1,5 +1,5 @@
-"""Ways to reduce a recorded schedule: each pass takes a schedule and yields smaller ones, the
-largest reduction first.
+"""The *passes* of shrinking, which reduce the schedule (operations and faults) of a failing run.
+Each takes a schedule and yields smaller ones, the largest reduction first.
 
 `minimiser` takes the first that still fails alike and applies the pass again. Every candidate is
 smaller by the measure of its pass (fewer parts or nodes, simpler options, less time, shorter

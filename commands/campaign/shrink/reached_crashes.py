@@ -1,4 +1,5 @@
-"""Whether a seed of a regression test has reached the crashes of its failure. Pure.
+"""For the regression test that ``reprise shrink`` writes: decide whether a passing seed has reached
+the same crashes as the original failure. Only then does its pass show a fix. Pure.
 
 A run also passes if its crash point never comes, for example because a file has another name now.
 """

@@ -1,4 +1,5 @@
-"""Decide how many seeds a regression test needs. Runs nothing itself.
+"""Decide how many seeds the regression test of a shrunk failure needs, so that it is likely to fail
+while the bug is there. Runs nothing itself.
 
 Shrinking keeps only what fails with one seed, so that seed says nothing about the others. The count
 therefore rests on the failure rate of other seeds alone.

@@ -212,7 +212,7 @@ class _Shrinking:
                 self.fewest_faults = min(self.fewest_faults, ran.faults)
             if ran.stored and self._stored.setdefault(tally, ran.stored) != ran.stored:
                 shutil.rmtree(ran.stored)
-            self._progress(self.tried, _progress_words(self._trials))
+            self._progress(self.tried, _progress_text(self._trials))
 
 
 def shrink_system(
@@ -322,7 +322,7 @@ def _counted(run: RunFolder) -> dict[str, float]:
     return {"faults": fault_count(run.read_results()), "operations": operations}
 
 
-def _progress_words(trials: ShrinkTrials) -> str:
+def _progress_text(trials: ShrinkTrials) -> str:
     """Return the size of the result so far. Only a run tells its faults and operations."""
     if (result := trials.result()) is None:
         return "nothing smaller has failed yet"

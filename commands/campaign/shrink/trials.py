@@ -1,4 +1,6 @@
-"""Decides which scenario a shrinking in real time runs next, and which one is its result. Pure.
+"""The bookkeeping for shrinking a failure in real time, where runs are not deterministic: decide
+which smaller scenario runs next, and which one is the result. A `Tally` counts the runs of one
+scenario. Pure.
 
 One failure proves little, so a smaller scenario is taken only if it `Tally.is_reliable`. Every run
 of a scenario counts towards its proof. One that passes twice is given up, and the search goes on

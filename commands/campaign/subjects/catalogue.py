@@ -1,5 +1,6 @@
-"""Choose the `Subject` of a scenario: the one place that tells the reference cluster from
-a system. The reference cluster is imported only for a scenario that tests it.
+"""Choose the `Subject` of a scenario, through which commands use the program under test: a user's
+system, or the reference cluster (Reprise's own Raft store). No other code tells the two apart. The
+reference cluster is imported only for a scenario that tests it.
 """
 
 from __future__ import annotations

@@ -21,7 +21,9 @@ from reprise.nemesis.episodes.planned_faults import SeenSites
 
 
 class Searching(Protocol):
-    """Methods with a body are right for a subject that has nothing to add."""
+    """The part of a subject that searches use. Methods with a body are right for a subject that has
+    nothing to add.
+    """
 
     def can_search(self, world: str) -> bool:
         """Return whether many seeds may be run in `world`."""
@@ -43,8 +45,8 @@ class Searching(Protocol):
     def everyday_faults(
         self, scenario: Scenario, seen: SeenSites, *, has_states: bool = False
     ) -> Mapping[str, float]:
-        """Return the list that a search works through once its runs have `seen` these places, with
-        the seconds of each entry. It is shorter if the search `has_states`.
+        """Return the list that a search works through once its runs have `seen` these crash sites,
+        with the seconds of each planned fault. It is shorter if the search `has_states`.
         """
         return {}
 

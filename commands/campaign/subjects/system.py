@@ -54,7 +54,7 @@ _LINKS: Final = {
 
 
 class SystemUnderTest(Subject):
-    """See `Subject`. `name` is a name of the catalogue or a file."""
+    """A user's system; see `Subject`. `name` is a name of the catalogue or a file."""
 
     default_world = "local"
     repeating = SystemRepeating()

@@ -40,7 +40,7 @@ from reprise.nemesis.episodes.planned_faults import SeenSites
 
 
 class SystemSearching(Searching):
-    """See `Searching`."""
+    """Tells a search how to test a user's system; see `Searching`."""
 
     def __init__(self, loader: SystemLoader) -> None:
         self._loader = loader

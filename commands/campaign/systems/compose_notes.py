@@ -1,5 +1,5 @@
 """Remarks for the verdict on a Docker Compose project: what a run has not checked, and advice for a
-compose file in which separate stores were taken for replicas of one. Pure.
+compose file whose services were taken for one store, but differ without any fault. Pure.
 """
 
 from __future__ import annotations

@@ -69,7 +69,7 @@ def controlled_workloads(workload: str) -> list[str]:
 
 
 def has_control(scenario: Scenario) -> bool:
-    """Return whether a pass of `scenario` can need one.
+    """Return whether a pass of `scenario` can need a disk control.
 
     Reprise itself tells a built-in database where to keep its data, and its tests make the control
     of each. The largest would spend half of a short search on two more starts.

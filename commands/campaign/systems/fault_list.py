@@ -32,10 +32,10 @@ def is_application(system: System) -> bool:
 def list_for(
     system: System, scopes: Iterable[Scope], settle_s: float, seen: SeenSites
 ) -> list[PlannedFault]:
-    """Return the entries for the services with these `scopes`, in the order of a search."""
+    """Return the planned faults for the services with these `scopes`, in the order of a search."""
     targets = [_target(system, scope) for scope in scopes]
     return cheapest_first(
-        [entry for target in targets for entry in planned_faults_of(target, settle_s, seen)]
+        [planned for target in targets for planned in planned_faults_of(target, settle_s, seen)]
     )
 
 

@@ -71,7 +71,7 @@ _HELPING = ("arm", "slow-disk", "hold-writes", "hold-message")
 
 class SystemFaults(msgspec.Struct, frozen=True):
     """The faults of a run: the `names` of its random nemeses, all faults as one `package`, and the
-    operations of each nemesis that the scenario names, which must strike.
+    operations of each nemesis that the scenario names, which must fire.
     """
 
     names: list[str]
@@ -121,7 +121,9 @@ def _episodes_of_entries(run: ResolvedRun) -> Generatorish:
 def _closing(run: ResolvedRun, scope: Scope) -> Generatorish:
     """Return the episodes that end a run."""
     upgrade = [episode for episode in [closing_upgrade(scope)] if episode]
-    if run.scenario.kind == PLANNED_FAULTS:  # the other services have entries for their crashes
+    if (
+        run.scenario.kind == PLANNED_FAULTS
+    ):  # the other services have planned faults for their crashes
         return [*upgrade, last_episode(scope)]
     crashes: Generatorish = last_episodes(run.system, scope)
     closing = [before_closing(scope, all_lead=run.scenario.drawn.all_lead), *upgrade, crashes]
@@ -132,9 +134,11 @@ def _closing(run: ResolvedRun, scope: Scope) -> Generatorish:
 def untrusted_nodes(run: ResolvedRun) -> frozenset[str]:
     """Return the nodes from which a fault of `run` is to take the files of their first start."""
     scenario = run.scenario
-    entries = () if scenario.faults else scenario.drawn.entries
+    planned_faults = () if scenario.faults else scenario.drawn.entries
     services = {
-        target_and_fault(entry)[0] for entry in entries if fault_of(entry) is FIRST_POWER_LOSS
+        target_and_fault(planned)[0]
+        for planned in planned_faults
+        if fault_of(planned) is FIRST_POWER_LOSS
     }
     for fault in scenario.faults:
         if fault.f == EPISODE:
@@ -143,7 +147,7 @@ def untrusted_nodes(run: ResolvedRun) -> frozenset[str]:
 
 
 def everyday_list(run: ResolvedRun, seen: SeenSites) -> list[PlannedFault]:
-    """Return the list of faults of a system whose runs have `seen` these places."""
+    """Return the list of faults of a system whose runs have `seen` these crash sites."""
     system = run.system
     own = episode_scope(run)
     stated = {} if "settle_s" in system.options else run.scenario.options
@@ -152,19 +156,19 @@ def everyday_list(run: ResolvedRun, seen: SeenSites) -> list[PlannedFault]:
 
 
 def planned_faults_of(run: ResolvedRun) -> list[PlannedFault]:
-    """Return the entries of a seed. Raises UserMistake for one that it cannot have."""
-    entries = []
+    """Return the planned faults of a seed. Raises UserMistake for one that it cannot have."""
+    planned_faults = []
     for name in run.scenario.drawn.entries:
         target, fault = target_and_fault(name)
         site = fault_and_site(fault)[1]
         possible = {fault.name: fault for fault in everyday_list(run, {target: {str(site): 1}})}
-        # An entry that names only the service stands for each of its roles.
+        # A planned fault that names only the service stands for each of its roles.
         in_roles = [planned_fault_name(target_name(target, role), fault, None) for role in ROLES]
         names = [known for known in (name, *in_roles) if known in possible]
         if not names:
             check_word(f"drawn.entries in the world {run.scenario.world}:", name, possible)
-        entries += [possible[known] for known in names]
-    return entries
+        planned_faults += [possible[known] for known in names]
+    return planned_faults
 
 
 def awaits_work(scenario: Scenario) -> bool:

@@ -1,4 +1,5 @@
-"""Tell which methods the client of a system has without starting a node, where that is possible.
+"""Tell which methods the client of a user's system has, from its source and without starting a
+node, where that is possible. The methods decide which workloads can run.
 
 That is no promise: a run looks at the client itself.
 """

@@ -30,7 +30,7 @@ _STACK_DEPTH: Final = 1 << 20
 
 
 class NodeStacks:
-    """Collects what is `seen` in the looks of one run."""
+    """Collects the stacks that are `seen` each time the world looks at its nodes."""
 
     def __init__(self) -> None:
         self.seen: list[SeenNode] = []

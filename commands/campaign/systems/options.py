@@ -1,6 +1,6 @@
 """Validate the options (``-o name=value``) in the scenario of a user's system, and make the
-`System` object that has them. The tables list the options that every system takes, beside its own
-and those of its workload.
+`System` object that has them. The tables list the options that every system takes, such as
+timeouts, beside its own and those of its workload.
 """
 
 from __future__ import annotations

@@ -1,4 +1,5 @@
-"""Reads the Python stacks of a process with py-spy, which only reads its memory.
+"""Read the Python stacks of a node's process with py-spy, which only reads its memory. Reports show
+them for a node that was crashed or is stuck.
 
 `explore` lets Python print its own stack. That needs code in the program, which would change a
 simulated run.

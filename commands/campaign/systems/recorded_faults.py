@@ -1,6 +1,6 @@
 """Write down a recorded run of a system as a scenario with exact faults. Nothing is run here.
 
-Each fault strikes at its time since the start of the load, in the recorded order. The load is that
+Each fault fires at its time since the start of the load, in the recorded order. The load is that
 of the scenario: as many clients, as many operations a second and the same mix, but not the same
 operations one by one, because no two runs of another program take the same time.
 """

@@ -42,8 +42,8 @@ class NotTested:
 def replication_checkers(
     run: ResolvedRun, limit_ns: int, promises: Mapping[str, str], *, is_compared: bool
 ) -> list[Checker]:
-    """Return those beside the comparison of the replicas. `limit_ns` is the recovery timeout, and
-    `promises` are by workload.
+    """Return the checkers of replication, apart from the one that compares the replicas. `limit_ns`
+    is the recovery timeout, and `promises` are by workload.
     """
     system, nodes = run.system, run.own_nodes
     is_database = not promises.keys().isdisjoint({*JOINABLE} - {"jobs"})

@@ -17,7 +17,7 @@ RESTORABLE: Final = tuple(name for name in ON_SYSTEMS if name != "jobs")
 
 
 def why_no_restore(scenario: Scenario, system: System) -> str:
-    """Return what is missing, or ``""``."""
+    """Return what a restore needs and the run lacks, or ``""``."""
     lacking = system.lacks_for_backups(scenario.world) if isinstance(system, Shipped) else ""
     others = [name for name in workloads_in(scenario.workload) if name not in RESTORABLE]
     obstacles = {

@@ -76,7 +76,9 @@ class FileWatch:
 
 
 def with_program_hashes(finished: Finished) -> Finished:
-    """An installed program is no file of the project, and can change under the same version."""
+    """Add the hashes of installed programs. An installed program is no file of the project, and can
+    change under the same version.
+    """
     programs = [shutil.which(command[0]) for command in finished.used.commands if command]
     environment = finished.results.environment | program_hashes(filter(None, programs))
     return replace(finished, results=finished.results.replace(environment=environment))

@@ -1,4 +1,5 @@
-"""Imported only by the process from which real runs are forked, to fill their caches once.
+"""Warm caches as a side effect of the import. Only the process from which a search forks its runs
+in real time imports this module, so each run inherits the filled caches.
 
 Together these would add a quarter to the processor time of a crash state.
 """

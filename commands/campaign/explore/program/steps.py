@@ -100,7 +100,7 @@ class Commands:
 
 
 class Forks:
-    """The same for a function, which gets the output if it `is_check`.
+    """Like `Commands`, for a function, which gets the output if it `is_check`.
 
     A process of its own does the forking, and nothing else: after a fork, each page that a process
     changes is copied first, which costs more than writing an image.

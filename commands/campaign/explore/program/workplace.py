@@ -96,7 +96,7 @@ class StepEnding(msgspec.Struct, frozen=True):
         return bool(self.code) and "operation not supported" in self.log.lower()
 
     def require(self, mistake: str) -> None:
-        """Raise UserMistake with these words if the step has failed."""
+        """Raise UserMistake with this message if the step has failed."""
         if symptom := self.symptom:
             raise UserMistake(f"{mistake}: {symptom.words}")
 
@@ -128,7 +128,7 @@ def copy_into(folder: str | Path, *paths: str | Path) -> None:
 
 
 class Workplace:
-    """The files below `place`: ``data``, ``output``, and what steps put beside them."""
+    """The files below the work folder: ``data``, ``output``, and what steps put beside them."""
 
     def __init__(self, work_folder: str) -> None:
         self.place, self.data = work_folder, f"{work_folder}/data"

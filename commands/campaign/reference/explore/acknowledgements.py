@@ -50,7 +50,7 @@ class _GroupPromises:
 
 
 class Acknowledgements:
-    """The promises of all nodes so far."""
+    """What all nodes have acknowledged so far, and so must not forget."""
 
     def __init__(self) -> None:
         self._groups: dict[tuple[str, int], _GroupPromises] = {}

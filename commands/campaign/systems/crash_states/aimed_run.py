@@ -96,7 +96,7 @@ def execute_scenario(
 def _goals_of(aim: StateAim, survey: Survey, stages: Sequence[RecordingStage]) -> Goals:
     """The crash that has failed must pass. If a fix has changed its kind, it may be any other."""
     effects = next((stage.effects for stage in stages if stage.name == aim.stage), None)
-    aimed = {goal_of(aim.kind, way.name) for way in VARIANTS if is_aimed_at(way, aim)}
+    aimed = {goal_of(aim.kind, variant.name) for variant in VARIANTS if is_aimed_at(variant, aim)}
     needed = aimed.intersection(survey.newest) or survey.newest
     message = f"not each kind of crash in the stage {aim.stage!r} has passed"
     wanted = [

@@ -35,7 +35,9 @@ def continued_run_phases(
     recovery: Callable[[], Generatorish],
     load: Generatorish,
 ) -> list[Generatorish]:
-    """Return its phases. They follow `history` as it grows; `recovery` returns those of a start."""
+    """Return the phases of a continued run. They follow `history` as it grows; `recovery` returns
+    the phases that follow a start.
+    """
     kill = nemesis({"f": "kill", "value": {"targets": [*members]}})
     operations = nemesis([{"f": MAINTAIN, "value": {"name": name}} for name in maintenance])
 
@@ -86,7 +88,7 @@ class Maintenance(IdleNemesis):
 
 
 class Maintained:
-    """Returns unknown if an operation of a second life has worked at no node."""
+    """Returns unknown if an operation of a continued run has worked at no node."""
 
     name = "second life"
     traits = Traits(promise="none")

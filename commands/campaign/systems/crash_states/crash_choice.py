@@ -22,7 +22,9 @@ from reprise.harness.records.cluster_states import CONTINUED_RUN, UPGRADE_AFTER_
 
 
 class CrashChoice:
-    """Its `kinds` are those of `life`, or of `only_stage`, the rare ones first."""
+    """Chooses crashes. `kinds` has the moments of `recording`, or of `only_stage`, by their kind,
+    the rare kinds first.
+    """
 
     def __init__(self, recording: ClusterRecording, only_stage: str, *, power: bool) -> None:
         self._recording, self._has_power = recording, power
@@ -51,33 +53,35 @@ class CrashChoice:
         """Whether a kind has no moment at which the mapped files are known."""
         return not all(self._kills.values())
 
-    def ways(self, kind: str) -> tuple[CrashVariant, ...]:
-        """Return those in which `kind` can be tried."""
+    def variants(self, kind: str) -> tuple[CrashVariant, ...]:
+        """Return the variants in which `kind` can be tried."""
         zeros = self._recording.scenario.zeros
         kills, upgrades = bool(self._kills[kind]), bool(self._before_an_upgrade(kind))
         return variants_for(kills=kills, power=self._has_power, zeros=zeros, upgrades=upgrades)
 
-    def first(self, kind: str, way: CrashVariant) -> PlannedCrash:
+    def first(self, kind: str, variant: CrashVariant) -> PlannedCrash:
         """Return the most promising crash.
 
         An early one has the least data, and the shortest reproducer. But a recovery can harm only
-        the files of earlier work, such as the last snapshot, so a second life begins late. So does
-        the next version, which should meet all that the old one may store.
+        the files of earlier work, such as the last snapshot, so a continued run begins late. So
+        does the next version, which should meet all that the old one may store.
         """
         moments = self._kills[kind] or self.kinds[kind]
-        if way.name == CONTINUED_RUN:
+        if variant.name == CONTINUED_RUN:
             moment = self._in_stage(moments, -1)
-        elif way.name == UPGRADE_AFTER_CRASH:
+        elif variant.name == UPGRADE_AFTER_CRASH:
             moment = self._in_stage(self._before_an_upgrade(kind), -1)
         else:
             moment = self._firsts.setdefault(kind, self._in_stage(moments, 0))
-        return crash_at(self._recording, moment, kind, way, 0 if way == ZEROS else self._number())
+        return crash_at(
+            self._recording, moment, kind, variant, 0 if variant == ZEROS else self._number()
+        )
 
-    def any(self, kind: str, way: CrashVariant) -> PlannedCrash:
+    def any(self, kind: str, variant: CrashVariant) -> PlannedCrash:
         """Return a crash at any moment of `kind`."""
-        moments = (self._kills if way.loss == "kill" else self.kinds)[kind]
-        moments = self._before_an_upgrade(kind) if way.name == UPGRADE_AFTER_CRASH else moments
-        return crash_at(self._recording, self._draw.choice(moments), kind, way, self._number())
+        moments = (self._kills if variant.loss == "kill" else self.kinds)[kind]
+        moments = self._before_an_upgrade(kind) if variant.name == UPGRADE_AFTER_CRASH else moments
+        return crash_at(self._recording, self._draw.choice(moments), kind, variant, self._number())
 
     def _before_an_upgrade(self, kind: str) -> list[CrashMoment]:
         """Return the moments of stages that have begun and ended with one older version."""

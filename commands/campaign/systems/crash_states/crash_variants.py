@@ -17,8 +17,9 @@ _AT: Final = " at "
 
 
 class CrashVariant(NamedTuple):
-    """One of them. Kills go through the kinds `slower` times as fast, and take 1 / `cost` of the
-    time. Those that are `dear` wait until all recordings have had the others.
+    """One variant of a crash. Plain kills go through the kinds of moment `slower` times as fast,
+    and take 1 / `cost` of the time. A variant that `is_dear` waits until all recordings have had
+    the others.
     """
 
     name: str
@@ -30,7 +31,7 @@ class CrashVariant(NamedTuple):
 
 KILL: Final = CrashVariant("kill", "kill")
 POWER_LOSS: Final = CrashVariant("power loss", "power loss", slower=3)
-"""Every seed ends with one too."""
+"""Every seed ends with a power loss too."""
 PARTIAL_LOSS: Final = CrashVariant("partial loss", "partial loss", is_dear=True)
 ZEROS: Final = CrashVariant("loss with zeros", "partial loss", is_dear=True)
 CONTINUED: Final = CrashVariant(CONTINUED_RUN, "kill", cost=3.0, is_dear=True)
@@ -41,27 +42,27 @@ VARIANTS: Final = (KILL, POWER_LOSS, PARTIAL_LOSS, ZEROS, CONTINUED, NEXT_VERSIO
 def variants_for(
     *, kills: bool, power: bool, zeros: bool = True, upgrades: bool = False
 ) -> tuple[CrashVariant, ...]:
-    """Return those for a system that may have these faults."""
+    """Return the variants for a system that may have these faults."""
     losses = (POWER_LOSS, PARTIAL_LOSS, *[ZEROS] * zeros) if power else ()
     plain = (*[KILL] * kills, *losses)
     further = (CONTINUED, *[NEXT_VERSION] * upgrades) if plain else ()
-    return (*plain, *(way._replace(loss=plain[0].loss) for way in further))
+    return (*plain, *(variant._replace(loss=plain[0].loss) for variant in further))
 
 
-def is_aimed_at(way: CrashVariant, aim: StateAim) -> bool:
-    """Return whether a state of this `way` is like the one that has failed."""
+def is_aimed_at(variant: CrashVariant, aim: StateAim) -> bool:
+    """Return whether a state of this `variant` is like the one that has failed."""
     further = {CONTINUED_RUN: aim.second_life, UPGRADE_AFTER_CRASH: aim.upgrade}
-    if any(further.values()) or way.name in further:
-        return further.get(way.name, False)
-    return way.loss == aim.loss
+    if any(further.values()) or variant.name in further:
+        return further.get(variant.name, False)
+    return variant.loss == aim.loss
 
 
-def goal_of(kind: str, way: str) -> str:
-    """Return the name of the goal that is one kind of crash, tried in one way."""
-    return f"{way}{_AT}{kind}"
+def goal_of(kind: str, variant: str) -> str:
+    """Return the name of the goal that is one kind of crash, tried in one variant."""
+    return f"{variant}{_AT}{kind}"
 
 
 def variant_and_kind(goal: str) -> tuple[str, str]:
     """Return what `goal_of` was given."""
-    way, _, kind = goal.partition(_AT)
-    return way, kind
+    variant, _, kind = goal.partition(_AT)
+    return variant, kind

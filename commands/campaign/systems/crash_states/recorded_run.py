@@ -40,7 +40,9 @@ _LOG_BYTES_MAX: Final = 16 << 20
 
 
 class RecordedRun:
-    """One run. It has its `life` after `execute`, unless it was cut off."""
+    """A run that records file operations. It has its `recording` after `execute`, unless it was cut
+    off.
+    """
 
     def __init__(self) -> None:
         self.recording: ClusterRecording | None = None

@@ -63,7 +63,9 @@ class RecordedLog(msgspec.Struct, frozen=True):
 
 
 class ClusterRecording(msgspec.Struct, frozen=True, kw_only=True, dict=True):
-    """`RecordedWorld` and `Observed` explain most fields."""
+    """One recorded run. `disks` has the file operations of each node; `RecordedWorld` and
+    `Observed` explain most other fields.
+    """
 
     scenario: Scenario
     disks: dict[str, Streamed]
@@ -86,7 +88,7 @@ class ClusterRecording(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     """The versions of its system, if that has `System.upgrades_after_crash`."""
     used: UsedFiles = UsedFiles()
     causes: frozenset[SeenCause] = frozenset()
-    """Those of the run itself."""
+    """The causes that the recorded run itself has shown."""
 
     def dropped_stages(self) -> dict[str, str]:
         """Return the stages of its scenario that are not among `stages`, each with the reason."""
@@ -182,7 +184,7 @@ class ClusterRecording(msgspec.Struct, frozen=True, kw_only=True, dict=True):
 
     @cached_property
     def _mapped_files(self) -> list[str]:
-        """Return their kinds, the busiest first."""
+        """Return the kinds of the files that were written through memory, the busiest first."""
         changes = (
             change for recording in self._recordings() for change in mapped_changes(recording)
         )
@@ -205,7 +207,7 @@ class ClusterRecording(msgspec.Struct, frozen=True, kw_only=True, dict=True):
         return "changing" if isinstance(self.last_event(node, time_ns), Started) else "out"
 
     def version(self, node: str, time_ns: int) -> str:
-        """Return the one that `node` has started last; ``""`` if the system has only one."""
+        """Return the version that `node` has started last; ``""`` if the system has only one."""
         starts = (
             event
             for event in self.trace

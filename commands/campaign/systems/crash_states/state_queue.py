@@ -41,13 +41,13 @@ class QueuedCrash(NamedTuple):
 
 
 class StateQueue:
-    """Builds the states of `life` a batch at a time."""
+    """Builds the states of `recording` a batch at a time."""
 
     def __init__(self, recording: ClusterRecording, planned: Iterable[QueuedCrash]) -> None:
         self.recording = recording
         self.planned = deque(sorted(planned, key=lambda crash: crash.turn))
         self.digests: set[str] = set()
-        """Those of the states that were handed out."""
+        """The digests of the states that were handed out."""
         self._built: deque[ClusterState] = deque()
 
     def take(self) -> tuple[QueuedCrash, ClusterState]:

@@ -62,7 +62,7 @@ class PlannedCrash(NamedTuple):
     loss: Loss
     draw: int = 0
     zeros: bool = False
-    second_life: bool = False
+    is_continued: bool = False
     upgrade: str = ""
 
 
@@ -107,7 +107,11 @@ class StateOrder(msgspec.Struct, frozen=True, eq=False):
 
 
 def crash_at(
-    recording: ClusterRecording, moment: CrashMoment, kind: str, way: CrashVariant, draw: int = 0
+    recording: ClusterRecording,
+    moment: CrashMoment,
+    kind: str,
+    variant: CrashVariant,
+    draw: int = 0,
 ) -> PlannedCrash:
     """Return a crash as late in `moment` as can be, since most was acknowledged by then. A power
     loss comes before one of its syncs, if it has any.
@@ -120,13 +124,13 @@ def crash_at(
     times_ns = [sync.at_ns - 1 for sync in syncs if sync.at_ns > stage.begin_ns]
     times_ns = times_ns or [operations[moment.last].at_ns - 1]
     at_ns: int | None = times_ns[draw % len(times_ns)]
-    if way.loss == "kill":
+    if variant.loss == "kill":
         at_ns = recording.kill_time(moment.node, moment.last)
     assert at_ns is not None
-    crash = PlannedCrash(at_ns, moment.node, moment.stage, kind, way.loss, draw)
-    upgrade = recording.version_after_crash(at_ns) if way.name == UPGRADE_AFTER_CRASH else ""
+    crash = PlannedCrash(at_ns, moment.node, moment.stage, kind, variant.loss, draw)
+    upgrade = recording.version_after_crash(at_ns) if variant.name == UPGRADE_AFTER_CRASH else ""
     return crash._replace(
-        zeros=way == ZEROS, second_life=way.name == CONTINUED_RUN, upgrade=upgrade
+        zeros=variant == ZEROS, is_continued=variant.name == CONTINUED_RUN, upgrade=upgrade
     )
 
 
@@ -158,7 +162,7 @@ def _state(
         stage=crash.stage,
         kind=crash.kind,
         loss=crash.loss,
-        second_life=crash.second_life,
+        second_life=crash.is_continued,
         upgrade=crash.upgrade,
         operations={node: _around(disk, images[node]) for node, disk in disks.items()},
     )

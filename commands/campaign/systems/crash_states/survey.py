@@ -5,7 +5,7 @@ run whose file operations were recorded. Each kind of moment, with each variant 
 
 Each recording begins with its *control*: the state of a crash that the recorded run has really
 survived. If that fails twice, the nodes may depend on something that was not recorded, and no state
-of theirs can be trusted. Then each kind of moment is tried in each way, the cheap ones first.
+of theirs can be trusted. Then each kind of moment is tried in each variant, the cheap ones first.
 """
 
 from __future__ import annotations
@@ -63,7 +63,7 @@ class Survey:
 
     def __init__(self, *, power: bool, earlier: Ages | None = None) -> None:
         self._has_power = power
-        self._ways = variants_for(kills=True, power=power, upgrades=True)
+        self._variants = variants_for(kills=True, power=power, upgrades=True)
         self._earlier = earlier or {}
         self.covered: set[str] = set()
         self.newest: list[str] = []
@@ -74,7 +74,7 @@ class Survey:
         self._queues: list[StateQueue] = []
         self._goals: dict[str, Goal] = {}
         self._unproven: StateQueue | None = None
-        """That whose control is under way."""
+        """The recording whose control is under way."""
         self._under_way: Counter[str] = Counter()
         self._gaps: dict[str, None] = {}
         self._stages: dict[str, str] = {}
@@ -179,19 +179,21 @@ class Survey:
         covered = {name for attempt in attempts for name in attempt.covered}
         goals = [(*variant_and_kind(goal.name), goal) for goal in self.goals]
         kinds = {kind for _, kind, _ in goals}
-        missing = [(way, kind, goal) for way, kind, goal in goals if not goal.is_in(covered)]
+        missing = [
+            (variant, kind, goal) for variant, kind, goal in goals if not goal.is_in(covered)
+        ]
 
-        def tried(*ways: CrashVariant, tonight: bool = False) -> set[str]:
-            names = {way.name for way in ways}
-            own = {kind for way, kind, _ in goals if way in names}
+        def tried(*variants: CrashVariant, tonight: bool = False) -> set[str]:
+            names = {variant.name for variant in variants}
+            own = {kind for variant, kind, _ in goals if variant in names}
             return own - {
                 kind
-                for way, kind, goal in missing
-                if way in names and (tonight or goal.name not in self._earlier)
+                for variant, kind, goal in missing
+                if variant in names and (tonight or goal.name not in self._earlier)
             }
 
         cheap = (KILL, POWER_LOSS)
-        has_upgrades = any(way == NEXT_VERSION.name for way, _, _ in goals)
+        has_upgrades = any(variant == NEXT_VERSION.name for variant, _, _ in goals)
         losses = Counter(variant_and_kind(goal)[0] for state in ended for goal in state.goals[:1])
         outcomes = Counter(state.outcome for state in ended)
         accepted = sum(bool(state.accepted_causes) and state.outcome != "failed" for state in ended)
@@ -204,7 +206,9 @@ class Survey:
             kinds_with_second_life=len(tried(CONTINUED)),
             kinds_with_upgrade=len(tried(NEXT_VERSION)) if has_upgrades else None,
             states=len(ended),
-            power_losses=sum(losses[way.name] for way in self._ways if way.loss != "kill"),
+            power_losses=sum(
+                losses[variant.name] for variant in self._variants if variant.loss != "kill"
+            ),
             losses=dict(losses),
             failed=outcomes["failed"],
             accepted=accepted,
@@ -218,11 +222,13 @@ class Survey:
         )
 
     def _of_crashes(self, goals: Iterable[str]) -> list[str]:
-        ways = {way.name for way in self._ways}
-        return [name for name in goals if variant_and_kind(name)[0] in ways]
+        variants = {variant.name for variant in self._variants}
+        return [name for name in goals if variant_and_kind(name)[0] in variants]
 
     def _goal(self, name: str) -> Goal:
-        cost = next(way.cost for way in self._ways if way.name == variant_and_kind(name)[0])
+        cost = next(
+            variant.cost for variant in self._variants if variant.name == variant_and_kind(name)[0]
+        )
         return Goal(name, CRASH_STATE, cost)
 
     def _control_of(self, recording: ClusterRecording) -> PlannedCrash | None:
@@ -256,21 +262,23 @@ class Survey:
         queued = {planned.goal for queue in self._queues for planned in queue.planned}
         self.newest, further = [], []
         for rank, kind in enumerate(choice.kinds, 1):
-            for way in choice.ways(kind):
-                name, is_aimed = goal_of(kind, way.name), aim and is_aimed_at(way, aim)
-                if aim and way.is_dear and not is_aimed:
+            for variant in choice.variants(kind):
+                name, is_aimed = goal_of(kind, variant.name), aim and is_aimed_at(variant, aim)
+                if aim and variant.is_dear and not is_aimed:
                     continue
                 self.newest.append(name)
-                further.append((name, kind, way))
+                further.append((name, kind, variant))
                 for _ in range(_AIMED_MOMENTS if aim and is_aimed and kind == aim.kind else 0):
-                    yield QueuedCrash(NEW_AND_CHEAP, name, choice.any(kind, way))
+                    yield QueuedCrash(NEW_AND_CHEAP, name, choice.any(kind, variant))
                 goal = self._goals.setdefault(name, self._goal(name))
                 is_due = not goal.is_in(self.covered) and (repeats or name not in self._earlier)
                 if is_due and not (self._under_way[name] or name in queued):
-                    turn = Turn(turn_by_age(name, self._earlier), way.is_dear, way.slower * rank)
-                    yield QueuedCrash(turn, name, choice.first(kind, way))
-        for name, kind, way in further * (_FURTHER_ROUNDS if goes_further else 0):
-            yield QueuedCrash(Turn(inf), name, choice.any(kind, way))
+                    turn = Turn(
+                        turn_by_age(name, self._earlier), variant.is_dear, variant.slower * rank
+                    )
+                    yield QueuedCrash(turn, name, choice.first(kind, variant))
+        for name, kind, variant in further * (_FURTHER_ROUNDS if goes_further else 0):
+            yield QueuedCrash(Turn(inf), name, choice.any(kind, variant))
 
     def _order_from(self, queue: StateQueue) -> StateOrder | None:
         """Take the next state of `queue`; None if that has given an equal one before."""
@@ -297,7 +305,9 @@ class Survey:
 
 
 def _aimed_at(recording: ClusterRecording, crash: ClusterCrash) -> Scenario:
-    """Return the life until the stage of `crash`, as a run that tries the states of that stage."""
+    """Return the recording until the stage of `crash`, as a run that tries the states of that
+    stage.
+    """
     scenario = recording.scenario
     if scenario.drawn.states:
         return scenario
