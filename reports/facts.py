@@ -28,7 +28,7 @@ _OF_RAFT: Final = (
 """Every run counts these, but few programs beside the reference cluster report any."""
 
 
-class Single(msgspec.Struct, frozen=True, kw_only=True):
+class SingleFact(msgspec.Struct, frozen=True, kw_only=True):
     """A fact with one value; `nothing` is true for zero and empty values."""
 
     name: str
@@ -49,11 +49,11 @@ def idle_facts_of_raft(facts: Mapping[str, Any]) -> list[str]:
     return [name for name in _OF_RAFT if not facts.get(name)]
 
 
-def single_facts(facts: Mapping[str, Any], without: Iterable[str] = ()) -> list[Single]:
+def single_facts(facts: Mapping[str, Any], without: Iterable[str] = ()) -> list[SingleFact]:
     """Return every fact that is a single value."""
     left_out = frozenset(without)
     return [
-        Single(name=fact_name(name), value=fact_amount(name, value), nothing=not value)
+        SingleFact(name=fact_name(name), value=fact_amount(name, value), nothing=not value)
         for name, value in facts.items()
         if not isinstance(value, Mapping) and name not in left_out
     ]

@@ -14,10 +14,10 @@ from reprise.reports.byte_text import line_text
 from reprise.reports.element.steps import LOG
 from reprise.reports.finding_faults import with_both_ends
 from reprise.reports.findings import Card
-from reprise.reports.node_log import NodeLog, Piece, Room
+from reprise.reports.node_log import NodeLog, Piece, ReadLimit
 from reprise.reports.wording import counted, event_phrase
 
-ROOM: Final = Room(lines=3000, size=1 << 19)
+ROOM: Final = ReadLimit(lines=3000, size=1 << 19)
 """For all logs of a run with findings; other runs have a quarter. Escaped, a byte may take five."""
 _MOMENTS_MAX: Final = 24
 _EVENTS_MAX: Final = 300
@@ -116,7 +116,7 @@ def _moments_us(cards: Sequence[Card]) -> list[int]:
     return [*dict.fromkeys(moments_us)][:_MOMENTS_MAX]
 
 
-def _pieces(log: NodeLog, offsets: Sequence[int], room: Room) -> list[Piece]:
+def _pieces(log: NodeLog, offsets: Sequence[int], room: ReadLimit) -> list[Piece]:
     """Return the whole log, or its parts around `offsets`; the first has half of the `room`."""
     if pieces := log.whole(room):
         return pieces

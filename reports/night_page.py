@@ -37,7 +37,7 @@ from reprise.reports.night_summary import (
     PAST_SHOWN,
     NightRow,
     NightView,
-    Past,
+    PastNight,
     account_of,
     folder_in_store,
     night_view,
@@ -258,12 +258,12 @@ def _entry(row: NightRow) -> dict[str, Any]:
     return entry
 
 
-def _past(plan: NightPlan, night: NightFolder) -> list[Past]:
+def _past(plan: NightPlan, night: NightFolder) -> list[PastNight]:
     """Return the earlier nightly runs of this plan that have results. Raise UserMistake if they are
     damaged.
     """
     store = night.path.parents[2]
-    found: list[Past] = []
+    found: list[PastNight] = []
     for other in nights_of(store, plan.name):
         if len(found) == PAST_SHOWN:
             break

@@ -55,7 +55,7 @@ class NightRow(msgspec.Struct, frozen=True, kw_only=True):
     """How often it did not pass, if it passed at other times."""
 
 
-class Past(msgspec.Struct, frozen=True, kw_only=True):
+class PastNight(msgspec.Struct, frozen=True, kw_only=True):
     """An earlier nightly run: its start time, number of entries by grade, grade of each entry, and
     index page.
     """
@@ -78,7 +78,7 @@ class NightView(msgspec.Struct, frozen=True, kw_only=True):
     ended: bool
     rows: tuple[NightRow, ...]
     counts: dict[str, int]
-    past: tuple[Past, ...]
+    past: tuple[PastNight, ...]
     causes: tuple[CauseRow, ...] = ()
     commits: tuple[Commit, ...] = ()
     """Those of the user's project; entries may test several repositories."""
@@ -91,7 +91,7 @@ def night_view(
     progress: NightProgress,
     *,
     started: str,
-    past: Sequence[Past],
+    past: Sequence[PastNight],
     causes: Sequence[CauseRow] = (),
 ) -> NightView:
     """Return the summary. `started` is in the notation of the store; `past` holds earlier nightly
@@ -119,9 +119,9 @@ def night_view(
     )
 
 
-def past_of(results: Mapping[str, Any]) -> Past:
+def past_of(results: Mapping[str, Any]) -> PastNight:
     """Return an earlier nightly run from its results.json."""
-    return Past(
+    return PastNight(
         started=results["started"],
         counts=results["counts"],
         grades={entry["name"]: entry["grade"] for entry in results["entries"]},
@@ -144,7 +144,7 @@ def _row(
     number: int,
     step: PlanEntry,
     outcome: EntryOutcome | None,
-    past: Sequence[Past],
+    past: Sequence[PastNight],
     causes: Sequence[CauseRow],
 ) -> NightRow:
     failing = [cause for cause in causes if cause.entry == step.name and cause.fails_night]

@@ -25,14 +25,14 @@ class Piece(NamedTuple):
     data: bytes
 
 
-class Room(NamedTuple):
+class ReadLimit(NamedTuple):
     """How much may be read."""
 
     lines: int
     size: int
 
     def part(self, parts: int) -> "Room":
-        return Room(max(1, self.lines // parts), max(1, self.size // parts))
+        return ReadLimit(max(1, self.lines // parts), max(1, self.size // parts))
 
 
 class NodeLog:
@@ -63,14 +63,14 @@ class NodeLog:
         later = bisect_right(self.times.times_ns, at_ns)
         return self.times.offsets[later] if later < len(self.times.offsets) else self.size
 
-    def whole(self, room: Room) -> list[Piece]:
+    def whole(self, room: ReadLimit) -> list[Piece]:
         """Return all lines; none if they need more than this `room`."""
         if self.size > room.size:
             return []
-        pieces = self.after(0, Room(room.lines + 1, room.size))
+        pieces = self.after(0, ReadLimit(room.lines + 1, room.size))
         return pieces if len(pieces) <= room.lines else []
 
-    def after(self, offset: int, room: Room) -> list[Piece]:
+    def after(self, offset: int, room: ReadLimit) -> list[Piece]:
         """Return the first lines from `offset` on."""
         data = self._bytes(offset, room.size)
         rest = data.split(b"\n", room.lines)[room.lines :]
@@ -78,7 +78,7 @@ class NodeLog:
         is_cut = not rest and offset + len(data) < self.size and not data.endswith(b"\n")
         return (pieces[:-1] if is_cut and len(pieces) > 1 else pieces)[: room.lines]
 
-    def before(self, offset: int, room: Room) -> list[Piece]:
+    def before(self, offset: int, room: ReadLimit) -> list[Piece]:
         """Return the last lines before `offset`."""
         start = max(0, offset - room.size)
         data = self._bytes(start, offset - start)

@@ -20,11 +20,11 @@ from reprise.harness.fault_names import fault_name
 from reprise.harness.log_gist import gist
 from reprise.reports.fault_counts import FAULT_NAMES
 from reprise.reports.finding_context import FindingContext
-from reprise.reports.node_log import NodeLog, Room
+from reprise.reports.node_log import NodeLog, ReadLimit
 from reprise.reports.wording import duration_phrase, links_phrase
 
 _DEEDS_MAX: Final = 3
-_ROOM: Final = Room(lines=300, size=200_000)
+_ROOM: Final = ReadLimit(lines=300, size=200_000)
 _SILENT_NS: Final = 1_000_000_000
 _SHARE: Final = re.compile(r"\d[\d.,]*(?: ?%|(?: of |/)\d+)")
 """How a program tells how far it has come."""

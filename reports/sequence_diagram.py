@@ -17,7 +17,7 @@ from reprise.reports.element.steps import LOG, MESSAGE, WRITE
 from reprise.reports.findings import Card
 from reprise.reports.sequence_records import (
     CLIENTS,
-    Numbered,
+    NumberedRecord,
     chosen_records,
     moments_us,
     never_synced,
@@ -198,7 +198,7 @@ class _Gap:
         return "left out: " + "; ".join(parts)
 
 
-def _gaps(keys: Sequence[tuple[int, int]], records: Iterable[Numbered]) -> dict[int, str]:
+def _gaps(keys: Sequence[tuple[int, int]], records: Iterable[NumberedRecord]) -> dict[int, str]:
     """Return the index of a row -> what is left out between it and the one before."""
     gaps: dict[int, _Gap] = defaultdict(_Gap)
     for at_us, number, record in records:

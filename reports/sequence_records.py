@@ -27,7 +27,7 @@ _KEPT: Final = {"message": (2, 6), "content": (3, 7), "name": (4, 4), "client": 
 _MENTIONS: Final = 8
 
 
-class Numbered(NamedTuple):
+class NumberedRecord(NamedTuple):
     """A record, and its index among those of `records_of`."""
 
     at_us: int
@@ -42,11 +42,11 @@ def moments_us(card: Card) -> list[int]:
     return sorted({card.at_us, *(line.at_us for line in lines)})
 
 
-def records_of(card: Card, activity: Activity) -> Iterator[Numbered]:
+def records_of(card: Card, activity: Activity) -> Iterator[NumberedRecord]:
     """Yield the records up to a finding; those of disks come in the order of their times."""
     since_us = max(moments_us(card)[0] - _EARLIER_US, 0)
     for number, record in enumerate(activity.between(since_us * 1000, card.at_us * 1000 + 999)):
-        yield Numbered(record.at_ns // 1000, number, record)
+        yield NumberedRecord(record.at_ns // 1000, number, record)
 
 
 def sort_of(record: ActivityRecord) -> str:
@@ -58,7 +58,7 @@ def sort_of(record: ActivityRecord) -> str:
     return "content" if record.operation in _OF_CONTENT else "name"
 
 
-def chosen_records(card: Card, records: Iterable[Numbered]) -> list[Numbered]:
+def chosen_records(card: Card, records: Iterable[NumberedRecord]) -> list[NumberedRecord]:
     """Return the records to show, in order of time."""
     moments = moments_us(card)
     in_operation = [
@@ -95,17 +95,19 @@ class _Ends:
 
     def __init__(self, count: int) -> None:
         self._count = count
-        self.first: list[Numbered] = []
-        self.last: list[Numbered] = []
+        self.first: list[NumberedRecord] = []
+        self.last: list[NumberedRecord] = []
 
-    def add(self, numbered: Numbered) -> None:
+    def add(self, numbered: NumberedRecord) -> None:
         if self._count:
             insort(self.first, numbered)
             insort(self.last, numbered)
             del self.first[self._count :], self.last[: -self._count]
 
 
-def never_synced(shown: Sequence[Numbered], records: Iterable[Numbered]) -> dict[int, int]:
+def never_synced(
+    shown: Sequence[NumberedRecord], records: Iterable[NumberedRecord]
+) -> dict[int, int]:
     """Return the writes among `shown` that no sync had covered when their node lost its power:
     their numbers, and the times of these losses.
     """

@@ -7,7 +7,7 @@ from typing import Any
 
 import click
 
-from reprise.commands.campaign.run.sign_of_life import showing_life
+from reprise.commands.campaign.run.sign_of_life import reporting_activity
 from reprise.harness.errors import UserMistake
 from reprise.harness.manual import with_installed_pages
 
@@ -38,7 +38,7 @@ class Command(click.Command):
     def invoke(self, ctx: click.Context) -> Any:
         is_debugged = ctx.params.get("debugged") is not None
         is_silent = self.may_be_silent or ctx.params.get("quiet") or is_debugged
-        with nullcontext() if is_silent or isinstance(self, click.Group) else showing_life():
+        with nullcontext() if is_silent or isinstance(self, click.Group) else reporting_activity():
             return super().invoke(ctx)
 
     def get_help(self, ctx: click.Context) -> str:

@@ -9,9 +9,9 @@ from typing import Final
 from reprise.reports.byte_text import line_text
 from reprise.reports.element.needle import Needle
 from reprise.reports.element.steps import LOG, Mentions, StoryStep
-from reprise.reports.node_log import NodeLog, Room
+from reprise.reports.node_log import NodeLog, ReadLimit
 
-_LAST_LINES: Final = Room(lines=3, size=2000)
+_LAST_LINES: Final = ReadLimit(lines=3, size=2000)
 _UNTIMED_MAX: Final = 3
 
 

@@ -37,7 +37,7 @@ from reprise.commands.campaign.repeating.exact_repeats import (
     results_of_reproducer,
 )
 from reprise.commands.campaign.repeating.interface import RepeatJob
-from reprise.commands.campaign.repeating.neighbours import Deciding, deciding_run
+from reprise.commands.campaign.repeating.neighbours import DecidingRun, deciding_run
 from reprise.commands.campaign.run.cutting_off import give_up_at
 from reprise.commands.campaign.run.executor import Threads
 from reprise.commands.campaign.run.outcome import Finished
@@ -61,7 +61,7 @@ from reprise.harness.store import open_run
 
 _SEEDS_MAX: Final = 10_000
 ANSWER_FILE: Final = "runs.json"
-Seed = Deciding[Finished | None]
+Seed = DecidingRun[Finished | None]
 """A run that got stuck is None."""
 
 

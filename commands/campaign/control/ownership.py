@@ -17,7 +17,7 @@ from collections.abc import Callable, Iterator, Sequence
 from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 
-FileOwner = tuple[int, int]
+UserAndGroup = tuple[int, int]
 """The ids of user and group."""
 
 _CLOCKS_DIFFER_S = 2
@@ -26,7 +26,7 @@ _CLOCKS_DIFFER_S = 2
 
 @contextmanager
 def writing_for(
-    owner: FileOwner, folders: Sequence[str], notes: Path, say: Callable[[str], None]
+    owner: UserAndGroup, folders: Sequence[str], notes: Path, say: Callable[[str], None]
 ) -> Iterator[None]:
     """Give `owner` what is written in `folders` meanwhile, and what killed containers left."""
     notes.mkdir(exist_ok=True)
@@ -44,7 +44,7 @@ def writing_for(
 
 
 def _settle(
-    owner: FileOwner, shared: Sequence[str], notes: Path, say: Callable[[str], None]
+    owner: UserAndGroup, shared: Sequence[str], notes: Path, say: Callable[[str], None]
 ) -> None:
     folders = {note: Path(os.fsdecode(note.read_bytes())) for note in notes.iterdir()}
     in_use = [folder for note, folder in folders.items() if _is_locked(note)]
@@ -62,7 +62,7 @@ def _settle(
         say(line)
 
 
-def hand_over(top: Path, owner: FileOwner, since_s: float) -> list[Path]:
+def hand_over(top: Path, owner: UserAndGroup, since_s: float) -> list[Path]:
     """Give `owner` what a container has made below `top` after `since_s`, also as another user.
 
     No link is followed, and no folder of somebody else is entered. Return the files that failed.

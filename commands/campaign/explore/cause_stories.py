@@ -17,7 +17,7 @@ from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from reprise.cluster.worlds.disks.file_kinds import file_kind
 from reprise.cluster.worlds.disks.recorded_operations import SHIFTS, SYNCS, UNSEEN, FileOperation
 from reprise.commands.campaign.explore.callers import Callers, function_of
-from reprise.commands.campaign.explore.causes import Reduced
+from reprise.commands.campaign.explore.causes import ReducedCause
 from reprise.commands.campaign.explore.symptom import Symptom
 from reprise.harness.records.crash_causes import (
     NO_RECOVERY,
@@ -37,7 +37,7 @@ _SECOND_RUN = ", in a second run"
 _ZEROS = OperationSource("and leaves", "zeros in its place")
 
 
-class Stories:
+class CauseStories:
     """Describes the file operations of `disk`, and the failures of its crash states."""
 
     def __init__(self, disk: ReplayedDisk, callers: Callers) -> None:
@@ -61,7 +61,7 @@ class Stories:
         file = file_kind(_DRAWN_NAME.sub("0", self._renamed_to.get(path, path)))
         return self._operations[index].kind, f"new {file}" if path in self._renamed_to else file
 
-    def cause(self, reduced: Reduced, lead: str = "after") -> CrashCause:
+    def cause(self, reduced: ReducedCause, lead: str = "after") -> CrashCause:
         """Return the story of a failure, which begins with the word `lead`."""
         state, story = reduced.state, self.crash(reduced.state, lead)
         if not state.lost:
@@ -101,7 +101,7 @@ class Stories:
             operations=self.around(state),
         )
 
-    def second_crash(self, reduced: Reduced, first: list[OperationSource]) -> CrashCause:
+    def second_crash(self, reduced: ReducedCause, first: list[OperationSource]) -> CrashCause:
         """Return the story of a failure in a run that began on the image of the `first` crash."""
         cause = self.cause(reduced, "then, in the next run,")
         cause.story[:0] = first
@@ -138,7 +138,7 @@ class Stories:
             needs_zeros=needs_zeros(self._disk, state),
         )
 
-    def after_error(self, reduced: Reduced, failed: int) -> CrashCause:
+    def after_error(self, reduced: ReducedCause, failed: int) -> CrashCause:
         """Return the story of a failure that needs the error of the operation `failed`."""
         cause, operation = self.cause(reduced), self._operations[failed]
         if operation.short:

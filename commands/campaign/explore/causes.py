@@ -26,7 +26,7 @@ _IMPLIED_MAX = 16
 """How many of the operations that are lost with another are tried in its place."""
 
 
-class Reduced(msgspec.Struct, kw_only=True):
+class ReducedCause(msgspec.Struct, kw_only=True):
     """The smallest and earliest `state` of a cause. Causes with one `signature` have one cure."""
 
     signature: Hashable
@@ -46,7 +46,7 @@ class Reduced(msgspec.Struct, kw_only=True):
 
 def find_causes(
     checked: CheckedStates, kind_of: Callable[[int], Hashable], go_on: Callable[[], bool]
-) -> list[Reduced]:
+) -> list[ReducedCause]:
     """Return the causes of all failures, those after the first output first.
 
     `kind_of` says which operations are alike. Once `go_on` is false, nothing more is checked.
@@ -85,7 +85,7 @@ class _Finder:
         go_on: Callable[[], bool],
         message: str | None,
     ) -> None:
-        self._causes: dict[tuple[Hashable, bool], Reduced] = {}
+        self._causes: dict[tuple[Hashable, bool], ReducedCause] = {}
         """By what they lose, and whether they begin before the first output."""
         self._checked, self._disk, self._points = checked, checked.disk, points
         self._kind_of, self._go_on, self._message = kind_of, go_on, message
@@ -97,8 +97,8 @@ class _Finder:
             ),
             len(self._disk.operations),
         )
-        self._by_loss: dict[Hashable, Reduced] = {}
-        self._by_kill: dict[int, Reduced] = {}
+        self._by_loss: dict[Hashable, ReducedCause] = {}
+        self._by_kill: dict[int, ReducedCause] = {}
 
     def add(self, state: CrashState) -> None:
         """Count a failure for its cause, which may be new."""
@@ -109,7 +109,7 @@ class _Finder:
         cause.failures += 1
         cause.before_first_output &= state.point <= self._first_output
 
-    def merged_causes(self) -> list[Reduced]:
+    def merged_causes(self) -> list[ReducedCause]:
         """Return the causes. Of two with one cure, that after the first output is the example."""
         causes = self._causes
         for kinds, early in [*causes]:
@@ -118,7 +118,7 @@ class _Finder:
                 later.failures += causes.pop((kinds, early)).failures
         return [*causes.values()]
 
-    def reduced(self, state: CrashState) -> Reduced:
+    def reduced(self, state: CrashState) -> ReducedCause:
         """Return the cause of a failure."""
         small = self._fewest_losses(state)
         return self._of_loss(small) if small.lost or small.power else self._of_kill(small)
@@ -165,7 +165,7 @@ class _Finder:
         self._disk.seek(state.point)
         return self._disk.unsynced()
 
-    def _of_loss(self, state: CrashState) -> Reduced:
+    def _of_loss(self, state: CrashState) -> ReducedCause:
         lost = tuple(dict.fromkeys(map(self._kind_of, state.lost)))
         kinds = (lost, state.part is not None, needs_zeros(self._disk, state))
         key = (kinds, state.point <= self._first_output)
@@ -173,7 +173,7 @@ class _Finder:
             self._by_loss[key] = self._cause_of(self._earliest(state), kinds)
         return self._by_loss[key]
 
-    def _cause_of(self, state: CrashState, kinds: Hashable) -> Reduced:
+    def _cause_of(self, state: CrashState, kinds: Hashable) -> ReducedCause:
         if (
             state.lost[-1:] == (state.point - 1,)
             and not state.part
@@ -187,11 +187,11 @@ class _Finder:
                 return self.reduced(before)
         return self._noted(state, kinds)
 
-    def _noted(self, state: CrashState, kinds: Hashable, mended_at: int = 0) -> Reduced:
+    def _noted(self, state: CrashState, kinds: Hashable, mended_at: int = 0) -> ReducedCause:
         """Return the cause with these `kinds`; if it is new, `state` is its example."""
         key, symptom = (kinds, state.point <= self._first_output), self._checked.known(state)
         assert symptom is not None
-        found = Reduced(
+        found = ReducedCause(
             signature=(*key, self._message),
             state=state,
             symptom=symptom,
@@ -211,7 +211,7 @@ class _Finder:
         at = bisect_left(points, True, key=does_harm)
         return replace(state, point=points[at]) if at < len(points) else state
 
-    def _of_kill(self, state: CrashState) -> Reduced:
+    def _of_kill(self, state: CrashState) -> ReducedCause:
         """Failures at points in a row have one cause: the operation before the first."""
         if state.point not in self._by_kill:
             row = self._row_around(state.point)

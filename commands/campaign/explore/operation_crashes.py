@@ -39,7 +39,7 @@ from reprise.cluster.worlds.real_time.blocking_work import BlockingWork
 from reprise.cluster.worlds.system.client_programs import end_clients
 from reprise.cluster.worlds.world import DiskCrash
 from reprise.commands.campaign.explore.callers import Callers
-from reprise.commands.campaign.explore.cause_stories import Stories
+from reprise.commands.campaign.explore.cause_stories import CauseStories
 from reprise.commands.campaign.explore.causes import find_causes
 from reprise.commands.campaign.explore.checked_states import CheckedStates
 from reprise.commands.campaign.explore.single_node import NodeRecording, SingleNode
@@ -286,7 +286,7 @@ class _Exploring:
     def _causes(self, folder: Path) -> list[CrashCause]:
         recording = self._disk.recording
         callers = Callers(recording, SourceLines(recording.stacks).of)
-        stories, end_s = Stories(self._disk, callers), time.monotonic() + CAUSES_S
+        stories, end_s = CauseStories(self._disk, callers), time.monotonic() + CAUSES_S
         causes = []
         for reduced in find_causes(
             self._checked, stories.kind_of, lambda: time.monotonic() < end_s

@@ -41,7 +41,7 @@ CONTROL: Final = "control"
 DISK_CONTROL: Final = "disk control"
 """It shows that the data is on the disks. This is also the state of one that has a verdict."""
 
-SeenCause = tuple[Cause, bool]
+CauseAndAcceptance = tuple[Cause, bool]
 """A signature, and whether it is accepted. That depends on the faults before each finding."""
 
 
@@ -145,7 +145,7 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
         )
 
     @property
-    def seen(self) -> frozenset[SeenCause]:
+    def seen(self) -> frozenset[CauseAndAcceptance]:
         """All its causes."""
         return frozenset((sighting.signature, sighting.is_accepted) for sighting in self.sightings)
 

@@ -56,7 +56,7 @@ class PlanBuild(NamedTuple):
     images: frozenset[str]
 
 
-class Gatherer:
+class ContentsGatherer:
     """Gathers over the runs of one part of an entry's work."""
 
     def __init__(

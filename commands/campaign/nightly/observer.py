@@ -21,7 +21,7 @@ from reprise.cluster.atomic_files import write_atomically
 from reprise.commands.campaign.judge.goals import Fix, Goals
 from reprise.commands.campaign.judge.run_record import COUNTED, DISK_CONTROL, REPLACED, RunRecord
 from reprise.commands.campaign.judge.verdict import judge
-from reprise.commands.campaign.nightly.contents import Gatherer, PlanBuild
+from reprise.commands.campaign.nightly.contents import ContentsGatherer, PlanBuild
 from reprise.commands.campaign.run.real_worlds import prepared_image_ids
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.harness.checkers.run.crash_facts import fired_kinds
@@ -147,7 +147,7 @@ class NightObserver:
         self._signs: list[Sequence[FindingSummary]] = []
         self._stores = [memory_folder(store, plan) / "runs", store]
         known = [self._contents, *(cause.program.contents for cause in self._known)]
-        self._gatherer = Gatherer(
+        self._gatherer = ContentsGatherer(
             [*filter(None, known)],
             never_the_program(step, store),
             _written_so_far(file.parent),

@@ -44,7 +44,7 @@ class _Attempt(Protocol[_Run_co]):
     ) -> tuple[_Run_co, Lack | None, _Facts]: ...
 
 
-class Deciding(NamedTuple, Generic[_Run]):
+class DecidingRun(NamedTuple, Generic[_Run]):
     """The run that counts for a seed."""
 
     run: _Run
@@ -52,7 +52,7 @@ class Deciding(NamedTuple, Generic[_Run]):
     is_neighbour: bool
 
 
-def deciding_run(scenario: Scenario, failed: _Facts, attempt: _Attempt[_Run]) -> Deciding[_Run]:
+def deciding_run(scenario: Scenario, failed: _Facts, attempt: _Attempt[_Run]) -> DecidingRun[_Run]:
     """Run `scenario`, which repeats a run that has `failed` with another seed.
 
     If it passes without a crash of the failure, the first neighbour decides that does not pass, or
@@ -60,7 +60,7 @@ def deciding_run(scenario: Scenario, failed: _Facts, attempt: _Attempt[_Run]) ->
     of the nearest.
     """
     run, lack, facts = attempt(scenario, is_neighbour=False)
-    own = Deciding(run, lack, is_neighbour=False)
+    own = DecidingRun(run, lack, is_neighbour=False)
     if lack not in (NO_FAULTS, NO_RULE) or has_fired_alike(facts, failed):
         return own
     for neighbours in _nearest_and_farther(scenario, facts, failed):
@@ -70,9 +70,9 @@ def deciding_run(scenario: Scenario, failed: _Facts, attempt: _Attempt[_Run]) ->
         for neighbour in neighbours:
             run, lack, _ = attempt(neighbour, is_neighbour=True)
             if lack is None:
-                clean = Deciding(run, lack, is_neighbour=True)
+                clean = DecidingRun(run, lack, is_neighbour=True)
             elif lack not in (NO_FAULTS, NO_RULE):
-                return Deciding(run, lack, is_neighbour=True)
+                return DecidingRun(run, lack, is_neighbour=True)
         if clean:
             return clean
     return own

@@ -52,7 +52,7 @@ def ignore(*_given: object) -> None:
     """Do nothing: the callback of those who want no report."""
 
 
-class Needs(msgspec.Struct, frozen=True, kw_only=True):
+class WorldNeeds(msgspec.Struct, frozen=True, kw_only=True):
     """What a run needs of its world."""
 
     nodes: int
@@ -72,13 +72,15 @@ class RealWorldKind(msgspec.Struct, frozen=True):
 
     nodes_are: str
     """What its nodes are, in the plural."""
-    prepare: Callable[[Needs, SshAccess, Say], object]
+    prepare: Callable[[WorldNeeds, SshAccess, Say], object]
     make_hosts: Callable[[Scenario, System, Path, SshAccess, Mapping[str, Any]], SystemHosts]
     """Makes hosts that run any program."""
     makes_containers: bool = False
 
 
-def prepare_real_world(world: str, needs: Needs, say: Say, reach: SshAccess | None = None) -> None:
+def prepare_real_world(
+    world: str, needs: WorldNeeds, say: Say, reach: SshAccess | None = None
+) -> None:
     """Make `world` ready: build what it needs, remove what killed runs left, and report both to
     `say`.
 
@@ -196,26 +198,26 @@ def _remote_hosts(
     )
 
 
-def _prepare_local(needs: Needs, _reach: SshAccess, _say: Say) -> None:
+def _prepare_local(needs: WorldNeeds, _reach: SshAccess, _say: Say) -> None:
     require_linux()
     if needs.root:
         require_isolation()
     _require_abilities(needs)
 
 
-def _prepare_docker(needs: Needs, _reach: SshAccess, say: Say) -> None:
+def _prepare_docker(needs: WorldNeeds, _reach: SshAccess, say: Say) -> None:
     require_host()
     _require_abilities(needs)
     needs.image(say)
 
 
-def _require_abilities(needs: Needs) -> None:
+def _require_abilities(needs: WorldNeeds) -> None:
     """Raise WorldMissing unless this machine has what the disks and clocks of the run need."""
     for ability in sorted(needs.abilities & {"disk", "realtime"}):
         CHECKS[ability]()
 
 
-def _check_hosts(needs: Needs, reach: SshAccess, say: Say) -> None:
+def _check_hosts(needs: WorldNeeds, reach: SshAccess, say: Say) -> None:
     """Connect to every host, copy the program there, and check that the host has what the run
     needs.
     """

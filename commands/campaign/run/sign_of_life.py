@@ -48,7 +48,7 @@ _endings: list[threading.Event] = []
 
 
 @contextmanager
-def showing_life() -> Iterator[None]:
+def reporting_activity() -> Iterator[None]:
     """Print a line after every long silence, until the block ends."""
     SILENCE.end()
     _endings.append(threading.Event())
@@ -70,7 +70,7 @@ def shown_otherwise() -> Iterator[None]:
 
 
 def watch_silence() -> None:
-    """Start the thread within `showing_life`. A fork that goes on with the command needs it too."""
+    """Start the thread within `reporting_activity`. A fork that goes on with the command needs it too."""
     if not _endings or sys.__stderr__ is None:  # then any file may have got its descriptor
         return
     # It must get no signal that the main thread has blocked in order to put it off.

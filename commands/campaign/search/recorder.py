@@ -20,8 +20,8 @@ from reprise.commands.campaign.judge.run_record import (
     OF_RECORDINGS,
     TRIAL,
     UNCHECKED,
+    CauseAndAcceptance,
     RunRecord,
-    SeenCause,
 )
 from reprise.commands.campaign.judge.verdict import is_suspect
 from reprise.commands.campaign.run.real_worlds import Say
@@ -79,7 +79,7 @@ class SearchRecorder:
         return [*self.seeds, *self.others]
 
     @property
-    def known_causes(self) -> frozenset[SeenCause]:
+    def known_causes(self) -> frozenset[CauseAndAcceptance]:
         """Those that have a stored run."""
         failures = ((cause, False) for cause in self.announced)
         return frozenset([*failures, *((cause, True) for cause in self._kept_accepted)])

@@ -25,7 +25,7 @@ from msgspec.structs import replace
 
 from reprise.cluster.long_waits import quiet_waits
 from reprise.cluster.worlds.linux.archives import unpack
-from reprise.commands.campaign.judge.run_record import NOT_STARTED, UNCHECKED, SeenCause
+from reprise.commands.campaign.judge.run_record import NOT_STARTED, UNCHECKED, CauseAndAcceptance
 from reprise.commands.campaign.run.cutting_off import OutOfTime, cutting_off, give_up_at
 from reprise.commands.campaign.run.evidence import ERROR_FILE, keeping_evidence
 from reprise.commands.campaign.run.interrupts import interruptible
@@ -68,7 +68,7 @@ class AttemptOrder(msgspec.Struct, frozen=True):
     cut_s: float = inf
     give_up_s: float = inf
     is_checked: bool = False
-    known_causes: frozenset[SeenCause] = frozenset()
+    known_causes: frozenset[CauseAndAcceptance] = frozenset()
 
 
 class AttemptRunner(msgspec.Struct, frozen=True):

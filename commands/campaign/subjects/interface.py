@@ -18,7 +18,7 @@ from typing import Any, Protocol
 from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
 from reprise.commands.campaign.repeating.interface import Repeating
 from reprise.commands.campaign.run.outcome import Finished
-from reprise.commands.campaign.run.real_worlds import REAL_WORLDS, Needs, Say, ignore
+from reprise.commands.campaign.run.real_worlds import REAL_WORLDS, Say, WorldNeeds, ignore
 from reprise.commands.campaign.subjects.searching import Searching
 from reprise.harness.scenario import Scenario
 from reprise.harness.store import RunFolder
@@ -87,7 +87,7 @@ class Subject(Protocol):
         """Return whether a run that could do without mounted disks takes them where it can."""
         return False
 
-    def needs(self, scenario: Scenario, say: Say) -> Needs:
+    def needs(self, scenario: Scenario, say: Say) -> WorldNeeds:
         """Return what a run on real nodes needs of its place; `say` gets warnings."""
 
     def watch_files(self, scenario: Scenario) -> None:

@@ -17,7 +17,7 @@ from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
 from reprise.commands.campaign.project.systems import SystemLoader, absolute_paths, name_of
 from reprise.commands.campaign.repeating.system import SystemRepeating
 from reprise.commands.campaign.run.outcome import Finished
-from reprise.commands.campaign.run.real_worlds import Needs, Say, prepare_images
+from reprise.commands.campaign.run.real_worlds import Say, WorldNeeds, prepare_images
 from reprise.commands.campaign.run.refusals import offering_another_world
 from reprise.commands.campaign.subjects.interface import Subject
 from reprise.commands.campaign.subjects.system_searching import SystemSearching
@@ -99,7 +99,7 @@ class SystemUnderTest(Subject):
     def needs_namespaces(self, world: str) -> bool:
         return world == "local"
 
-    def needs(self, scenario: Scenario, say: Say) -> Needs:
+    def needs(self, scenario: Scenario, say: Say) -> WorldNeeds:
         run = self._resolved(scenario)
         system = run.system
         for name in unknown_placeholders(system, scenario)[:_WARNINGS_MAX]:
@@ -109,7 +109,7 @@ class SystemUnderTest(Subject):
                 f"placeholders: {', '.join(NAMES)}, n1, n2 ... and options"
             )
         needed = system_faults(run).package.needs
-        return Needs(
+        return WorldNeeds(
             nodes=scenario.nodes,
             image=lambda say: prepare_images(scenario, system, say),
             links=[(word, "") for need, word in _LINKS.items() if need in needed],

@@ -32,7 +32,7 @@ from reprise.cluster.worlds.system.reply_cutter import ReplyCutter, why_no_redir
 from reprise.cluster.worlds.system.world import SystemWorld
 from reprise.commands.campaign.systems.lint_verdicts import (
     REPLIES_MAX,
-    Lost,
+    LostReply,
     MethodLint,
     problem_of,
 )
@@ -321,7 +321,7 @@ class _Method:
 
     async def _lose_all(self) -> MethodLint:
         """Lose one reply after the other. Raises ClientFails."""
-        lost: list[Lost] = []
+        lost: list[LostReply] = []
         for number in range(1, REPLIES_MAX + 1):
             found = await self._lose(number, closes=True)
             if found is None:
@@ -394,7 +394,7 @@ class _Method:
                 f"{describe_error(error)}"
             ) from error
 
-    async def _lose(self, number: int, *, closes: bool) -> Lost | None:
+    async def _lose(self, number: int, *, closes: bool) -> LostReply | None:
         """Call the method and lose its reply `number`; None: it has not so many."""
         probe, caller, key = self._probe, self._caller, next(_KEY)
         arguments = await probe.prepare(caller, key)
@@ -416,7 +416,7 @@ class _Method:
             return None
         await asyncio.sleep(_SETTLE_S)
         effects = undone + await self._count_after_call(key) - before
-        return Lost(reply.status, effects, asked_again)
+        return LostReply(reply.status, effects, asked_again)
 
     async def _connect(self, connection: SystemConnection) -> None:
         """Call something else first, so that the replies to come are those of the operation."""

@@ -1,5 +1,5 @@
 """The verdicts of ``reprise lint``, which drops replies of a database on purpose to test its
-client. `Lost` says what the client did after one lost reply, and `problem_of` whether that would
+client. `LostReply` says what the client did after one lost reply, and `problem_of` whether that would
 make a history wrong, as a reported failure or a repeated write does. Pure.
 """
 
@@ -11,7 +11,7 @@ REPLIES_MAX = 30
 """More replies of one operation are not lost."""
 
 
-class Lost(msgspec.Struct, frozen=True):
+class LostReply(msgspec.Struct, frozen=True):
     """What followed a lost reply."""
 
     outcome: str
@@ -36,7 +36,7 @@ class MethodLint(msgspec.Struct, frozen=True):
     """Why it could not be checked: what fails without any fault."""
 
 
-def problem_of(lost: Sequence[Lost]) -> str:
+def problem_of(lost: Sequence[LostReply]) -> str:
     """Return what is wrong with a client that ended so after lost replies, and what to do."""
     if any(call.effects > 1 for call in lost):
         return "took effect twice: turn off the retries of the client library"

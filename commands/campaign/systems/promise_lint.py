@@ -20,7 +20,7 @@ from reprise.cluster.worlds.tape import Tape
 from reprise.commands.campaign.project.extensions import register_named
 from reprise.commands.campaign.systems.lint_verdicts import (
     REPLIES_MAX,
-    Lost,
+    LostReply,
     MethodLint,
     problem_of,
 )
@@ -70,7 +70,7 @@ class PromiseLint:
     async def _lint(self, action: Action[Any]) -> MethodLint:
         if failure := await self._failure(action):
             return MethodLint(action.name, 0, 0, "", failure)
-        lost: list[Lost] = []
+        lost: list[LostReply] = []
         while len(lost) < REPLIES_MAX and (lost_reply := await self._lose(action, len(lost) + 1)):
             lost.append(lost_reply)
         # A client need not wait for later replies, such as the one to a goodbye.
@@ -95,14 +95,16 @@ class PromiseLint:
                     return ""
         return f"the client's {action.name} fails without any fault: {reply.message}"
 
-    async def _lose(self, action: Action[Any], number: int, *, closes: bool = True) -> Lost | None:
+    async def _lose(
+        self, action: Action[Any], number: int, *, closes: bool = True
+    ) -> LostReply | None:
         """Call `action` and lose its reply `number`; None: it has not so many."""
         with closing(self._connect()) as connection:
             await self._call(connection, action)  # so that no reply to a login is lost
             self._cutter.arm(number, closes=closes, meanwhile=_do_nothing)
             reply = await self._call(connection, action)
             was_cut = await self._cutter.disarm()
-            return Lost(reply.status, 1, self._cutter.asked_again) if was_cut else None
+            return LostReply(reply.status, 1, self._cutter.asked_again) if was_cut else None
 
     async def _call(self, connection: SystemConnection, action: Action[Any]) -> Reply:
         args = self._load.draw(action, self._random, next(_NUMBERS))

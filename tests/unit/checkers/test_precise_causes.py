@@ -14,7 +14,7 @@ from reprise.cluster.systems.system import System
 from reprise.cluster.trace import Backtrace, ExitExcused, Logged, Repaired, Stopped
 from reprise.cluster.worlds.system.log_search import find_matches
 from reprise.cluster.worlds.system.node import backtrace_of
-from reprise.commands.campaign.explore.program.accepted import Accepted, complete_entries
+from reprise.commands.campaign.explore.program.accepted import AcceptedCauses, complete_entries
 from reprise.commands.campaign.explore.program.workplace import StepEnding
 from reprise.harness.checkers.acceptance import Acceptance
 from reprise.harness.checkers.checker import Run
@@ -181,9 +181,9 @@ def test_explore_tells_roots_apart_and_renews_an_older_entry(tmp_path):
     file = tmp_path / "known.txt"
     file.write_text("reordered: log; message: RuntimeError: no store\n")
 
-    assert Accepted(file, renewed=False).mark([cause], complete=True) == []
+    assert AcceptedCauses(file, renewed=False).mark([cause], complete=True) == []
     assert cause.accepted
-    Accepted(file, renewed=True).mark([cause], complete=True)
+    AcceptedCauses(file, renewed=True).mark([cause], complete=True)
     assert file.read_text() == f"{cause.entry}\n"
     assert cause.entry.endswith(", in read_index")
 

@@ -7,7 +7,7 @@ import pytest
 from reprise.cluster.worlds.world import DiskCrash
 from reprise.commands.campaign.explore.operation_crashes import CrashFinding, OperationCrashes
 from reprise.commands.campaign.run import sign_of_life
-from reprise.commands.campaign.run.sign_of_life import SilenceTimer, showing_life
+from reprise.commands.campaign.run.sign_of_life import SilenceTimer, reporting_activity
 from reprise.commands.cli import explore_system, main
 from reprise.commands.cli.check_file import print_check
 from reprise.commands.cli.fitting import (
@@ -135,7 +135,7 @@ def test_the_line_reaches_standard_error_while_the_command_blocks(monkeypatch):
     (reader, writer), before = os.pipe(), os.dup(2)
     os.dup2(writer, 2)
     try:
-        with showing_life():
+        with reporting_activity():
             said = os.read(reader, 22)
     finally:
         os.dup2(before, 2)

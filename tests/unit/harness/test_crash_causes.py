@@ -13,10 +13,10 @@ from reprise.cluster.worlds.disks.crash_images.crash_states import (
 from reprise.cluster.worlds.disks.crash_images.losses import CrashState, image_of
 from reprise.cluster.worlds.disks.recorded_operations import CallStack, FileOperation, FileRecording
 from reprise.commands.campaign.explore.callers import Callers
-from reprise.commands.campaign.explore.cause_stories import Stories
+from reprise.commands.campaign.explore.cause_stories import CauseStories
 from reprise.commands.campaign.explore.causes import find_causes
 from reprise.commands.campaign.explore.checked_states import CheckedStates
-from reprise.commands.campaign.explore.program.accepted import Accepted, complete_entries
+from reprise.commands.campaign.explore.program.accepted import AcceptedCauses, complete_entries
 from reprise.commands.campaign.explore.program.workplace import StepEnding
 from reprise.commands.campaign.explore.symptom import LINE_MAX, Symptom
 from reprise.harness.records.crash_causes import NOT_ATOMIC, NOT_SYNCED, REORDERED
@@ -41,7 +41,7 @@ def checked(script, is_well):
 def whole_causes(script, is_well):
     states = checked(script, is_well)
     assert states.try_all([*basic_states(states.disk), *further_states(states.disk)], lambda: True)
-    stories = Stories(states.disk, Callers(states.disk.recording, lambda _: []))
+    stories = CauseStories(states.disk, Callers(states.disk.recording, lambda _: []))
     found = [stories.cause(cause) for cause in find_causes(states, stories.kind_of, lambda: True)]
     assert sum(cause.failures for cause in found) == len(states.failures)
     complete_entries(found)
@@ -222,10 +222,12 @@ def gravest_first(files, printed):
 )
 def test_an_accepted_cause_accepts_no_other_message(old, new, tmp_path):
     """The grave bug loses the same kind of operation, or lies within the window of the small."""
-    Accepted(tmp_path / "known", renewed=True).mark(whole_causes(old, gravest_first), complete=True)
+    AcceptedCauses(tmp_path / "known", renewed=True).mark(
+        whole_causes(old, gravest_first), complete=True
+    )
     found = whole_causes(new, gravest_first)
 
-    stale = Accepted(tmp_path / "known", renewed=False).mark(found, complete=True)
+    stale = AcceptedCauses(tmp_path / "known", renewed=False).mark(found, complete=True)
 
     assert ({cause.message for cause in found if not cause.accepted}, stale) == (
         {"pay is lost"},
@@ -237,7 +239,7 @@ def test_an_entry_without_a_message_covers_its_whole_window_until_it_is_renewed(
     """Its comment goes to each entry that takes its place."""
     (known := tmp_path / "known").write_text("not atomic: crash after create busy # see 12\n")
     found = whole_causes(checkpoint(rewrites=True), gravest_first)
-    rough, renewed = Accepted(known, renewed=False), Accepted(known, renewed=True)
+    rough, renewed = AcceptedCauses(known, renewed=False), AcceptedCauses(known, renewed=True)
 
     assert (rough.mark(found, complete=True), rough.has_rough_entries) == ([], True)
     assert {cause.message for cause in found if cause.accepted} == {"wrong", "pay is lost"}

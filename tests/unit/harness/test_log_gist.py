@@ -6,7 +6,7 @@ import pytest
 
 from reprise.cluster.backtraces import LoggedCrash
 from reprise.cluster.error_line import signed_message
-from reprise.commands.campaign.explore.program.accepted import Accepted, complete_entries
+from reprise.commands.campaign.explore.program.accepted import AcceptedCauses, complete_entries
 from reprise.commands.campaign.explore.program.stored_causes import fails_alike
 from reprise.commands.campaign.explore.program.workplace import StepEnding
 from reprise.harness.checkers.accept_entries import escaped
@@ -135,7 +135,7 @@ def test_an_exploration_signs_with_the_reason_too(tmp_path):
         f"reordered: log; message: {message}\n".replace("#", "?")
     )
 
-    assert Accepted(file, renewed=False).mark(causes, complete=True) == []
+    assert AcceptedCauses(file, renewed=False).mark(causes, complete=True) == []
     expected = [True, False]
     assert [cause.accepted for cause in causes] == expected
     assert [fails_alike(causes[0], ending) for ending in endings] == expected

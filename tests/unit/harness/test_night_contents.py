@@ -9,7 +9,7 @@ import pytest
 from reprise.cluster.systems.compose import engine
 from reprise.cluster.worlds.hosts.docker.system_image import ImageSource
 from reprise.commands.campaign.nightly import exploration
-from reprise.commands.campaign.nightly.contents import Gatherer, PlanBuild
+from reprise.commands.campaign.nightly.contents import ContentsGatherer, PlanBuild
 from reprise.commands.campaign.nightly.loading import build_and_load
 from reprise.commands.campaign.project.keeping import UsedFiles, project_of
 from reprise.harness.records.crash_causes import FOR_LACK_OF_TIME, Exploration
@@ -43,7 +43,7 @@ def night(root: Path, opened: list[str], *known: Contents, image="", began_ns=0)
     watched = [str(root / name) for name in opened]
     used = UsedFiles(watched=watched, is_observed=bool(opened), began_ns=began_ns)
     scenario = Scenario(workload="set", system=str(root / "chaos/db.toml"))
-    gatherer = Gatherer(known, [root / "store"])
+    gatherer = ContentsGatherer(known, [root / "store"])
     gatherer.add_run(
         RunResult.from_json({"system": "db"}), project_of(scenario, used, root / "store/run")
     )
@@ -160,7 +160,7 @@ def test_an_image_of_the_plans_build_counts_by_its_sources(root) -> None:
     """That holds in a night whose build finds it in the cache too. Others count themselves."""
 
     def tonight(app: str, made: list[str], *known: Contents, redis: str = "7") -> Contents:
-        gatherer = Gatherer(known, [], build=PlanBuild(root, frozenset(made)))
+        gatherer = ContentsGatherer(known, [], build=PlanBuild(root, frozenset(made)))
         gatherer.add_images({ImageSource(image="app"): app, ImageSource(image="redis"): redis})
         return gatherer.contents()
 
@@ -185,7 +185,7 @@ def test_an_image_counts_by_its_layers_and_settings(monkeypatch) -> None:
     monkeypatch.setattr("reprise.cluster.systems.compose.image_content.inspected", images.get)
 
     def tonight(image: str, *known: Contents) -> Contents:
-        gatherer = Gatherer(known, [])
+        gatherer = ContentsGatherer(known, [])
         gatherer.add_images({ImageSource(image="db"): image})
         return gatherer.contents()
 

@@ -25,7 +25,7 @@ from reprise.harness.records.night_progress import (
 )
 from reprise.harness.run_result import RunResult
 from reprise.harness.store import Store
-from reprise.reports.night_summary import Past, night_view
+from reprise.reports.night_summary import PastNight, night_view
 from reprise.reports.results.nights import write_trends
 
 NOW_S = datetime(2026, 3, 1, tzinfo=UTC).timestamp()
@@ -123,7 +123,7 @@ def summary(verdicts: dict[str, bool], past: list[dict[str, str]]) -> list[tuple
         )
         lines.append(EntryDone(number, EntryOutcome(state="done", wall_s=1, runs=(run,))))
     progress: NightProgress = fold(lines)
-    before = [Past(started="", counts={}, grades=grades, index="") for grades in past]
+    before = [PastNight(started="", counts={}, grades=grades, index="") for grades in past]
     view = night_view(
         NightPlan(name="n", text="", steps=tuple(steps)), progress, started="", past=before
     )

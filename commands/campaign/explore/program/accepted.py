@@ -21,7 +21,7 @@ from reprise.harness.records.crash_causes import CAUSE_KINDS, KINDS_OF_A_CRASH, 
 _HEAD = "# Known causes, which do not fail `reprise explore --accept`."
 
 
-class Accepted:
+class AcceptedCauses:
     """The entries of `file`. If it is `renewed`, they become those of the causes that occur."""
 
     def __init__(self, file: Path, *, renewed: bool) -> None:

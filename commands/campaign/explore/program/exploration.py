@@ -39,11 +39,11 @@ from reprise.cluster.worlds.disks.recording.calls import COPY_ACROSS, UNLIKE_EXT
 from reprise.cluster.worlds.disks.recording.source_lines import SourceLines, missing_tools
 from reprise.cluster.worlds.masked_folder import RunSecrets
 from reprise.commands.campaign.explore.callers import Callers
-from reprise.commands.campaign.explore.cause_stories import Stories
+from reprise.commands.campaign.explore.cause_stories import CauseStories
 from reprise.commands.campaign.explore.causes import find_causes
 from reprise.commands.campaign.explore.checked_states import CheckedStates
 from reprise.commands.campaign.explore.program.accepted import (
-    Accepted,
+    AcceptedCauses,
     complete_entries,
     one_for_each_entry,
 )
@@ -96,7 +96,7 @@ class ExplorationRequest(msgspec.Struct, frozen=True, kw_only=True):
     disk_rule: str = "ext4"
     zeros: bool = True
     only_kills: bool = False
-    accepted: Accepted | None = None
+    accepted: AcceptedCauses | None = None
 
 
 class _Disturbed(Exception):
@@ -138,7 +138,7 @@ class Explorer:
         self._missed = 0
         """Runs that have ended before the call that was to fail."""
         self._checked: CheckedStates
-        self._stories: Stories
+        self._stories: CauseStories
 
     def explore(self, progress: ExplorationProgress, secrets: RunSecrets) -> Exploration:
         """Record and try; after Ctrl-C, return what was found until then. Raises UserMistake."""
@@ -154,7 +154,7 @@ class Explorer:
         recording, ext4 = first.recording, self._request.disk_rule == "ext4"
         with opened_disk(recording, ext4=ext4, zeros=self._request.zeros) as disk:
             self._forget_states(disk)
-            self._stories = Stories(disk, Callers(recording, SourceLines(recording.stacks).of))
+            self._stories = CauseStories(disk, Callers(recording, SourceLines(recording.stacks).of))
             self._judge_the_run(first)
             try:
                 if has_images:

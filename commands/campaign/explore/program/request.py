@@ -15,7 +15,7 @@ import msgspec
 
 from reprise.cluster.command_name import CALLED, stored_command
 from reprise.cluster.worlds.platforms import CONTROL_INSTEAD, linux_obstacle
-from reprise.commands.campaign.explore.program.accepted import Accepted
+from reprise.commands.campaign.explore.program.accepted import AcceptedCauses
 from reprise.commands.campaign.explore.program.exploration import ExplorationRequest
 from reprise.commands.campaign.explore.program.steps import ProgramStep, ProgramSteps, describe_step
 from reprise.harness.errors import UserMistake
@@ -63,7 +63,7 @@ def request_for(
         disk_rule=rule,
         zeros=zeros,
         only_kills=only == "kills",
-        accepted=Accepted(accept, renewed=accept_all) if accept else None,
+        accepted=AcceptedCauses(accept, renewed=accept_all) if accept else None,
     )
     return msgspec.structs.replace(request, command=_command_for(request))
 

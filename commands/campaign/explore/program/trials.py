@@ -42,8 +42,8 @@ from reprise.cluster.worlds.disks.recorded_operations import (
 from reprise.cluster.worlds.disks.recording.accesses import AccessWatch
 from reprise.cluster.worlds.disks.recording.source_lines import SourceLines
 from reprise.commands.campaign.explore.callers import Callers
-from reprise.commands.campaign.explore.cause_stories import Stories
-from reprise.commands.campaign.explore.causes import Reduced, find_causes
+from reprise.commands.campaign.explore.cause_stories import CauseStories
+from reprise.commands.campaign.explore.causes import ReducedCause, find_causes
 from reprise.commands.campaign.explore.checked_states import CheckedStates
 from reprise.commands.campaign.explore.program.first_run import (
     LOADED,
@@ -199,7 +199,7 @@ class WorkerTasks:
     def second_run(self, state: CrashState, known: list[Hashable], end_s: float) -> Trial:
         """Run again on the image of `state`, and crash that run."""
         recording, ending = self._record(state)
-        stories = Stories(self._disk, self._callers)
+        stories = CauseStories(self._disk, self._callers)
         if ending.symptom:
             cause = stories.no_recovery(state, ending.symptom)
             signature = (cause.kind, cause.before_first_output, cause.message)
@@ -211,7 +211,9 @@ class WorkerTasks:
             disk = recorded if state.lost else after_kill(self._disk, state.point, recorded)
             trial, reduced = self._try(disk, second_states(disk), end_s)
             for failure in reduced:
-                cause = Stories(disk, self._callers).second_crash(failure, stories.crash(state))
+                cause = CauseStories(disk, self._callers).second_crash(
+                    failure, stories.crash(state)
+                )
                 # What the first crash has left behind fails many second crashes in the same way.
                 alias = trial.aliases[failure.signature] = (first_kind, cause.message)
                 self._add(
@@ -230,7 +232,7 @@ class WorkerTasks:
         if (failed := next(faulty, None)) is None:
             return Trial(missed=True, problem=ending.symptom.words if ending.symptom else "")
         with self._opened(recording) as disk:
-            stories = Stories(disk, self._callers)
+            stories = CauseStories(disk, self._callers)
             trial, reduced = self._try(disk, states_after_error(disk, failed), end_s)
             trial.hung_at = recording.operations[failed].description if ending.code is None else ""
             for cause in reduced:
@@ -256,7 +258,7 @@ class WorkerTasks:
 
     def _try(
         self, disk: ReplayedDisk, candidates: Iterable[Candidate], end_s: float
-    ) -> tuple[Trial, list[Reduced]]:
+    ) -> tuple[Trial, list[ReducedCause]]:
         def check(states: Iterator[CrashState]) -> Iterator[tuple[CrashState, Symptom | None]]:
             return ((state, self._check(disk, state).symptom) for state in states)
 
@@ -265,7 +267,7 @@ class WorkerTasks:
 
         checked = CheckedStates(disk, check, only_kills=self._only_kills)
         complete = checked.try_all(candidates, go_on)
-        reduced = find_causes(checked, Stories(disk, self._callers).kind_of, go_on)
+        reduced = find_causes(checked, CauseStories(disk, self._callers).kind_of, go_on)
         complete &= not any(cause.guessed for cause in reduced)
         return Trial(checked.tried.total(), complete=complete), reduced
 
@@ -273,7 +275,7 @@ class WorkerTasks:
         self,
         trial: Trial,
         disk: ReplayedDisk,
-        reduced: Reduced,
+        reduced: ReducedCause,
         cause: CrashCause,
         known: list[Hashable],
     ) -> None:

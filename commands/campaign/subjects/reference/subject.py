@@ -25,7 +25,7 @@ from reprise.commands.campaign.reference.repeating import ReferenceRepeating
 from reprise.commands.campaign.reference.requirements import check_requirements
 from reprise.commands.campaign.reference.simulation import simulate
 from reprise.commands.campaign.run.outcome import Finished
-from reprise.commands.campaign.run.real_worlds import REAL_WORLDS, Needs, Say
+from reprise.commands.campaign.run.real_worlds import REAL_WORLDS, Say, WorldNeeds
 from reprise.commands.campaign.subjects.interface import Subject
 from reprise.commands.campaign.subjects.reference.searching import ReferenceSearching
 from reprise.harness.scenario import Scenario
@@ -43,7 +43,7 @@ _LINKS: Final = {
     "cut-clients": ("cut", "clients cannot be cut off: "),
     "link-faults": ("link-faults", "links cannot be made bad: "),
 }
-"""What a fault needs -> its entry in `Needs.links`. The nodes cut the links between them by
+"""What a fault needs -> its entry in `WorldNeeds.links`. The nodes cut the links between them by
 themselves.
 """
 
@@ -71,10 +71,10 @@ class ReferenceCluster(Subject):
     def check(self, scenario: Scenario) -> None:
         check_requirements(scenario)
 
-    def needs(self, scenario: Scenario, say: Say) -> Needs:
+    def needs(self, scenario: Scenario, say: Say) -> WorldNeeds:
         plan = make_plan(scenario, Tape(scenario.seed))
         disk = {"disk"} if scenario.options.get("disk") == "mounted" else set()
-        return Needs(
+        return WorldNeeds(
             nodes=len(plan.test.nodes),
             image=prepared_image,
             links=[link for need, link in _LINKS.items() if need in plan.needs],

@@ -24,7 +24,7 @@ from reprise.cluster.systems.system import System
 from reprise.cluster.worlds.disks.crash_images.image_files import remove
 from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
 from reprise.commands.campaign.judge.goals import Goal, Goals
-from reprise.commands.campaign.judge.run_record import CONTROL, RunRecord, SeenCause
+from reprise.commands.campaign.judge.run_record import CONTROL, CauseAndAcceptance, RunRecord
 from reprise.commands.campaign.judge.second_tries import after_second_try, needs_second_try
 from reprise.commands.campaign.judge.verdict import SearchVerdict, judge
 from reprise.commands.campaign.project.extensions import add_project, project_folders
@@ -181,7 +181,7 @@ def _try_states(
 
 
 def _try(
-    order: StateOrder, known: AbstractSet[SeenCause], base: Path, project: list[str]
+    order: StateOrder, known: AbstractSet[CauseAndAcceptance], base: Path, project: list[str]
 ) -> tuple[RunRecord, Finished | None]:
     add_project(project)
     cut = cutting_off(inf, is_first=False, when_stopped=True)

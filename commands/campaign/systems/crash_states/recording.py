@@ -32,7 +32,7 @@ from reprise.cluster.worlds.disks.written_files import IN_FOLDER
 from reprise.cluster.worlds.log_times import LogTimes
 from reprise.cluster.worlds.system.recorded_world import Setup
 from reprise.cluster.worlds.system.resumed_world import Membership
-from reprise.commands.campaign.judge.run_record import SeenCause
+from reprise.commands.campaign.judge.run_record import CauseAndAcceptance
 from reprise.commands.campaign.project.keeping import UsedFiles
 from reprise.commands.campaign.systems.options import name_rule
 from reprise.harness.checkers.run.episode_facts import DOWNGRADED, INSTALLED, UPGRADED
@@ -87,7 +87,7 @@ class ClusterRecording(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     versions_after_crashes: tuple[str, ...] = ()
     """The versions of its system, if that has `System.upgrades_after_crash`."""
     used: UsedFiles = UsedFiles()
-    causes: frozenset[SeenCause] = frozenset()
+    causes: frozenset[CauseAndAcceptance] = frozenset()
     """The causes that the recorded run itself has shown."""
 
     def dropped_stages(self) -> dict[str, str]:

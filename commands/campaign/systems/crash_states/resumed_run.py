@@ -30,8 +30,8 @@ from reprise.cluster.worlds.system.resumed_world import ResumedWorld
 from reprise.commands.campaign.judge.run_record import (
     CONTROL,
     ERROR,
+    CauseAndAcceptance,
     RunRecord,
-    SeenCause,
     record_of,
 )
 from reprise.commands.campaign.run.cutting_off import OutOfTime
@@ -105,7 +105,7 @@ def tried_state(order: StateOrder) -> Iterator[tuple[RunRecord, Callable[[RunFol
         yield replace(record, goals=order.goals), keep
 
 
-def is_worth_keeping(state: RunRecord, known: AbstractSet[SeenCause]) -> bool:
+def is_worth_keeping(state: RunRecord, known: AbstractSet[CauseAndAcceptance]) -> bool:
     """Return whether a verdict may need the run of a state, beside those of the `known` causes."""
     if state.outcome == "cut off":
         return state.waited_s >= STUCK_MIN_S
@@ -119,7 +119,7 @@ def execute_state(state: ClusterState, scenario: Scenario, folder: RunFolder) ->
         return _keep(state, *_run(StateOrder(state, scenario), scratch), scratch, folder)
 
 
-def _own_part(record: RunRecord, of_recording: AbstractSet[SeenCause]) -> RunRecord:
+def _own_part(record: RunRecord, of_recording: AbstractSet[CauseAndAcceptance]) -> RunRecord:
     """Return the record of a state without the causes that its recording had already."""
     new = {cause for cause, _ in record.seen - of_recording}
     inherited = {cause for cause, _ in record.seen} - new

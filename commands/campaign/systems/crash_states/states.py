@@ -25,7 +25,12 @@ from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from reprise.cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN
 from reprise.cluster.worlds.hosts.namespaces.recorded_folder import PASSED_ON
 from reprise.cluster.worlds.system.resumed_world import CrashedCluster, CrashedNode
-from reprise.commands.campaign.judge.run_record import CONTROL, CRASH_STATE, AttemptKind, SeenCause
+from reprise.commands.campaign.judge.run_record import (
+    CONTROL,
+    CRASH_STATE,
+    AttemptKind,
+    CauseAndAcceptance,
+)
 from reprise.commands.campaign.project.keeping import UsedFiles
 from reprise.commands.campaign.systems.crash_states.crash_variants import (
     CONTINUED,
@@ -91,7 +96,7 @@ class StateOrder(msgspec.Struct, frozen=True, eq=False):
     state: ClusterState
     scenario: Scenario
     used: UsedFiles = UsedFiles()
-    inherited: frozenset[SeenCause] = frozenset()
+    inherited: frozenset[CauseAndAcceptance] = frozenset()
     """The causes of its recording."""
     goals: tuple[str, ...] = ()
 
