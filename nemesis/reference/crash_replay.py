@@ -2,8 +2,8 @@
 
 One operation, ``crash-point``, arms a point on its targets, waits until they crash there, and
 starts them again, perhaps with the same point armed, so that they crash a second time during
-recovery. Points that need a stimulus get it: a request for a local snapshot, or a follower kept
-down until its leader can only send a snapshot.
+recovery. Where the code of a point would not run by itself, the nemesis provokes it: a request for
+a local snapshot, or a follower kept down until its leader can only send a snapshot.
 
 No fault is left behind: orders that had no effect are disarmed, and a row that was damaged on
 purpose is repaired by rebuilding the store from snapshot and log.

@@ -3,9 +3,9 @@
 Writers (the nodes, by identity) register under data-encryption keys with increasing epochs, repeat
 an epoch, try smaller ones, and use identities that collide in 16 bits. Now and then a key is
 written, which moves the durable applied index. The leader refuses entries that would halt replicas.
-At the very end one such entry may bypass the leader's check (`workloads.reference.poisons`), and
-`workloads.reference.aimed_faults` may come before it. With `workloads.reference.registry_keys` the
-data keys exist, and are rotated.
+At the very end one such entry may bypass the leader's check (a *poison*,
+`workloads.reference.poisons`), and `workloads.reference.aimed_faults` may come before it. With
+`workloads.reference.registry_keys` the data keys exist, and are rotated.
 
 Operations: ``register`` {dek_id, full_node_id, epoch}, completed with raft index and decision;
 ``write`` [key, value], at the very end ``write-beside``; ``read-rows``: the rows of every node;

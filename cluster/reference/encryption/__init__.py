@@ -1,7 +1,9 @@
 """Data keys and the writer registry of the reference cluster (docs/reference-cluster.md#data-keys).
 
-They follow elastickv's design. Its known hazards are seeded bugs, which ``reprise bugs list``
-describes. This is how each is repaired here:
+A *data key* encrypts values or log entries, from the *cutover* entry on. The *writer registry* has
+the epoch of each node under each key, which keeps nonces unique. The *sidecar* is a node's own file
+of keys. All this follows the design of elastickv, an open-source store. Its known hazards are
+seeded bugs, which ``reprise bugs list`` describes. This is how each is repaired here:
 
 * HZ-1: a row remembers the entry that changed it, so an older entry is a replay.
 * HZ-2: the keystore is a row of the store and knows what each entry installed.

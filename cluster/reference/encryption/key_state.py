@@ -1,4 +1,5 @@
-"""The replicated keystore: a cluster's data keys, which of them are active, and the cutovers.
+"""The replicated keystore: a cluster's encryption keys (*data keys*), which of them are active, and
+the *cutovers*, from which on values and log entries are encrypted.
 
 Pure decisions: the state and an entry give the next state, the same on every replica. The state is
 one row of the replicated store, so snapshots carry it; `node_keys` keeps each node's own copy. An

@@ -1,4 +1,5 @@
-"""`NodeKeys`: the data keys of one node, in memory and in its sidecar; shared by its groups.
+"""`NodeKeys`: the encryption keys of one node, in memory and in its *sidecar*, the file
+``keys.json``; shared by its groups.
 
 The replicated keystore (`key_state`) says which keys exist. The sidecar is the node's copy of it,
 needed before any store is open, with the node's own epochs. It follows the store: the row of the

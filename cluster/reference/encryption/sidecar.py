@@ -1,4 +1,5 @@
-"""Encoding of the sidecar ``keys.json``: a node's wrapped data keys and cutovers.
+"""Encoding of the *sidecar* ``keys.json``, a file beside a node's store. It has the node's wrapped
+encryption keys, and the *cutovers*: from when on values and log entries are encrypted.
 
 Only the codec and its checks; no file is touched here. `created` and `local_epoch` belong to one
 node, everything else is equal on all nodes of a cluster.

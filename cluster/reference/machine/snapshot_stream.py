@@ -1,4 +1,5 @@
-"""Encoding of snapshots: a header with the clock ceiling and the cutover index, then all rows.
+"""Encoding of snapshots: a header, then all rows. The header has the upper bound of commit
+timestamps (the *ceiling*), and the index from which log entries are encrypted (the *cutover*).
 
 Only codecs; files and checksums are in `cluster.reference.storage.snapshot_files`. Layout:
 
@@ -10,7 +11,7 @@ Only codecs; files and checksums are in `cluster.reference.storage.snapshot_file
   value)``.
 
 An `OSError` of the reader is not caught: otherwise an unreadable stream could pass for an empty
-one, as in a bug of the original, which started with an empty store.
+one, as in a bug of elastickv, which started with an empty store.
 """
 
 from __future__ import annotations

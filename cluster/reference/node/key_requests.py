@@ -1,4 +1,5 @@
-"""Administration of data keys: the ``admin.*`` methods of a node with encryption.
+"""The ``admin.*`` methods of a node with encryption: install the first data keys, rotate one, or
+turn encryption on (a *cutover*).
 
 Each change is checked by the leader and proposed only if no replica would reject it or halt. The
 leader fills in what an operator would have to guess: the epochs of the writers, and the active key

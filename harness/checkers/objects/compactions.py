@@ -2,7 +2,7 @@
 
 A watch may be told that the changes up to a revision are gone only after somebody asked for a
 compaction, and only of changes that had begun when that ended. Clients ask by ``compact``. Any
-maintenance operation of an episode may compact too, also long after its call.
+maintenance operation of the nemesis may compact too, also long after its call.
 """
 
 from bisect import bisect_left, bisect_right

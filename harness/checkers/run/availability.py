@@ -2,10 +2,11 @@
 takes the write that ends the run (`nemesis.reference.last_write`).
 
 The last action of the nemesis before that write counts as "the heal", except waiting for the
-cluster to catch up. A run without one is judged from its start. Only operations invoked
-after the heal count and, where the scenario poisons the cluster, only those before the poison. The
-limit starts at the first such operation, because the run may first have waited until the cluster
-caught up. A run that ended before the limit without a success is unknown.
+cluster to catch up. A run without one is judged from its start. Only operations invoked after the
+heal count and, where the scenario proposes a log entry that halts the cluster on purpose (a
+*poison*), only those before it. The limit starts at the first such operation, because the run may
+first have waited until the cluster caught up. A run that ended before the limit without a success
+is unknown.
 """
 
 from collections.abc import Sequence

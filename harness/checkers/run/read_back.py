@@ -1,8 +1,9 @@
 """Checks that every final read got an answer: data that cannot be read has not survived.
 
-The ending of a run repeats each read for the recovery timeout (`workloads.ending`). One that still
-fails is a finding if no node answers it, or if all nodes served before the first fault. A system
-or a node that answers nothing at all is reported by `harness.checkers.run.recovery`.
+After all faults are healed, a run repeats each read for the recovery timeout (`workloads.ending`).
+One that still fails is a finding if no node answers it, or if all nodes served before the first
+fault. A system or a node that answers nothing at all is reported by
+`harness.checkers.run.recovery`.
 """
 
 from collections.abc import Sequence

@@ -1,5 +1,6 @@
-"""Checks that acknowledged operations survive, that durable writes are on disk, and
-that applied entries are in the store.
+"""Checks that acknowledged operations survive, that durable writes are on disk, and that applied
+entries are in the store. The *ledger* of a disk is the record of all its writes and syncs, in
+order.
 
 * Did a node report data as durable before it was synced? The ledger of its disk reports this as
   `FalseClaim`, with the missing fsync.

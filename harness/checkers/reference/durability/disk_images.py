@@ -21,8 +21,8 @@ An acknowledged entry may also be missing if a later term replaced one before it
 the row of the keystore may not be older than a version that was reported durable in this
 incarnation.
 
-The campaign creates and boots the images, and the cluster dumps the stopped disk; no code of the
-node runs here.
+The command ``explore`` creates and boots the images, and the cluster dumps the stopped disk; no
+code of the node runs here.
 """
 
 from __future__ import annotations

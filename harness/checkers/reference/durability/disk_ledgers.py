@@ -1,11 +1,11 @@
 """Checks the exported disk ledgers of a run: required syncs, and the disk contents after a power
 loss.
 
-A mark in a ledger is a crash point that a node passed, with the entry it was processing. `PROMISES`
-lists what must be durable there. The order
-of writes, syncs and marks in the ledger decides, not what the node reports. After every power loss
-the disk is compared byte for byte with what the ledger predicts; a difference is a bug of the
-disk, hence of the harness, and no finding against a node.
+The *ledger* of a disk is the record of all its writes and syncs, in order. A *mark* in it is a
+crash point that a node passed, with the entry it was processing. `PROMISES` lists what must be
+durable there. The order of writes, syncs and marks in the ledger decides, not what the node
+reports. After every power loss the disk is compared byte for byte with what the ledger predicts; a
+difference is a bug of the disk, hence of the harness, and no finding against a node.
 """
 
 from collections.abc import Iterable

@@ -1,4 +1,5 @@
-"""Predicts the contents of a disk after a power loss from its ledger, by the rules of POSIX.
+"""Predicts the contents of a disk after a power loss from its *ledger*, the record of all its
+writes and syncs, by the rules of POSIX.
 
 This is independent of the bookkeeping of the disk itself and works the other way round: the disk
 stores what unsynced writes replaced and restores it, while here unsynced writes wait until their

@@ -1,4 +1,5 @@
-"""Decrypts the entries behind the raft cutover, so that checkers can read the whole log.
+"""Decrypts the Raft log of the reference cluster, so that checkers can read all of it. Entries are
+encrypted behind the *cutover*, the entry that turns that on.
 
 The data keys are in the log itself, wrapped by the key of all test runs
 (`harness.checkers.reference.run_keys`).

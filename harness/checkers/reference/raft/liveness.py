@@ -12,8 +12,8 @@ The run ends at its last operation; what the world does afterwards for cleanup i
 events of nodes count even if they are later, because in simulation the clock of a node runs ahead
 while it works or is stalled.
 
-`availability.healed_at_ns` defines the heal. If a poison was proposed before any fault, its time is
-used instead.
+`availability.healed_at_ns` defines the heal. If a *poison*, an entry at which every replica must
+halt, was proposed before any fault, its time is used instead.
 """
 
 from __future__ import annotations

@@ -1,13 +1,14 @@
-"""Compares every applied entry of every node with the reference model of the writer registry.
+"""Compares every applied entry of every node with the reference model of the *writer registry*: the
+replicated table of the nodes that encrypt with each key, and their epochs.
 
 For each `Applied` and `Halted` event the reference model says what must happen, given how far the
 store of that node was ahead of the log. docs/reference-cluster.md#invariants states the rules.
 
 The model has the repaired behaviour, so a cluster with the original one, which halts on a replayed
 older registration (the seeded bug HZ-1), is invalid. With the option ``expect_halt`` (``rollback``,
-``collision``, ``malformed``, ``kek``) the scenario poisons the cluster on purpose with
-``propose_raw``. The run is then valid if exactly that halt happened, and unknown if the poison was
-not committed.
+``collision``, ``malformed``, ``kek``) the scenario proposes a *poison*, an entry at which every
+replica must halt, with ``propose_raw``. The run is then valid if exactly that halt happened, and
+unknown if the poison was not committed.
 
 Enough voters must halt that the others are no quorum. More cannot be required: a node that halted
 no longer sends messages, and its last ones may be lost. Half of an even number of voters can then
