@@ -31,7 +31,7 @@ class ReadLimit(NamedTuple):
     lines: int
     size: int
 
-    def part(self, parts: int) -> "Room":
+    def part(self, parts: int) -> "ReadLimit":
         return ReadLimit(max(1, self.lines // parts), max(1, self.size // parts))
 
 

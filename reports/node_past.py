@@ -35,7 +35,7 @@ class NodePast(NamedTuple):
     """Phrases about one node. `advice` is that of the finding, unless the node has hung."""
 
     done: str = ""
-    said: str = ""
+    last_message: str = ""
     advice: str = ""
 
 

@@ -39,7 +39,7 @@ def replay_cause(folder: Path, *, json: bool, quiet: bool) -> int:
     ending, copy = check_again(folder, stored)
     lines = ["not reproduced: the check accepts this image now"]
     again = fails_alike(stored.cause, ending)
-    symptom = ending.symptom.words if ending.symptom else ""
+    symptom = ending.symptom.text if ending.symptom else ""
     if again:
         cause = msgspec.structs.replace(stored.cause, symptom=symptom, before_first_output=False)
         lines = [ending.log.rstrip(), "reproduced:", *cause_lines(cause, "check")]

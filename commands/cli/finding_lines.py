@@ -91,7 +91,7 @@ def _lines_of(kind: FindingKind, results: RunResult, most: int) -> list[str]:
 def _past_lines(found: Finding, card: Card) -> list[str]:
     return [
         *wrapped("  after:     ", card.past.done, 3),
-        *wrapped("  last log:  ", card.past.said, 3),
+        *wrapped("  last log:  ", card.past.last_message, 3),
         *wrapped("  slow:      ", card.past.advice if is_about_recovery(found) else ""),
     ]
 

@@ -110,7 +110,7 @@ def conclude(
     if not (json and quiet):
         if conclusion.results is not None:
             print_finding(conclusion.results)
-        lines = [conclusion.text, *copy.describe(), *conclusion.places]
+        lines = [conclusion.text, *copy.describe(), *conclusion.location_lines]
         click.echo(from_here("\n".join(lines)))
     elif conclusion.quiet_text:
         click.echo(conclusion.quiet_text)

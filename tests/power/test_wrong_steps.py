@@ -46,8 +46,8 @@ def test_the_first_wrong_step_is_placed_where_it_was_taken(bug, event, function)
 
     step = first_wrong_step(findings, run.history, run.trace, of_nodes)
 
-    assert type(run.trace[step.place]).__name__ == event
-    stack = run.places.stacks[run.places.of_events[step.place]]
+    assert type(run.trace[step.event_index]).__name__ == event
+    stack = run.places.stacks[run.places.of_events[step.event_index]]
     assert function in [frame.function for frame in stack[:2]]
 
 

@@ -219,7 +219,7 @@ def _repeats(request: SystemCommitRequest, failed: RunResult, folder: Path) -> G
             yield from executor.map(partial(try_seed, _simulate, request.cause, failed), seeded)
         return
     failure = Failure(
-        run=run, scenario=scenario, cause=request.cause, words="", program="", reach=request.reach
+        run=run, scenario=scenario, cause=request.cause, message="", program="", reach=request.reach
     )
     with closing(Repeater(failure, folder)) as repeater:
         for seeded_scenario in seeded:

@@ -81,7 +81,7 @@ class CauseStories:
             advice = advice if reduced.minimal else "one of the lost operations needs a sync"
         return CrashCause(
             kind=kind,
-            symptom=reduced.symptom.words,
+            symptom=reduced.symptom.text,
             message=reduced.symptom.message,
             signature=reduced.symptom.cause,
             rough_message=reduced.symptom.rough_message,
@@ -121,7 +121,7 @@ class CauseStories:
         """Return the story of an image on which the program itself fails."""
         return CrashCause(
             kind=NO_RECOVERY,
-            symptom=symptom.words,
+            symptom=symptom.text,
             message=symptom.message,
             signature=symptom.cause,
             rough_message=symptom.rough_message,

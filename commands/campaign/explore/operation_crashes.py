@@ -175,7 +175,7 @@ def explore_system(
 
         end = CrashState(len(disk.operations))
         if problem := loop.wait_for(node.check(image_of(disk, end), b"")):
-            raise WorldFailed(f"without any fault but a kill at the end, the node {problem.words}")
+            raise WorldFailed(f"without any fault but a kill at the end, the node {problem.text}")
         # The disk control: on the disk from before the first write, the writes must be missing.
         whole_output = disk.output
         unwritten = image_of(disk, CrashState(recorded.recording.start))
@@ -280,7 +280,7 @@ class _Exploring:
                 kept = _keep(
                     self._disk, state, symptom.log, folder / f"{crash.operation}-{crash.number}"
                 )
-                found[key] = CrashFinding(crash, path, symptom.words, kept)
+                found[key] = CrashFinding(crash, path, symptom.text, kept)
         return [*found.values()]
 
     def _causes(self, folder: Path) -> list[CrashCause]:

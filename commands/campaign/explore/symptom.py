@@ -14,12 +14,12 @@ LINE_MAX = 300
 
 
 class Symptom(msgspec.Struct, frozen=True):
-    """How a check has failed. `words` is the text for the user, and `place` the code that failed.
+    """How a check has failed. `text` is for the user, and `place` the code that failed.
     Two states fail alike if they have one `message`, which has no particulars
     (`cluster.error_line`).
     """
 
-    words: str
+    text: str
     error: str
     hang_s: float = 0.0
     """How long a check that did not end was waited for."""

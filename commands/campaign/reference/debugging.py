@@ -74,7 +74,7 @@ def debug(job: RepeatJob, scenario: Scenario, look: ReplayInspection) -> Conclus
         text = "the failure is not reproduced, so no step goes wrong; reprise replay says why"
         return Conclusion(summary={"identical": is_same}, text=text, end="unconfirmed")
     elif first := first_wrong_step(findings, finished.history, trace, candidates):
-        event_index = first.place
+        event_index = first.event_index
         lines.append(f"{first.found.checker}: {summary(first.found)}")
         if first.is_near:
             lines.append("no finding names a step; this is the last one before that showed")

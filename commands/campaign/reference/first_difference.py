@@ -54,8 +54,8 @@ class WatchedStep(msgspec.Struct, frozen=True):
     where: str
 
     @property
-    def words(self) -> str:
-        return f"{self.stream} drew {self.value}" if self.stream else _event_words(self.value)
+    def description(self) -> str:
+        return f"{self.stream} drew {self.value}" if self.stream else _event_text(self.value)
 
 
 class SeededRun(msgspec.Struct, frozen=True):
@@ -82,19 +82,22 @@ def first_difference(attempt: SeededRun, first: Finished) -> str | None:
         before = next(left.get(step.stream, iter(())) if step.stream else events, None)
         if before != step.value:
             expected = (
-                WatchedStep(step.stream, before, "").words if before is not None else "nothing more"
+                WatchedStep(step.stream, before, "").description
+                if before is not None
+                else "nothing more"
             )
-            return f"they differ at step {number}, {step.where}: {step.words}; before: {expected}"
+            where = f"step {number}, {step.where}"
+            return f"they differ at {where}: {step.description}; before: {expected}"
     missing = next(events, None)
     if missing is not None:
-        return f"they differ at the end: there is no further event; before: {_event_words(missing)}"
+        return f"they differ at the end: there is no further event; before: {_event_text(missing)}"
     if again.results.fingerprint == first.results.fingerprint:
         return None
     for operation, other in zip(again.history, first.history, strict=False):
         if operation != other:
             return (
                 "draws and trace are the same, operations differ: "
-                f"{_words(operation)}; before: {_words(other)}"
+                f"{_operation_text(operation)}; before: {_operation_text(other)}"
             )
     return "draws, trace and operations are the same, but messages arrive at different times"
 
@@ -155,9 +158,9 @@ def _where(frame: FrameType | None) -> str:
     return ""
 
 
-def _event_words(event: object) -> str:
+def _event_text(event: object) -> str:
     return f"the event {event}"
 
 
-def _words(operation: Operation) -> str:
+def _operation_text(operation: Operation) -> str:
     return msgspec.json.encode(operation).decode()

@@ -20,7 +20,7 @@ class WrongStep(NamedTuple):
     """The event of a finding. One that names none `is_near` the last event before it showed."""
 
     is_near: bool
-    place: int
+    event_index: int
     found: Finding
 
 
@@ -48,7 +48,7 @@ def first_wrong_step(
             steps.append(WrongStep(False, own[0], found))
         elif before := _before_it_showed(found, history, trace, candidates):
             steps.append(WrongStep(True, before[-1], found))
-    return min(steps, key=lambda step: (step.is_near, step.place), default=None)
+    return min(steps, key=lambda step: (step.is_near, step.event_index), default=None)
 
 
 def nearest_event(at_ns: int, trace: Sequence[Event], candidates: Sequence[int]) -> int | None:

@@ -167,7 +167,9 @@ def replay_exactly(job: RepeatJob, times: int | None) -> Conclusion:
             write_report(job.run)
 
     crash_site_lines = [*main_crash_lines(folder), *log_and_report_lines(folder)]
-    return msgspec.structs.replace(conclusion, places=crash_site_lines, write_pages=write_pages)
+    return msgspec.structs.replace(
+        conclusion, location_lines=crash_site_lines, write_pages=write_pages
+    )
 
 
 def _program_has_changed(job: RepeatJob, again: dict[str, Any]) -> bool:

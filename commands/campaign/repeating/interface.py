@@ -82,7 +82,7 @@ class Conclusion(msgspec.Struct, frozen=True, kw_only=True):
     """Ends the processes that were left stopped for a debugger."""
     results: RunResult | None = None
     """Those of the new run, whose verdict and findings are printed before `text`."""
-    places: Sequence[str] = ()
+    location_lines: Sequence[str] = ()
     """The last lines, which say where files are."""
 
     @classmethod
@@ -120,7 +120,7 @@ class Conclusion(msgspec.Struct, frozen=True, kw_only=True):
             if summary["interrupted"]
             else ("confirmed" if identical else "not deterministic"),
             write_pages=write_pages,
-            places=main_crash_lines(shrunk.run),
+            location_lines=main_crash_lines(shrunk.run),
         )
 
 

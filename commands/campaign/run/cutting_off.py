@@ -124,7 +124,7 @@ def for_safety(
     cut, now_s = _cuts[-1], time.time()
     rest_s = plan.scenario.time_limit_s + _WAITS * plan.patience_s
     message = cut_off_message(
-        cut.times.words(now_s),
+        cut.times.describe(now_s),
         budget=budget_for_a_run(sum(cut.times.seconds(now_s).values()), rest_s),
         is_first=cut.is_first and now_s >= cut.end_s,
         longest=describe_longest(spent or cut.times.seconds(now_s)),

@@ -54,7 +54,7 @@ class ProcessNote:
 
     def times(self) -> str:
         """Return what the child's run has spent its time on until now, or ``""``."""
-        return StageTimes(self._stages()).words(time.time())
+        return StageTimes(self._stages()).describe(time.time())
 
     def crash(self, system: str, exit_code: int) -> HarnessError:
         """Return the error for a child that has ended by itself, with the client of `system`."""

@@ -70,7 +70,7 @@ def shown_otherwise() -> Iterator[None]:
 
 
 def watch_silence() -> None:
-    """Start the thread within `reporting_activity`. A fork that goes on with the command needs it too."""
+    """Start the thread of `reporting_activity`. A fork that continues the command needs it too."""
     if not _endings or sys.__stderr__ is None:  # then any file may have got its descriptor
         return
     # It must get no signal that the main thread has blocked in order to put it off.

@@ -76,7 +76,7 @@ class StageTimes:
         """Note that the stage before has lasted until `stage`."""
         self._seconds, self._last = self.seconds(stage.at_s), stage
 
-    def words(self, now_s: float) -> str:
+    def describe(self, now_s: float) -> str:
         """Return the seconds of the stages, and how far the last had come; ``""`` without any."""
         if self._last is None:
             return ""

@@ -90,7 +90,7 @@ class AttemptRunner(msgspec.Struct, frozen=True):
             with listening(times.add):
                 return replace(run(order), took_s=time.time() - began_s)
         except OutOfTime:
-            return without_results(attempt, UNCHECKED, times.words(time.time()))
+            return without_results(attempt, UNCHECKED, times.describe(time.time()))
         except NotDeterministic:
             raise
         except RunFailed as failure:

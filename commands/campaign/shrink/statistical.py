@@ -78,7 +78,7 @@ class _Order(msgspec.Struct, frozen=True, kw_only=True):
         self.base.mkdir(parents=True)
         run, scenario, cause = RunFolder(self.base), self.scenario, self.cause
         failure = Failure(
-            run=run, scenario=scenario, cause=cause, words="", program="", reach=self.reach
+            run=run, scenario=scenario, cause=cause, message="", program="", reach=self.reach
         )
         with closing(Repeater(failure)) as repeater:
             with cutting_off(self.end_s, is_first=False, when_stopped=True), interruptible():
@@ -274,7 +274,7 @@ def _written(
     return {
         "run": str(failure.run.path),
         "cause": msgspec.to_builtins(failure.cause),
-        "what": failure.words,
+        "what": failure.message,
         "before": size_of(failure.scenario) | _counted(failure.run),
         "after": size_of(scenario) | _counted(folder),
         "load_operations": load_count(folder.read_history().operations),

@@ -92,9 +92,9 @@ class SystemSearching(Searching):
         never += left_out(scenario, system, facts, workloads, profiles=profiles)
         drawn = self.kinds_of_fault(scenario, profiles=profiles)
         has_episodes = draws_episodes(scenario, profiles=profiles)
-        soon = [gap.words for gap in never if gap.comes_with_time(drawn, episodes=has_episodes)]
-        others = [gap.words for gap in never if gap.words not in soon]
-        gaps = [gap.words for gap in never if not (gap.is_listed and gap.words in soon)]
+        soon = [gap.message for gap in never if gap.comes_with_time(drawn, episodes=has_episodes)]
+        others = [gap.message for gap in never if gap.message not in soon]
+        gaps = [gap.message for gap in never if not (gap.is_listed and gap.message in soon)]
         return {"happened": happened, "never": [*soon, *others], "never_yet": soon, "gaps": gaps}
 
     def system(self, scenario: Scenario) -> System:

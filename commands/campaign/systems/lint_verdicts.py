@@ -1,6 +1,6 @@
 """The verdicts of ``reprise lint``, which drops replies of a database on purpose to test its
-client. `LostReply` says what the client did after one lost reply, and `problem_of` whether that would
-make a history wrong, as a reported failure or a repeated write does. Pure.
+client. `LostReply` tells what the client did after one lost reply, and `problem_of` whether that
+would make a history wrong, as a reported failure or a repeated write does. Pure.
 """
 
 from collections.abc import Sequence

@@ -67,7 +67,7 @@ class Failure(msgspec.Struct, frozen=True, kw_only=True):
     run: RunFolder
     scenario: Scenario
     cause: Cause
-    words: str
+    message: str
     program: str
     reach: SshAccess | None = None
     """How to reach the hosts of the world ssh."""
@@ -161,7 +161,7 @@ def recorded_failure(
             scenario, results.plan, run.read_history().operations, run.read_trace()
         ),
         cause=cause,
-        words=f"{cause.checker}: {message.splitlines()[0].rstrip(':')}",
+        message=f"{cause.checker}: {message.splitlines()[0].rstrip(':')}",
         program=results.program,
         reach=reach,
         copy=copy,
@@ -239,7 +239,7 @@ def repeat_failure(
         "unknown": len(unknown),
         "why_unknown": next(iter(unknown), ""),
         "cause": msgspec.to_builtins(failure.cause),
-        "what": failure.words,
+        "what": failure.message,
         "failed_otherwise": len(otherwise),
         "other_causes": [*dict.fromkeys(cause for causes in otherwise for cause in causes)],
         "other_run": str(base / OTHERWISE) if otherwise else "",

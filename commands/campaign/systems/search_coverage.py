@@ -44,7 +44,7 @@ class CoverageGap(NamedTuple):
     `is_listed`, a list of faults that is not done yet says the same.
     """
 
-    words: str
+    message: str
     may_come: bool = False
     faults: tuple[str, ...] = ()
     episodes: bool = False
@@ -257,7 +257,7 @@ def went_through(
         rows.append(("members removed and added again", removed, stayed))
     rows += [("", 0, _not_yet(never)) for never in (*never_ended(facts), *never_met(facts))]
     return {what: count for what, count, _ in rows if count}, [
-        never for _, count, never in rows if never.words and not count
+        never for _, count, never in rows if never.message and not count
     ]
 
 

@@ -118,7 +118,7 @@ def _probed(scenario: Scenario, probe: ClientProbe) -> frozenset[str]:
         except OutOfTime:
             folder.begin()
             took_s = sum(times.seconds(time.time()).values())
-            late = store_unfinished(scenario, folder, times.words(time.time()), took_s)
+            late = store_unfinished(scenario, folder, times.describe(time.time()), took_s)
         else:
             probe.store.remove(folder)
             return methods

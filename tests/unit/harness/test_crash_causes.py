@@ -287,7 +287,7 @@ def test_the_message_of_a_check_is_its_error_and_how_it_ended(code, log, message
 
 def test_a_long_error_is_quoted_in_part():
     """The log has all of it."""
-    assert StepEnding(1, "x" * 10_000, 1.0).symptom.words == "x" * LINE_MAX + "..."
+    assert StepEnding(1, "x" * 10_000, 1.0).symptom.text == "x" * LINE_MAX + "..."
 
 
 def test_names_that_are_made_up_do_not_tell_causes_apart():

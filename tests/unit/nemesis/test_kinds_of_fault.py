@@ -135,7 +135,7 @@ def test_a_search_says_how_to_get_the_faults_and_workloads_that_it_lacked() -> N
 
     never = left_out(scenario, Tarantool(), facts, {"set"})
 
-    missed, not_drawn, _, backups, workloads = (gap.words for gap in never)
+    missed, not_drawn, _, backups, workloads = (gap.message for gap in never)
     assert [gap.may_come for gap in never] == [True, False, False, False, False]
     assert missed == (
         "no node had a clean stop, a crash in a recovery or a crash at a message: search longer"
@@ -196,5 +196,5 @@ def test_a_fault_that_struck_is_not_listed_as_not_drawn() -> None:
         {"set"},
     )
 
-    [not_drawn] = [gap.words for gap in never if gap.words.startswith("faults not drawn")]
+    [not_drawn] = [gap.message for gap in never if gap.message.startswith("faults not drawn")]
     assert ("partition" in not_drawn, "pause" in not_drawn) == (False, True)

@@ -44,7 +44,7 @@ def test_the_last_faults_and_the_last_line_of_that_node_are_told(tmp_path):
         "n3: removal of a member at 1.00 s, kill at 3.00 s, addition of a member at 4.00 s; "
         "started at 5.00 s"
     )
-    assert past.said == 'n3 at 6.00 s: "restoring mvcc store...", and then nothing for 9 s'
+    assert past.last_message == 'n3 at 6.00 s: "restoring mvcc store...", and then nothing for 9 s'
 
 
 def test_a_downgrade_is_told_and_not_the_kill_before_it():
@@ -68,7 +68,10 @@ def test_a_downgrade_is_told_and_not_the_kill_before_it():
 
 def test_a_line_of_an_earlier_start_is_not_its_last_word(tmp_path):
     """It would suggest that the node is ready."""
-    assert card_for(tmp_path, {0: "ready"}).past.said == "n3 has logged nothing since its start"
+    assert (
+        card_for(tmp_path, {0: "ready"}).past.last_message
+        == "n3 has logged nothing since its start"
+    )
 
 
 @pytest.mark.parametrize(

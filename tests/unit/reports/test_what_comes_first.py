@@ -195,7 +195,7 @@ def test_only_a_database_is_told_of_other_workloads(workload: str, is_database: 
     scenario = Scenario(workload=workload, system="etcd", nodes=3, nemesis=["kill"])
     facts = {"faults": {"disk-slow": 1}, "faults_struck": {"disk-slow": 1}}
     never = search_coverage.left_out(scenario, Etcd(), facts, {workload})
-    words = " ".join(gap.words for gap in never)
+    words = " ".join(gap.message for gap in never)
 
     assert ("workloads not run" in words) is is_database
     assert "disk (I/O errors)" in words

@@ -16,7 +16,7 @@ from reprise.commands.campaign.systems import client_lint
 from reprise.commands.campaign.systems.client_lint import (
     METHODS,
     ClientFails,
-    Lost,
+    LostReply,
     MethodLint,
     lint_client,
     problem_of,
@@ -260,20 +260,22 @@ def test_a_client_that_swallows_errors_is_caught() -> None:
 )
 def test_what_a_client_may_say(outcome: str, effects: int, problem: str) -> None:
     """A failure without effect is right: the request was only the begin of a transaction."""
-    assert problem_of([Lost(outcome, effects)]).partition(":")[0] == problem
+    assert problem_of([LostReply(outcome, effects)]).partition(":")[0] == problem
 
 
 def test_a_refused_second_request_is_named_as_a_reason() -> None:
     """`Fail` was right for it. A client that sent nothing more has not sent the request twice."""
     twice = "the client may have sent the request twice"
 
-    assert twice in problem_of([Lost("refused", 1, asked_again=True)])
-    assert twice not in problem_of([Lost("refused", 1, asked_again=False)])
+    assert twice in problem_of([LostReply("refused", 1, asked_again=True)])
+    assert twice not in problem_of([LostReply("refused", 1, asked_again=False)])
 
 
 def test_a_client_that_returns_without_an_answer_is_caught() -> None:
     """It has not asked again either, so it cannot know the outcome."""
-    assert problem_of([Lost("ok", 1, asked_again=False)]).startswith("returned without an answer")
+    assert problem_of([LostReply("ok", 1, asked_again=False)]).startswith(
+        "returned without an answer"
+    )
 
 
 def test_every_method_that_changes_something_is_checked() -> None:

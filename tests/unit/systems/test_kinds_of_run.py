@@ -205,7 +205,9 @@ def test_a_search_names_what_never_happened() -> None:
     happened, never = went_through(facts, Etcd, 3)
 
     assert happened == {"successful operations": 5, "restarts": 2, "calls of compact": 1}
-    assert {"the leader never changed", "defragment was not called"} <= {gap.words for gap in never}
+    assert {"the leader never changed", "defragment was not called"} <= {
+        gap.message for gap in never
+    }
 
 
 def test_a_search_says_that_maintenance_was_called_and_failed() -> None:
@@ -214,7 +216,7 @@ def test_a_search_says_that_maintenance_was_called_and_failed() -> None:
 
     _, never = went_through({"episodes": episodes}, Etcd, 3)
 
-    may_come = {gap.words: gap.may_come for gap in never}
+    may_come = {gap.message: gap.may_come for gap in never}
     assert may_come["compact was called 3 times and failed each time"] is False
     assert may_come["defragment was called once and failed"] is True
 

@@ -67,7 +67,7 @@ def test_a_wipe_needs_a_promise_and_follows_an_agreement():
     steps = entries()["system follower: wiped disk"]
     without = replace(STORE, options={"first_members": "one"})
 
-    gaps = [gap.words for gap in left_out(without, resolve(without).system, {}, {"register"})]
+    gaps = [gap.message for gap in left_out(without, resolve(without).system, {}, {"register"})]
 
     assert steps[steps.index("wipe follower") - 1] == "await-agreement"
     assert not any("wiped" in name for name in entries(without))

@@ -491,7 +491,7 @@ def test_a_cause_is_more_than_a_verdict(failed_run: RunFolder, system: Any) -> N
         run=failure.run,
         scenario=failure.scenario,
         cause=Cause("linearizable", "I1"),
-        words="",
+        message="",
         program="",
     )
 

@@ -113,7 +113,9 @@ def first_run(
     began_s = time.monotonic()
     recording = _recorded(workplace, steps, scratch, budget_s)
     run_s = time.monotonic() - began_s
-    outside = [path for path in recording.outside if not _is_exempt(path, steps, workplace.place)]
+    outside = [
+        path for path in recording.outside if not _is_exempt(path, steps, workplace.work_folder)
+    ]
     if not outside:
         _require_substance(recording)
     workplace.save_beside(scratch / LOADED)
@@ -155,7 +157,9 @@ def first_run(
         first.unwatched = lasting
     else:
         first.watches = recording.needs_disk or bool(lasting)
-    if claimed := {path for path in seen.claimed if not _is_exempt(path, steps, workplace.place)}:
+    if claimed := {
+        path for path in seen.claimed if not _is_exempt(path, steps, workplace.work_folder)
+    }:
         first.claimed = sorted(claimed & watched()[1].claimed)  # random names do not collide
     return first
 
@@ -184,10 +188,10 @@ def _recorded(
         # The folder is a file system of its own, also without the recorder.
         cures = _cures([call for call in recording.refused if call in (MOVE_ACROSS, COPY_ACROSS)])
         raise UserMistake(
-            "; ".join([f"--run fails without any crash: {ending.symptom.words}", *cures])
+            "; ".join([f"--run fails without any crash: {ending.symptom.text}", *cures])
         )
     cure = "; ".join(_cures(recording.refused)) or TRACED
-    raise UserMistake(f"--run fails only while it is recorded ({ending.symptom.words}); {cure}")
+    raise UserMistake(f"--run fails only while it is recorded ({ending.symptom.text}); {cure}")
 
 
 def _cures(refused: list[str]) -> list[str]:

@@ -104,7 +104,7 @@ class WorkerTasks:
     def remove_files(self) -> None:
         """Remove workplace and scratch folder, and the folders around that if they are empty."""
         with suppress(OSError):
-            remove(self.workplace.place)
+            remove(self.workplace.work_folder)
         shutil.rmtree(self._scratch, ignore_errors=True)
         with suppress(OSError):
             self._scratch.parent.rmdir()
@@ -160,7 +160,7 @@ class WorkerTasks:
 
         def lay_out() -> None:
             self.workplace.lay_out(CrashImage(), folder / "beside")
-            copy_into(self.workplace.place, folder / "data")
+            copy_into(self.workplace.work_folder, folder / "data")
 
         output = (folder / "output").read_bytes() if with_output else None
         lay_out()
@@ -230,7 +230,7 @@ class WorkerTasks:
             if operation.error or operation.short
         )
         if (failed := next(faulty, None)) is None:
-            return Trial(missed=True, problem=ending.symptom.words if ending.symptom else "")
+            return Trial(missed=True, problem=ending.symptom.text if ending.symptom else "")
         with self._opened(recording) as disk:
             stories = CauseStories(disk, self._callers)
             trial, reduced = self._try(disk, states_after_error(disk, failed), end_s)

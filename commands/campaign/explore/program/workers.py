@@ -30,7 +30,7 @@ class ExplorationWorkers:
 
     def __init__(self, trials: WorkerTasks, jobs: int) -> None:
         self._trials = trials
-        self.private = _can_be_private(trials.workplace.place)
+        self.private = _can_be_private(trials.workplace.work_folder)
         self.jobs = jobs if self.private else 1
         """How many work at a time. It can be lowered between two tasks."""
         self._workers: dict[Connection, int] = {}
@@ -147,7 +147,7 @@ def _serve(trials: WorkerTasks, connection: Connection, parent: int, *, private:
         try:
             trials.workplace.close()
             if os.getppid() != parent:  # it was killed, so nobody else tidies up
-                libc.umount2(trials.workplace.place.encode(), _DETACH)
+                libc.umount2(trials.workplace.work_folder.encode(), _DETACH)
                 trials.remove_files()
         finally:
             os._exit(0)
@@ -158,7 +158,7 @@ def _serve(trials: WorkerTasks, connection: Connection, parent: int, *, private:
         signal.signal(signal.SIGTERM, end)
         signal.pthread_sigmask(signal.SIG_UNBLOCK, _ENDING)
         if private:
-            make_private(trials.workplace.place)
+            make_private(trials.workplace.work_folder)
         trials.workplace.own_all_children()
         libc.prctl(_AT_PARENTS_DEATH, signal.SIGTERM, 0, 0, 0)
         gc.freeze()  # a collection in a forked check would copy every page

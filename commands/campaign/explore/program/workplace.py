@@ -98,7 +98,7 @@ class StepEnding(msgspec.Struct, frozen=True):
     def require(self, mistake: str) -> None:
         """Raise UserMistake with this message if the step has failed."""
         if symptom := self.symptom:
-            raise UserMistake(f"{mistake}: {symptom.words}")
+            raise UserMistake(f"{mistake}: {symptom.text}")
 
 
 def new_work_folder(wanted: str = "") -> str:
@@ -131,7 +131,7 @@ class Workplace:
     """The files below the work folder: ``data``, ``output``, and what steps put beside them."""
 
     def __init__(self, work_folder: str) -> None:
-        self.place, self.data = work_folder, f"{work_folder}/data"
+        self.work_folder, self.data = work_folder, f"{work_folder}/data"
         self._child, self._log = 0, -1
         self._starter: Commands | Forks | None = None
         self._started: tuple[ProgramStep, bool] | None = None
@@ -148,7 +148,7 @@ class Workplace:
         for path in self._beside():
             remove(path)
         if beside is not None and beside.exists():
-            copy_into(self.place, *beside.iterdir())
+            copy_into(self.work_folder, *beside.iterdir())
         empty(self.data)
         write_image(image, self.data)
 
@@ -160,7 +160,7 @@ class Workplace:
 
     def shown(self, path: str) -> str:
         """Return `path` as the user would write it."""
-        return legible(path.replace(self.data, "{data}").replace(self.place, "{data}/.."))
+        return legible(path.replace(self.data, "{data}").replace(self.work_folder, "{data}/.."))
 
     def kill_step(self, *, only_children: bool = False) -> None:
         """Kill the step that runs, with its children."""
@@ -182,15 +182,15 @@ class Workplace:
     ) -> StepEnding:
         """Run a step on ``data``; a check gets the `output`."""
         if output is not None:
-            Path(self.place, "output").write_bytes(output)
+            Path(self.work_folder, "output").write_bytes(output)
         log, key = self._new_log(), (step, output is not None)
         if self._starter is None or key != self._started:
             self._end_starter()
             self._started = key
             self._starter = (
-                Commands(step, self.place, log)
+                Commands(step, self.work_folder, log)
                 if isinstance(step, str)
-                else Forks(step, self.place, log, is_check=output is not None)
+                else Forks(step, self.work_folder, log, is_check=output is not None)
             )
         starter, end_s = self._starter, time.monotonic() + limit_s
         # SIGTERM ends the worker, which can only kill a step whose process it has noted.
@@ -219,12 +219,12 @@ class Workplace:
         Its listings of folders are as if the files `undone` had not been made or removed.
         """
         if output is not None:
-            Path(self.place, "output").write_bytes(output)
-        seen, log = AccessWatch(self.place, undone), self._new_log()
+            Path(self.work_folder, "output").write_bytes(output)
+        seen, log = AccessWatch(self.work_folder, undone), self._new_log()
         text = [] if output is None else [output.decode(errors="replace")]
 
         def start(be_traced: Callable[[], None]) -> None:
-            become(step, self.place, (log, log), {}, be_traced, *text)
+            become(step, self.work_folder, (log, log), {}, be_traced, *text)
 
         return self._trace(seen, start, limit_s), seen
 
@@ -249,7 +249,7 @@ class Workplace:
             if printed:
                 files.add("output", None, printed)
             files.scan()
-            tracebacks = f"{self.place}/tracebacks"
+            tracebacks = f"{self.work_folder}/tracebacks"
             taken = stacks.Stacks(tracebacks, begun=not fault.number)
             undo.callback(taken.close)
             terminal, log = undo.enter_context(_terminal()), self._new_log()
@@ -264,7 +264,7 @@ class Workplace:
                         answer_signals(python[stacks.ORDER])
                     be_traced()
 
-                become(step, self.place, (terminal, log), python | _PLAIN_TERMINAL, first)
+                become(step, self.work_folder, (terminal, log), python | _PLAIN_TERMINAL, first)
 
             data.flush()
             ending = self._trace(calls, start, limit_s)
@@ -322,7 +322,9 @@ class Workplace:
         self._starter = None
 
     def _beside(self) -> list[str]:
-        return [entry.path for entry in os.scandir(self.place) if entry.name not in _OUR_NAMES]
+        return [
+            entry.path for entry in os.scandir(self.work_folder) if entry.name not in _OUR_NAMES
+        ]
 
     def _trim_log(self) -> None:
         if (dropped := os.fstat(self._log).st_size - _LOG_BYTES) > 0:
