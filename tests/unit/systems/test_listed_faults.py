@@ -53,4 +53,5 @@ def test_each_fact_in_the_text_of_a_tick_is_written_somewhere_else():
     assert len(facts) > 30
     # The first is always zero on purpose, and the second gets its prefix when it is stored.
     apart = {"rollbacks_demanded", "isolation_models"}
-    assert facts - {*re.findall(r"(?<![{\w])\w+", "".join(sources))} == apart
+    elsewhere = re.sub(r'counter="\w+"', "", "".join(sources))  # a tick's own mention of its fact
+    assert facts - {*re.findall(r"(?<![{\w])\w+", elsewhere)} == apart

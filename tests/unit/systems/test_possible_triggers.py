@@ -84,4 +84,4 @@ def test_every_fault_that_the_world_of_a_system_records_may_be_awaited():
     """A new one needs its word in `ACTIONS`."""
     files = [*WORLDS.glob("system/*.py"), WORLDS / "hosts" / "simulator" / "world.py"]
     source = "".join(file.read_text() for file in files)
-    assert {"cut", "pause"} <= {*re.findall(r'\._fault\("([\w-]+)"', source)} <= ACTIONS
+    assert {"cut", "pause"} <= {*re.findall(r'\.record_fault\("([\w-]+)"', source)} <= ACTIONS

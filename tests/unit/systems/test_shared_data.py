@@ -5,6 +5,7 @@ from cheating_store import Data, Store, run_store
 
 from reprise.commands.campaign.search.joint_workloads import is_excused, joined
 from reprise.harness.checkers.run.shared_data import DISTURBED, SharedData
+from reprise.harness.run_result import RunResult
 from reprise.harness.runner.client import WrongAnswer
 from reprise.harness.verdict import results
 
@@ -96,7 +97,9 @@ def test_equal_numbers_in_two_workloads_show_no_shared_data(habit):
 def test_a_panic_is_not_excused_by_shared_data():
     """It names no workload."""
     found = trial(Store("honest", ListsValues), "register+set")
-    panic = {"log": {"valid": False, "evidence": [{"what": "panic"}]}}
+    panic = RunResult.from_json(
+        {"checkers": {"log": {"valid": False, "evidence": [{"what": "panic"}]}}}
+    ).checkers
 
     assert not is_excused(found.replace(checkers={**found.checkers, **panic}))
 
