@@ -112,7 +112,7 @@ def _own_command(system: Service, node: Node, words: object) -> list[str]:
     """Return what `Service.command` has returned, with the node's version of the program."""
     if isinstance(words, str | bytes) or not isinstance(words, Iterable):
         raise SystemMistake(
-            f"the method command returned {words!r}; it must return a list of words"
+            f"the method command returned {words!r}; it must return a list of arguments"
         )
     command = [str(word) for word in words]
     program = system.versions.get(node.version, "") if isinstance(system, System) else ""
