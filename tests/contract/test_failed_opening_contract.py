@@ -9,6 +9,7 @@ from __future__ import annotations
 import errno
 import shutil
 from collections.abc import Callable
+from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
@@ -104,8 +105,10 @@ def used(root: Path) -> None:
 
 def open_below(root: Path) -> list[str]:
     """What this process has open below `root`, the lock file included."""
-    links = [link for link in Path("/proc/self/fd").iterdir() if link.is_symlink()]
-    targets = [str(link.readlink()) for link in links]
+    targets = []
+    for link in Path("/proc/self/fd").iterdir():
+        with suppress(FileNotFoundError):  # that of the listing, or another thread has closed it
+            targets.append(str(link.readlink()))
     return sorted(target for target in targets if target.startswith(f"{root}/"))
 
 
