@@ -2,7 +2,7 @@
 out a command, because a run enters namespaces and handles signals. `reprise.child_process.call`
 starts it as a script: ``child.py IMPORT_FOLDER COMMAND REQUEST``.
 
-`reprise.child_process.explore` forks instead, and calls `explore`.
+`reprise.forked_explore` forks instead, and calls `explore`.
 """
 
 import os

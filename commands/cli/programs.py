@@ -11,12 +11,12 @@ from pathlib import Path
 from typing import Any
 
 from reprise.child_process import Answer, call
-from reprise.child_process import explore as explore_in_fork
 from reprise.commands.campaign.extras import fetch_compiler
 from reprise.commands.campaign.run.timestamps import start_time_now
 from reprise.commands.cli.accepting import with_accepted, write_accepted
 from reprise.commands.cli.call_arguments import checked_scenario, runs_many_seeds
 from reprise.commands.cli.exit_codes import Exit
+from reprise.forked_explore import explore as explore_in_fork
 from reprise.harness.checkers.checker import UNKNOWN, Verdict
 from reprise.harness.checkers.evidence import finding
 from reprise.harness.checkers.finding import STIMULUS

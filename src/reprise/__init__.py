@@ -32,7 +32,7 @@ TYPE_CHECKING = False
 # the links beside this file. Python finds them here, so that tracebacks name the real files.
 _CHECKOUT = os.path.realpath(f"{__file__}/../../..")
 if os.path.isfile(f"{_CHECKOUT}/reprise") and os.path.isdir(f"{_CHECKOUT}/harness"):
-    __path__.insert(0, _CHECKOUT)
+    __path__ = [_CHECKOUT, *__path__]
 
 _PLACES = {
     "Etcd": "cluster.systems.etcd",

@@ -9,7 +9,8 @@ from typing import Any
 
 import pytest
 
-from reprise.child_process import PROGRAM, USUAL_SEED, Answer, call, explore
+from reprise.child_process import PROGRAM, USUAL_SEED, Answer, call
+from reprise.forked_explore import explore
 
 __tracebackhide__ = True
 _VERDICTS: dict[object, str] = {True: "valid", False: "invalid", "unknown": "unknown"}

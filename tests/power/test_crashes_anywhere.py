@@ -21,6 +21,7 @@ from reprise.cluster.worlds.world import World
 from reprise.commands.campaign.reference.plan import make_plan
 from reprise.commands.campaign.reference.simulation import simulate_plan
 from reprise.harness.history.operation import Operation
+from reprise.harness.run_result import RunResult
 from reprise.harness.runner.client import Nemesis
 from reprise.harness.scenario import At, ExactFault, Scenario
 
@@ -64,9 +65,7 @@ def scenario(workload: str, seed: int) -> Scenario:
     )
 
 
-def crash(
-    workload: str, seed: int, patch: pytest.MonkeyPatch
-) -> tuple[dict[str, Any], Counter[str]]:
+def crash(workload: str, seed: int, patch: pytest.MonkeyPatch) -> tuple[RunResult, Counter[str]]:
     """Run one seed on such disks; returns its results, and before which operations nodes died."""
     tape = Tape(seed)
     plan = make_plan(scenario(workload, seed), tape)

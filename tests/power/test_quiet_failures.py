@@ -19,6 +19,7 @@ from reprise.cluster.reference.raft.messages import Message
 from reprise.cluster.worlds.tape import Tape
 from reprise.commands.campaign.reference.plan import make_plan
 from reprise.commands.campaign.reference.simulation import simulate_plan
+from reprise.harness.run_result import RunResult
 from reprise.harness.scenario import Scenario
 
 LOAD_S = 6.0
@@ -54,7 +55,7 @@ def failing_once(incarnations: Counter[str], victims: list[str]) -> Any:
     return make
 
 
-def verdict_of(workload: str, seed: int, raft: Any, **scenario: Any) -> dict[str, Any]:
+def verdict_of(workload: str, seed: int, raft: Any, **scenario: Any) -> RunResult:
     """Simulate `seed` with `raft` in every node."""
     tape = Tape(seed)
     plan = make_plan(Scenario(workload=workload, seed=seed, time_limit_s=LOAD_S, **scenario), tape)

@@ -159,7 +159,7 @@ def test_shrinking_only_simplifies_a_fault() -> None:
     ]
 
 
-def results(**checkers: Any) -> dict[str, Any]:
+def results(**checkers: Any) -> RunResult:
     return RunResult.from_json(
         {
             "valid": False,

@@ -166,7 +166,7 @@ def test_advice_names_only_what_a_compose_file_can_say():
     kind = system("rabbitmq", command="rabbitmq-server", names="abc")
     scenario = Scenario(workload="queue", system="./compose.yaml", nodes=3)
     lines = [*went_through({}, kind, 3)[1], *left_out(scenario, kind(), {}, ["queue"])]
-    advice = " ".join(line.words for line in lines)
+    advice = " ".join(line.message for line in lines)
     assert "add them to faults in x-reprise" in advice
     assert "attribute" not in advice
     assert "method" not in advice
