@@ -250,6 +250,17 @@ def cards(evidence: Sequence[Mapping[str, Any]], context: FindingContext) -> lis
     return [_card(number, kind, context) for number, kind in enumerate(kinds, 1)]
 
 
+def _not_among(
+    operations: Sequence[NamedOperation], shown: Sequence[NamedOperation]
+) -> list[NamedOperation]:
+    begun = {(operation.invoked.process, operation.invoked.time_ns) for operation in shown}
+    return [
+        operation
+        for operation in operations
+        if (operation.invoked.process, operation.invoked.time_ns) not in begun
+    ]
+
+
 def _card(number: int, kind: FindingKind, context: FindingContext) -> Card:
     found = kind.first
     named = named_operations(found, context.history)
@@ -267,12 +278,7 @@ def _card(number: int, kind: FindingKind, context: FindingContext) -> Card:
     shown = with_source(shown_operations(found, named), found, named, context.history)
     left_out = {"more operation": sum(operation not in shown for operation in named)}
     left_out |= {"more fault": faults_left_out, **element.left_out}
-    begun = {(operation.invoked.process, operation.invoked.time_ns) for operation in shown}
-    shown += [
-        operation
-        for operation in element.operations
-        if (operation.invoked.process, operation.invoked.time_ns) not in begun
-    ]
+    shown += _not_among(element.operations, shown)
     of_clients = [
         line
         for operation in shown
