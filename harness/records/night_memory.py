@@ -23,8 +23,8 @@ import msgspec
 from reprise.cluster.atomic_files import write_atomically
 from reprise.harness.errors import UserMistake
 from reprise.harness.migration.formats import decode_stored
-from reprise.harness.migration.journals import observations_from_journal
 from reprise.harness.migration.nights import migrated_memory, migrated_observation
+from reprise.harness.records.journal_migration import observations_from_journal
 from reprise.harness.records.night_causes import CauseMemory, KnownCause, after_night
 from reprise.harness.records.night_evidence import Observation
 from reprise.harness.records.night_folder import NightFolder, copy_run, nights_of

@@ -10,10 +10,10 @@ from reprise.commands.campaign.nightly.list_progress import list_progress
 from reprise.commands.campaign.subjects.known_names import known
 from reprise.harness.checkers.signature import Cause, cause_in
 from reprise.harness.migration.explorations import migrated_cause_file
-from reprise.harness.migration.journals import observations_from_journal
 from reprise.harness.migration.nights import migrated_observation
 from reprise.harness.migration.runs import migrated_facts, migrated_project, migrated_results
 from reprise.harness.records.cause_groups import group_of_one
+from reprise.harness.records.journal_migration import observations_from_journal
 from reprise.harness.records.night_causes import CauseMemory, after_night
 from reprise.harness.records.night_evidence import Observation, SeenCause
 from reprise.harness.records.night_folder import open_night

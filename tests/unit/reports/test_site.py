@@ -109,7 +109,7 @@ def test_two_runs_are_compared(run: RunFolder) -> None:
 
     assert [(fact.name, fact.left, fact.right) for fact in found.facts] == [
         ("healed at", "5 ns", "2 ms"),
-        ("faults struck: cut", "2", "2"),
+        ("faults: cut", "2", "2"),
     ]
     assert [(latency.name, latency.left, latency.right) for latency in found.latencies] == [
         ("add info", "1", "1"),

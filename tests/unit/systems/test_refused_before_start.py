@@ -36,7 +36,7 @@ def system_file(folder, body="return Client(node)", init="self.node = node") -> 
     [
         "return Client(node)",
         "made = Client(node); made.read(1); return made",
-        "from reprise.commands.templates import system; return system.ProbeClient(node)",
+        "from reprise.commands.templates import system; return system.Client(node)",
     ],
 )
 def test_a_workload_that_the_client_lacks_is_refused_without_an_annotation(tmp_path, body):
