@@ -1,5 +1,8 @@
 """The lines of the terminal output that say at which code the nodes of a failed simulated run stood
 when they were crashed (the *crash sites*), and the ``replay --debug`` command that stops there.
+
+A crash has a site if it was *armed*: set to fire at a file operation or message of the node. A
+finding's *card* is its part of the report, with the *story* of events that have led to it.
 """
 
 from __future__ import annotations
@@ -35,8 +38,8 @@ def until_option(crash_ns: int) -> str:
 
 def first_card(run: RunFolder, results: RunResult) -> Card | None:
     """Return the card of the first finding of an invalid run. Raises NotARunFolder."""
-    from reprise.reports.findings import cards  # noqa: PLC0415 - workers need no pages
-    from reprise.reports.loading import read_run  # noqa: PLC0415 - workers need no pages
+    from reprise.reports.findings import cards  # noqa: PLC0415 - slow to import
+    from reprise.reports.loading import read_run  # noqa: PLC0415 - slow to import
 
     firsts = [kind.first for kind in shown_kinds(results) if not kind.first.is_accepted]
     return next(iter(cards(firsts[:1], read_run(run).context)), None)
@@ -45,7 +48,7 @@ def first_card(run: RunFolder, results: RunResult) -> Card | None:
 def crash_of_story(run: RunFolder, card: Card) -> tuple[list[str], str]:
     """Return the site of one crash of the story, and the options of ``replay`` that stop at it.
 
-    The crashes of other nodes would lead away from it.
+    That is the crash nearest to the finding; those of other nodes would mislead the reader.
     """
     crashes = [line for line in card.lines if line.stack]
     nearest = [line for line in card.lines if line.is_nearest_fault] or crashes[-1:]
@@ -53,7 +56,7 @@ def crash_of_story(run: RunFolder, card: Card) -> tuple[list[str], str]:
 
 
 def main_crash_lines(run: RunFolder) -> list[str]:
-    """Return the site of the crash that a search names; without one, those of other crashes."""
+    """Return the site of the crash before the first finding, or else those of other crashes."""
     if not (lines := crash_lines(run)):
         return []
     results = run.read_results()

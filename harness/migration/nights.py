@@ -1,7 +1,7 @@
 """Migrate the files of nightly runs: journal, observations, results and memory. Pure.
 
 An observation says which causes one part of a night has seen, and the memory is what all nights of
-a plan have shown. For nights that stored no observations, see `harness.migration.journals`.
+a plan have shown. For nights that stored no observations, see `harness.records.journal_migration`.
 """
 
 from collections.abc import Mapping

@@ -7,6 +7,11 @@ a *crash site* such as the rename of one kind of file. The faults in
 
 An episode ends when the system has done its earlier work, so that the next fault cannot cure what
 this one has left stuck.
+
+A step is a verb and its nodes (docs/faults.md lists them). ``touched`` are the nodes that the
+episode's first fault has hit, and ``latest`` those of its most recent one. ``restore`` undoes their
+faults, ``await-calm`` undoes all faults, and ``await-work`` also waits for the earlier work. The
+*scope* of an episode has the nodes and verbs that it may use, and what the system can do.
 """
 
 from __future__ import annotations
@@ -57,7 +62,7 @@ POWER_OFF_MS: Final = 500
 SITE_MS: Final = 5000
 """How long a planned fault waits for a node to come to its crash site."""
 READY_MS, CATCH_UP_MS = 300, 2000
-"""The same once a server is ready after its start, and after a partition. Later it only serves."""
+"""The shorter waits for a crash site of a start, once the server is ready, and of catching up."""
 BACKLOG: Final = 10
 """So many operations at once leave work that only this node's files know of."""
 MISSED_OPERATIONS: Final = 600
@@ -120,8 +125,8 @@ class PlannedFaultAuthor(ProgramAuthor):
         if isinstance(planned.site, ChildSite):
             moments = [busy] * planned.fault.turns if planned.site.moment == BUSY else [idle]
         else:
-            # Own services lose the work that they hold. Users of a dependency get stuck while they
-            # wait, and its lost replies hit them at work anyway.
+            # A busy service of the user loses the work that it holds. The fault of a dependency is
+            # most telling while its clients are idle: they often get stuck in their wait.
             usual, other = (idle, busy) if planned.target.is_dependency else (busy, idle)
             moments = [usual] * planned.fault.turns + self.pick([], [], [other])
         return [step for moment in moments for step in (*moment, *fault, "await-work")]
