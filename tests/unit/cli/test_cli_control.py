@@ -51,7 +51,9 @@ def test_a_folder_in_another_is_not_mounted_again() -> None:
 def test_variables_of_the_machine_stay_outside() -> None:
     """Those that a compose file may read go in."""
     own = {"IDEMPOTENT": "no", "DB_PATH": "x", "DOCKER_TAG": "1", "REPRISE_NO_PULL": "1"}
-    machine = dict.fromkeys(["PATH", "TMPDIR", "DOCKER_HOST", "PYTHONPATH", "LC_CTYPE"], "x")
+    machine = dict.fromkeys(
+        ["PATH", "TMPDIR", "DOCKER_HOST", "PIP_CONSTRAINT", "PYTHONPATH", "LC_CTYPE"], "x"
+    )
 
     assert passed_variables(own | machine) == own
 
