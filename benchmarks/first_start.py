@@ -11,7 +11,6 @@ import argparse
 import ctypes
 import os
 import resource
-import shutil
 import subprocess
 import sys
 import tempfile
@@ -89,7 +88,6 @@ def main() -> None:
         ctypes.CDLL(None).prctl(_PR_SET_CHILD_SUBREAPER, 1, 0, 0, 0)
     print(
         f"{os.cpu_count()} cores, load {os.getloadavg()[0]:.1f}, "
-        f"installer {'uv' if shutil.which('uv') else 'pip'}, "
         f"PYTHONDONTWRITEBYTECODE={os.environ.get('PYTHONDONTWRITEBYTECODE', '')}\n",
         flush=True,
     )

@@ -1,5 +1,6 @@
 """Replace a file so that readers, and the machine after a power loss, see all of it or none."""
 
+import errno
 import os
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -36,5 +37,8 @@ def _sync(path: Path) -> None:
     descriptor = os.open(path, os.O_RDONLY)
     try:
         os.fsync(descriptor)
+    except OSError as error:
+        if error.errno != errno.EINVAL:  # some shared folders of virtual machines cannot sync
+            raise
     finally:
         os.close(descriptor)

@@ -1,7 +1,9 @@
 """A file is replaced whole, and is on the disk afterwards."""
 
+import errno
 import os
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 
@@ -32,3 +34,14 @@ def test_an_error_leaves_the_old_file_and_no_other(tmp_path):
         draft.write_bytes("no bytes")
 
     assert {path: path.read_bytes() for path in tmp_path.iterdir()} == {file: b"old"}
+
+
+def test_only_a_file_system_that_cannot_sync_at_all_is_excused(tmp_path, monkeypatch):
+    """An error of the disk is raised."""
+    monkeypatch.setattr(os, "fsync", Mock(side_effect=OSError(errno.EINVAL, "")))
+    write_atomically(tmp_path / "file", b"first")
+
+    monkeypatch.setattr(os, "fsync", Mock(side_effect=OSError(errno.EIO, "broken")))
+    with pytest.raises(OSError, match="broken"):
+        write_atomically(tmp_path / "file", b"second")
+    assert (tmp_path / "file").read_bytes() == b"first"
