@@ -10,7 +10,7 @@ from typing import Any
 from reprise.cluster.systems.system import Node, System
 
 
-class ProbeClient:
+class Client:  # the probe of a compose file finds it by this name
     """Makes a connection for each operation of the workload ``set``."""
 
     def __init__(self, node: Node) -> None:
@@ -40,5 +40,5 @@ class ProbeSystem(System):
         server = Path(__file__).with_name("server.py")
         return [sys.executable, "-IS", server, node.address, node.port]
 
-    def client(self, node: Node) -> ProbeClient:
-        return ProbeClient(node)
+    def client(self, node: Node) -> Client:
+        return Client(node)
