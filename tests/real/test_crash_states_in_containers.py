@@ -126,11 +126,11 @@ def command(*words):
     return subprocess.run(words, capture_output=True, text=True, check=False)
 
 
-def explored(system, store, *words):
+def explored(system, store, *words, verdict="VALID"):
     """Return the counts of eight states that pass."""
     words = ["--phase", "life", "--power", "--crashes", 8, "--store", store, "--json", *words]
     done = command("explore", "--system", system, *words)
-    assert done.stdout.startswith("VALID"), done.stdout + done.stderr
+    assert done.stdout.startswith(verdict), done.stdout + done.stderr
     counts = json.loads(done.stdout.splitlines()[-1])["crash_states"]
     assert (counts["states"], counts["unknown"]) == (8, 0)
     return counts
@@ -203,8 +203,9 @@ def test_a_state_has_the_folder_the_owners_and_the_address_of_its_moment(tmp_pat
 
 @pytest.mark.long("variants")
 def test_a_log_in_the_folder_of_a_node_is_rebuilt_and_named_as_a_gap(tmp_path):
-    """No power loss reaches it."""
-    counts = explored(ROOT / HABITS / "system.py", tmp_path, "-o", "habit=SecondDisk")
+    """No power loss reaches it, so the disk control denies the pass."""
+    system = ROOT / HABITS / "system.py"
+    counts = explored(system, tmp_path, "-o", "habit=SecondDisk", verdict="UNKNOWN")
 
     [gap] = counts["gaps"]
     assert gap.startswith("no crash state is aimed at {folder}/*/log")
