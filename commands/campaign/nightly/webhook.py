@@ -37,7 +37,7 @@ def post_summary(address: str, summary: str) -> str:
             timeout=TIMEOUT_S,
             verify=ssl.create_default_context(),  # a company's authority is in the machine's list
         )
-    except (httpx.HTTPError, httpx.InvalidURL, ValueError, ImportError) as error:
+    except (httpx.HTTPError, httpx.InvalidURL, ValueError) as error:
         return _reason(error)
     if httpx.codes.is_redirect(answer.status_code):
         return (

@@ -107,6 +107,16 @@ def test_no_reason_repeats_a_secret(chat, address):
     assert "secret" not in reason.lower()
 
 
+def test_a_socks_proxy_in_the_environment_does_not_stop_the_summary(chat, monkeypatch):
+    """The proxy is for other hosts, but httpx prepares for it before it looks at the address."""
+    host, posts = chat
+    monkeypatch.setenv("all_proxy", f"socks5://{host}")
+    monkeypatch.setenv("no_proxy", "127.0.0.1")
+
+    assert post_summary(f"http://{host}/hook", "night") == ""
+    assert posts == [("/hook", None, {"text": "night"})]
+
+
 @pytest.mark.parametrize("end", ["", "/slack"])
 def test_discord_gets_at_most_2000_characters(chat, end):
     """In the field of either of its formats, with a note that the summary was cut."""
