@@ -2,6 +2,7 @@
 
 import errno
 import os
+import subprocess
 from pathlib import Path
 from unittest.mock import Mock
 
@@ -34,6 +35,19 @@ def test_an_error_leaves_the_old_file_and_no_other(tmp_path):
         draft.write_bytes("no bytes")
 
     assert {path: path.read_bytes() for path in tmp_path.iterdir()} == {file: b"old"}
+
+
+def test_the_draft_of_a_killed_writer_goes_with_the_next_write(tmp_path):
+    """That of a writer which still runs stays, and so does a user's file with a similar name."""
+    ended = subprocess.Popen(["true"])
+    ended.wait()
+    kept = {f".run[1].json.{os.getppid()}.part", ".run[1].json.mine.part"}
+    for name in (*kept, f".run[1].json.{ended.pid}.part"):
+        (tmp_path / name).touch()
+
+    write_atomically(tmp_path / "run[1].json", b"new")
+
+    assert {path.name for path in tmp_path.iterdir()} == {"run[1].json", *kept}
 
 
 def test_only_a_file_system_that_cannot_sync_at_all_is_excused(tmp_path, monkeypatch):
