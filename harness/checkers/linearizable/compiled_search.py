@@ -105,7 +105,7 @@ def search_keys(
             unsettled,
             sink=sink,
             steps_max=turn_steps_max,
-            room_max=budget.remembered_max,
+            capacity_max=budget.remembered_max,
         )
         steps_tried[unsettled] += np.asarray(answers.steps, np.int64)[unsettled]
         unsettled = unsettled[np.asarray(answers.ended, np.int64)[unsettled] == OUT_OF_STEPS]
@@ -140,24 +140,24 @@ def _search_with_retries(
     *,
     sink: int,
     steps_max: int,
-    room_max: int,
+    capacity_max: int,
 ) -> None:
     """Search the keys `left`, and retry those that run out of memory with more, up
-    to `room_max`.
+    to `capacity_max`.
     """
 
-    def search(left: Column, room: int, slots: int) -> Column:
+    def search(left: Column, capacity: int, slots: int) -> Column:
         table = ConfigurationTable(
             filled_column(slots, 0),
             filled_column(slots, 0),
             filled_column(slots, FREE),
-            filled_column(room, 0),
+            filled_column(capacity, 0),
         )
         run(steps, work, table, answers, column(left), sink, steps_max)
         out_of_room: Column = left[np.asarray(answers.ended, np.int64)[left] == OUT_OF_ROOM]
         return out_of_room
 
-    search_with_more_memory(left, room_max, search)
+    search_with_more_memory(left, capacity_max, search)
 
 
 def _initial_work(encoded: Encoded) -> SearchWork:

@@ -76,7 +76,7 @@ class OpenSteps(NamedTuple):
 
 
 class SearchMemory(NamedTuple):
-    """The working memory of a search. Functions receive it as `room`."""
+    """The working memory of a search."""
 
     front: Any
     found: Any
@@ -122,48 +122,48 @@ def copy_row(source: Any, begin: int, target: Any, there: int, width: int) -> No
 
 
 @compiled
-def work_done(room: SearchMemory) -> int:
+def work_done(memory: SearchMemory) -> int:
     """Return the work done so far, in steps tried."""
-    return int(room.now[TRIES] + room.now[COMPARED] // _COMPARED_PER_TRY)
+    return int(memory.now[TRIES] + memory.now[COMPARED] // _COMPARED_PER_TRY)
 
 
 @compiled
-def append_to_trail(room: SearchMemory, rows: Any, base: int, step: int) -> None:
+def append_to_trail(memory: SearchMemory, rows: Any, base: int, step: int) -> None:
     """Append a step to the trail of a configuration."""
-    node = room.now[TRAIL_LENGTH]
-    room.parent[node] = rows[base + TRAIL]
-    room.taken[node] = step
+    node = memory.now[TRAIL_LENGTH]
+    memory.parent[node] = rows[base + TRAIL]
+    memory.taken[node] = step
     rows[base + TRAIL] = node
-    room.now[TRAIL_LENGTH] = node + 1
+    memory.now[TRAIL_LENGTH] = node + 1
 
 
 @compiled
-def take_matching_reads(room: SearchMemory, near: OpenSteps, rows: Any, base: int) -> None:
+def take_matching_reads(memory: SearchMemory, near: OpenSteps, rows: Any, base: int) -> None:
     """Take every open read that matches the state."""
     state = rows[base + STATE]
-    for i in range(room.now[OPEN_COUNT]):
+    for i in range(memory.now[OPEN_COUNT]):
         taken = rows[base + LOW] & near.low[i] or rows[base + HIGH] & near.high[i]
         if near.lead[i] < 0 and near.need[i] == state and not taken:
             rows[base + LOW] |= near.low[i]
             rows[base + HIGH] |= near.high[i]
             rows[base + SCORE] += 1
-            append_to_trail(room, rows, base, near.step[i])
+            append_to_trail(memory, rows, base, near.step[i])
 
 
 @compiled
-def crashed_steps_used(room: SearchMemory, rows: Any, base: int, kind: int) -> int:
+def crashed_steps_used(memory: SearchMemory, rows: Any, base: int, kind: int) -> int:
     """Return how many crashed steps of a class a configuration has used; 0 if they are
     not counted.
     """
-    if room.now[WIDTH] == USED:
+    if memory.now[WIDTH] == USED:
         return 0
     return int(rows[base + USED + kind // FIELDS] >> (_FIELD_BITS * (kind % FIELDS))) & USED_MOST
 
 
 @compiled
-def use_crashed_step(room: SearchMemory, rows: Any, base: int, kind: int) -> None:
+def use_crashed_step(memory: SearchMemory, rows: Any, base: int, kind: int) -> None:
     """Count one more crashed step of a class as used."""
-    if room.now[WIDTH] > USED:
+    if memory.now[WIDTH] > USED:
         rows[base + USED + kind // FIELDS] += 1 << (_FIELD_BITS * (kind % FIELDS))
 
 
@@ -195,12 +195,12 @@ def _dominates(near: OpenSteps, rows: Any, first: int, second: int, width: int, 
 
 @compiled
 def insert_configuration(
-    room: SearchMemory, near: OpenSteps, rows: Any, count: int, table: Any, stamp: Any
+    memory: SearchMemory, near: OpenSteps, rows: Any, count: int, table: Any, stamp: Any
 ) -> bool:
     """Compare the configuration at row `count` with similar ones. Drop those that it dominates;
     return False if it is dominated.
     """
-    width, serial, masks = room.now[WIDTH], room.now[SERIAL], near.masks
+    width, serial, masks = memory.now[WIDTH], memory.now[SERIAL], near.masks
     base = count * width
     keep_low, keep_high = ~(masks[0] | masks[2]), ~(masks[1] | masks[3])
     low, high, state = (
@@ -219,10 +219,10 @@ def insert_configuration(
             and rows[other + LOW] & keep_low == low
             and rows[other + HIGH] & keep_high == high
         ):
-            room.now[COMPARED] += 1
-            if _dominates(near, rows, other, base, width, room.now[OPEN_COUNT]):
+            memory.now[COMPARED] += 1
+            if _dominates(near, rows, other, base, width, memory.now[OPEN_COUNT]):
                 return False
-            if _dominates(near, rows, base, other, width, room.now[OPEN_COUNT]):
+            if _dominates(near, rows, base, other, width, memory.now[OPEN_COUNT]):
                 rows[other + STATE] = GONE
         slot = (slot + 1) & last
     stamp[slot] = serial
@@ -231,19 +231,21 @@ def insert_configuration(
 
 
 @compiled
-def forget_crashed_steps(room: SearchMemory, near: OpenSteps, rows: Any, count: int) -> int:
+def forget_crashed_steps(memory: SearchMemory, near: OpenSteps, rows: Any, count: int) -> int:
     """Reset the counts of used crashed steps, which only allows more, and drop dominated
     configurations. Return how many are left.
     """
-    width = room.now[WIDTH]
-    room.now[SERIAL] += 1
+    width = memory.now[WIDTH]
+    memory.now[SERIAL] += 1
     kept = 0
     for row in range(count):
         if rows[row * width + STATE] != GONE:
             copy_row(rows, row * width, rows, kept * width, width)
             for word in range(USED, width):
                 rows[kept * width + word] = 0
-            kept += insert_configuration(room, near, rows, kept, room.found_table, room.found_stamp)
+            kept += insert_configuration(
+                memory, near, rows, kept, memory.found_table, memory.found_stamp
+            )
     return kept
 
 
@@ -283,14 +285,14 @@ def keep_best(rows: Any, count: int, most: int, width: int) -> int:
 
 
 @compiled
-def open_step(steps: EncodedSteps, room: SearchMemory, near: OpenSteps, step: int) -> bool:
+def open_step(steps: EncodedSteps, memory: SearchMemory, near: OpenSteps, step: int) -> bool:
     """Add a called step to the open ones; return False if no slot is free."""
-    now = room.now
+    now = memory.now
     if not now[SLOTS_LEFT]:
         return False
     now[SLOTS_LEFT] -= 1
-    slot = room.slots[now[SLOTS_LEFT]]
-    room.slot[step] = slot
+    slot = memory.slots[now[SLOTS_LEFT]]
+    memory.slot[step] = slot
     position = now[OPEN_COUNT]
     while position > 0 and near.returned[position - 1] > steps.returned[step]:
         _copy_open_step(near, position - 1, position)
@@ -307,10 +309,10 @@ def open_step(steps: EncodedSteps, room: SearchMemory, near: OpenSteps, step: in
 
 
 @compiled
-def close_first(room: SearchMemory, near: OpenSteps) -> None:
+def close_first(memory: SearchMemory, near: OpenSteps) -> None:
     """Remove the step that returned from the open ones."""
-    now = room.now
-    room.slots[now[SLOTS_LEFT]] = room.slot[near.step[0]]
+    now = memory.now
+    memory.slots[now[SLOTS_LEFT]] = memory.slot[near.step[0]]
     now[SLOTS_LEFT] += 1
     now[OPEN_COUNT] -= 1
     for position in range(now[OPEN_COUNT]):

@@ -135,7 +135,7 @@ def _linearize(
     if encoded.lists:
         return JitResult(valid="unknown", steps=0, explained=0, order=nothing)
     native = EncodedSteps(*(column(numbers) for numbers in steps))
-    line = _timeline(encoded)
+    timeline = _timeline(encoded)
     near = OpenSteps(*(_zeros(OPEN_MAX + 1) for _ in OpenSteps._fields))
     starts = column(np.arange(encoded.states if any_start else 1))
     steps_tried = explained = 0
@@ -148,13 +148,15 @@ def _linearize(
         )
         if most_ever < min(settings.most_ever, _CONFIGURATIONS_MIN):
             continue
-        room = _working_memory(encoded, most_ever, len(starts), counts=counts)
-        memory = _saved_configurations(len(steps.called), most, room.now[WIDTH])
+        memory = _working_memory(encoded, most_ever, len(starts), counts=counts)
+        saved = _saved_configurations(len(steps.called), most, memory.now[WIDTH])
         tries_max = min(patience, budget.steps_max - steps_tried)
-        ended = run_jit_search(native, line, room, near, memory, starts, most, most_ever, tries_max)
-        steps_tried += work_done(room)
+        ended = run_jit_search(
+            native, timeline, memory, near, saved, starts, most, most_ever, tries_max
+        )
+        steps_tried += work_done(memory)
         order = _zeros(len(encoded.rows))
-        length = 0 if room.now[FORGETS] else write_order(native, room, order)
+        length = 0 if memory.now[FORGETS] else write_order(native, memory, order)
         explained = max(explained, length)
         if ended == EXPLAINED:
             rows = encoded.rows[np.asarray(order, np.int64)[:length]]
@@ -165,7 +167,7 @@ def _linearize(
                 steps=steps_tried,
                 explained=explained,
                 order=nothing,
-                dead_at=int(room.now[DEAD_AT]),
+                dead_at=int(memory.now[DEAD_AT]),
             )
         if steps_tried >= budget.steps_max:
             break
@@ -248,7 +250,7 @@ def _working_memory(encoded: Encoded, most_ever: int, starts: int, *, counts: bo
     width, kept, pool, nodes = sizes
     slots = _table_size(sizes)
     states = encoded.states
-    room = SearchMemory(
+    memory = SearchMemory(
         front=_zeros(kept * width),
         found=_zeros(kept * width),
         pool=_zeros(pool * width),
@@ -272,8 +274,8 @@ def _working_memory(encoded: Encoded, most_ever: int, starts: int, *, counts: bo
         moved=_zeros(nodes),
         now=_zeros(NOW_PLACES),
     )
-    room.now[WIDTH] = width
-    return room
+    memory.now[WIDTH] = width
+    return memory
 
 
 def _saved_configurations(returns: int, most: int, width: int) -> SavedConfigurations:

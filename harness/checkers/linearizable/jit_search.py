@@ -87,40 +87,40 @@ class SavedConfigurations(NamedTuple):
 
 
 @compiled
-def _reset(steps: EncodedSteps, line: KeyTimeline, room: SearchMemory) -> None:
+def _reset(steps: EncodedSteps, timeline: KeyTimeline, memory: SearchMemory) -> None:
     """Reset the bookkeeping of events."""
     for slot in range(OPEN_MAX):
-        room.slots[slot] = OPEN_MAX - 1 - slot
-    room.now[OPEN_COUNT], room.now[SLOTS_LEFT] = 0, OPEN_MAX
+        memory.slots[slot] = OPEN_MAX - 1 - slot
+    memory.now[OPEN_COUNT], memory.now[SLOTS_LEFT] = 0, OPEN_MAX
     for kind in range(len(steps.crash_need)):
-        room.available[kind] = 0
-    for state in range(len(room.pointer)):
-        room.pointer[state] = line.produced_begin[state]
+        memory.available[kind] = 0
+    for state in range(len(memory.pointer)):
+        memory.pointer[state] = timeline.produced_begin[state]
 
 
 @compiled
-def _record_call(steps: EncodedSteps, room: SearchMemory, near: OpenSteps, event: int) -> bool:
+def _record_call(steps: EncodedSteps, memory: SearchMemory, near: OpenSteps, event: int) -> bool:
     """Record the call of an operation; return False if no slot is free."""
     definite = len(steps.called)
     if event < definite:
-        return open_step(steps, room, near, event)
+        return open_step(steps, memory, near, event)
     kind = steps.crash_of[event - definite]
-    room.available[kind] = min(room.available[kind] + 1, USED_MOST)
+    memory.available[kind] = min(memory.available[kind] + 1, USED_MOST)
     return True
 
 
 @compiled
 def _replay(
-    steps: EncodedSteps, line: KeyTimeline, room: SearchMemory, near: OpenSteps, returns: int
+    steps: EncodedSteps, timeline: KeyTimeline, memory: SearchMemory, near: OpenSteps, returns: int
 ) -> int:
     """Repeat the bookkeeping up to a number of returns; return the next event."""
-    _reset(steps, line, room)
+    _reset(steps, timeline, memory)
     event = 0
     while returns > 0:
-        if line.events[event] >= 0:
-            _record_call(steps, room, near, line.events[event])
+        if timeline.events[event] >= 0:
+            _record_call(steps, memory, near, timeline.events[event])
         else:
-            close_first(room, near)
+            close_first(memory, near)
             returns -= 1
         event += 1
     return event
@@ -128,76 +128,76 @@ def _replay(
 
 @compiled
 def _save(
-    room: SearchMemory,
-    memory: SavedConfigurations,
+    memory: SearchMemory,
+    saved: SavedConfigurations,
     returns: int,
     configurations: int,
     left_out: int,
 ) -> None:
     """Save the configurations, as many as fit."""
-    width = room.now[WIDTH]
-    share = len(memory.rows) // len(memory.count)
+    width = memory.now[WIDTH]
+    share = len(saved.rows) // len(saved.count)
     save = returns // STRIDE
     fitting = share // width
     for row in range(min(configurations, fitting)):
-        copy_row(room.front, row * width, memory.rows, save * share + row * width, width)
-    memory.count[save] = min(configurations, fitting)
-    memory.left_out[save] = left_out or configurations > fitting
-    memory.trail[save] = room.now[TRAIL_LENGTH]
+        copy_row(memory.front, row * width, saved.rows, save * share + row * width, width)
+    saved.count[save] = min(configurations, fitting)
+    saved.left_out[save] = left_out or configurations > fitting
+    saved.trail[save] = memory.now[TRAIL_LENGTH]
 
 
 @compiled
-def _restore(room: SearchMemory, memory: SavedConfigurations, save: int) -> None:
-    width = room.now[WIDTH]
-    share = len(memory.rows) // len(memory.count)
-    for row in range(memory.count[save]):
-        copy_row(memory.rows, save * share + row * width, room.front, row * width, width)
-    room.now[TRAIL_LENGTH] = memory.trail[save]
+def _restore(memory: SearchMemory, saved: SavedConfigurations, save: int) -> None:
+    width = memory.now[WIDTH]
+    share = len(saved.rows) // len(saved.count)
+    for row in range(saved.count[save]):
+        copy_row(saved.rows, save * share + row * width, memory.front, row * width, width)
+    memory.now[TRAIL_LENGTH] = saved.trail[save]
 
 
 @compiled
-def _compact_trail(room: SearchMemory, configurations: int) -> None:
+def _compact_trail(memory: SearchMemory, configurations: int) -> None:
     """Remove nodes of the trail that no configuration uses."""
-    width, count = room.now[WIDTH], room.now[TRAIL_LENGTH]
+    width, count = memory.now[WIDTH], memory.now[TRAIL_LENGTH]
     for node in range(count):
-        room.moved[node] = NOTHING
+        memory.moved[node] = NOTHING
     for row in range(configurations):
-        node = room.front[row * width + TRAIL]
-        while node >= 0 and room.moved[node] == NOTHING:
-            room.moved[node] = 0
-            node = room.parent[node]
+        node = memory.front[row * width + TRAIL]
+        while node >= 0 and memory.moved[node] == NOTHING:
+            memory.moved[node] = 0
+            node = memory.parent[node]
     kept = 0
     for node in range(count):
-        if room.moved[node] == 0:
-            parent = room.parent[node]
-            room.taken[kept] = room.taken[node]
-            room.parent[kept] = room.moved[parent] if parent >= 0 else NOTHING
-            room.moved[node] = kept
+        if memory.moved[node] == 0:
+            parent = memory.parent[node]
+            memory.taken[kept] = memory.taken[node]
+            memory.parent[kept] = memory.moved[parent] if parent >= 0 else NOTHING
+            memory.moved[node] = kept
             kept += 1
     for row in range(configurations):
-        node = room.front[row * width + TRAIL]
+        node = memory.front[row * width + TRAIL]
         if node >= 0:
-            room.front[row * width + TRAIL] = room.moved[node]
-    room.now[TRAIL_LENGTH] = kept
+            memory.front[row * width + TRAIL] = memory.moved[node]
+    memory.now[TRAIL_LENGTH] = kept
 
 
 @compiled
-def _create_initial(room: SearchMemory, starts: Any) -> None:
+def _create_initial(memory: SearchMemory, starts: Any) -> None:
     """Create a configuration for each possible initial state."""
-    width = room.now[WIDTH]
+    width = memory.now[WIDTH]
     for row in range(len(starts)):
         for column in range(width):
-            room.front[row * width + column] = 0
-        room.front[row * width + STATE] = starts[row]
-        room.front[row * width + WROTE] = NOTHING
-        room.front[row * width + TRAIL] = NOTHING
+            memory.front[row * width + column] = 0
+        memory.front[row * width + STATE] = starts[row]
+        memory.front[row * width + WROTE] = NOTHING
+        memory.front[row * width + TRAIL] = NOTHING
 
 
 @compiled
 def _pass_return(
     steps: EncodedSteps,
-    line: KeyTimeline,
-    room: SearchMemory,
+    timeline: KeyTimeline,
+    memory: SearchMemory,
     near: OpenSteps,
     configurations: int,
     most: int,
@@ -207,22 +207,24 @@ def _pass_return(
     """Pass a return with `pass_return`. If a thorough search would drop configurations, forget
     crashed steps and try again.
     """
-    packed = pass_return(steps, line, room, near, configurations, most, int(hasty and not hard))
-    if packed >> 32 and not hasty and room.now[WIDTH] > USED:
-        room.now[FORGETS] = 1
-        _compact_trail(room, configurations)
-        configurations = forget_crashed_steps(room, near, room.front, configurations)
-        packed = pass_return(steps, line, room, near, configurations, most, 0)
+    packed = pass_return(
+        steps, timeline, memory, near, configurations, most, int(hasty and not hard)
+    )
+    if packed >> 32 and not hasty and memory.now[WIDTH] > USED:
+        memory.now[FORGETS] = 1
+        _compact_trail(memory, configurations)
+        configurations = forget_crashed_steps(memory, near, memory.front, configurations)
+        packed = pass_return(steps, timeline, memory, near, configurations, most, 0)
     return int(packed)
 
 
 @kernel
 def run_jit_search(
     steps: EncodedSteps,
-    line: KeyTimeline,
-    room: SearchMemory,
+    timeline: KeyTimeline,
+    memory: SearchMemory,
     near: OpenSteps,
-    memory: SavedConfigurations,
+    saved: SavedConfigurations,
     starts: Any,
     most: int,
     most_ever: int,
@@ -233,32 +235,32 @@ def run_jit_search(
     The search is hasty if `most_ever` is larger than `most`. `starts` are the possible initial
     states. Returns one of the three results; the first configuration then has the longest order.
     """
-    now, width = room.now, room.now[WIDTH]
+    now, width = memory.now, memory.now[WIDTH]
     hasty = most < most_ever
-    trail_most = len(room.parent) - (
+    trail_most = len(memory.parent) - (
         2 * most_ever + len(starts) + OPEN_MAX + len(steps.crash_need)
     ) * (OPEN_MAX + 2)
-    _reset(steps, line, room)
+    _reset(steps, timeline, memory)
     now[TRAIL_LENGTH], now[TRIES], now[COMPARED] = 0, 0, 0
     now[TRIES_MAX] = tries_max
-    _create_initial(room, starts)
+    _create_initial(memory, starts)
     configurations, returns, event, left_out = len(starts), 0, 0, False
     now[FORGETS] = width == USED and len(steps.crash_need) > 0
     breadth, step_back, furthest = most, STRIDE, 0
-    while event < len(line.events):
-        if line.events[event] >= 0:
-            if not _record_call(steps, room, near, line.events[event]):
+    while event < len(timeline.events):
+        if timeline.events[event] >= 0:
+            if not _record_call(steps, memory, near, timeline.events[event]):
                 return NO_OPINION
             event += 1
             continue
         if hasty and returns % STRIDE == 0:
-            _save(room, memory, returns, configurations, left_out)
+            _save(memory, saved, returns, configurations, left_out)
         if now[TRAIL_LENGTH] > trail_most and not hasty:
-            _compact_trail(room, configurations)
-        if work_done(room) >= tries_max or now[TRAIL_LENGTH] > trail_most:
+            _compact_trail(memory, configurations)
+        if work_done(memory) >= tries_max or now[TRAIL_LENGTH] > trail_most:
             return NO_OPINION
-        hard = int(breadth > most)
-        packed = _pass_return(steps, line, room, near, configurations, breadth, int(hasty), hard)
+        haste, hard = int(hasty), int(breadth > most)
+        packed = _pass_return(steps, timeline, memory, near, configurations, breadth, haste, hard)
         kept = packed & 0xFFFFFFFF
         left_out = left_out or packed >> 32 > 0
         if kept == 0:
@@ -272,16 +274,16 @@ def run_jit_search(
             save = max(returns - step_back, 0) // STRIDE
             step_back *= 2
             returns = save * STRIDE
-            event = _replay(steps, line, room, near, returns)
+            event = _replay(steps, timeline, memory, near, returns)
             now[TRIES] += event // _REPLAYED_PER_TRY
-            _restore(room, memory, save)
-            configurations, left_out = memory.count[save], memory.left_out[save]
+            _restore(memory, saved, save)
+            configurations, left_out = saved.count[save], saved.left_out[save]
             continue
-        close_first(room, near)
+        close_first(memory, near)
         left_out = left_out or kept > breadth
-        configurations = keep_best(room.found, kept, breadth, width)
+        configurations = keep_best(memory.found, kept, breadth, width)
         for column in range(configurations * width):
-            room.front[column] = room.found[column]
+            memory.front[column] = memory.found[column]
         returns += 1
         event += 1
         if returns > furthest + STRIDE:
@@ -290,24 +292,24 @@ def run_jit_search(
 
 
 @kernel
-def write_order(steps: EncodedSteps, room: SearchMemory, order: Any) -> int:
+def write_order(steps: EncodedSteps, memory: SearchMemory, order: Any) -> int:
     """Write the steps of the first configuration to `order` and return their number.
 
     A passed step comes directly before the last write that precedes its return.
     """
     definite = len(steps.called)
     length = 0
-    node = room.front[TRAIL]
+    node = memory.front[TRAIL]
     while node >= 0:
         length += 1
-        node = room.parent[node]
+        node = memory.parent[node]
     position, passed = length, 0
-    node = room.front[TRAIL]
+    node = memory.front[TRAIL]
     while node >= 0:
-        step = room.taken[node]
-        node = room.parent[node]
+        step = memory.taken[node]
+        node = memory.parent[node]
         if step < 0:
-            room.moved[passed] = ~step
+            memory.moved[passed] = ~step
             passed += 1
             continue
         position -= 1
@@ -319,5 +321,5 @@ def write_order(steps: EncodedSteps, room: SearchMemory, order: Any) -> int:
         while writes and passed > 0:
             passed -= 1
             position -= 1
-            order[position] = room.moved[passed]
+            order[position] = memory.moved[passed]
     return length

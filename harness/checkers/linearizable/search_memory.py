@@ -14,8 +14,8 @@ import numpy as np
 from reprise.harness.checkers.linearizable.calls import Column
 from reprise.harness.checkers.linearizable.compiled import column
 
-_ROOM_FIRST: Final = 1 << 12
-_ROOM_FACTOR: Final = 16
+_CAPACITY_FIRST: Final = 1 << 12
+_CAPACITY_FACTOR: Final = 16
 """Configurations stored at first, and the factor for each retry with more memory."""
 
 
@@ -44,17 +44,17 @@ def open_steps(begin: Column) -> tuple[Any, Any]:
 
 
 def search_with_more_memory(
-    left: Column, room_max: int, search: Callable[[Column, int, int], Column]
+    left: Column, capacity_max: int, search: Callable[[Column, int, int], Column]
 ) -> None:
     """Call `search` for the keys `left`, and again with more memory for those that ran out of it,
-    up to `room_max`.
+    up to `capacity_max`.
 
     `search` receives keys, the number of configurations it may store, and the size of their hash
     table. It returns the keys that ran out of memory.
     """
-    room = min(_ROOM_FIRST, room_max)
+    capacity = min(_CAPACITY_FIRST, capacity_max)
     while len(left):
-        left = search(left, room, 2 << room.bit_length())
-        if room == room_max:
+        left = search(left, capacity, 2 << capacity.bit_length())
+        if capacity == capacity_max:
             return
-        room = min(room * _ROOM_FACTOR, room_max)
+        capacity = min(capacity * _CAPACITY_FACTOR, capacity_max)

@@ -100,12 +100,12 @@ def _search(
     )
     definite = int(encoded.steps.begin[-1])
 
-    def search(left: Column, room: int, slots: int) -> Column:
+    def search(left: Column, capacity: int, slots: int) -> Column:
         table = VectorTable(
             filled_column(slots, 0),
             filled_column(slots, 0),
             filled_column(slots, 0),
-            filled_column(room, 0),
+            filled_column(capacity, 0),
         )
         run(native, work, table, answers, column(left), definite, budget.steps_max)
         out_of_room: Column = left[np.asarray(answers.ended, np.int64)[left] == OUT_OF_ROOM]
