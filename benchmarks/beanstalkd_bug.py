@@ -16,10 +16,9 @@ import sys
 import tempfile
 from pathlib import Path
 
+import reprise
+
 ROOT = Path(__file__).resolve().parents[1]
-
-import reprise  # noqa: E402
-
 CONTROL_SEEDS_MIN = 6
 EXAMPLE = ROOT / "examples/applications/beanstalkd"
 UNLINK_AFTER_FSYNC = """

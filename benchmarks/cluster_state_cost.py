@@ -26,23 +26,22 @@ from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 from statistics import fmean, median
 
+from reprise.cluster.systems.system import Node, System
+from reprise.cluster.worlds.disks.crash_images.image_files import write_image
+from reprise.cluster.worlds.linux import entering
+from reprise.cluster.worlds.system.calls import CallThread, call
+from reprise.commands.campaign.run.executor import Processes
+from reprise.commands.campaign.subjects.catalogue import subject_of
+from reprise.commands.campaign.systems.crash_states.recorded_run import RecordedRun
+from reprise.commands.campaign.systems.crash_states.resumed_run import tried_state
+from reprise.commands.campaign.systems.crash_states.states import StateOrder
+from reprise.commands.campaign.systems.crash_states.survey import Survey
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.commands.campaign.systems.testbed import OF_REAL_RUNS
+from reprise.harness.scenario import Scenario
+from reprise.harness.store import RunFolder
+
 ROOT = Path(__file__).resolve().parents[1]
-
-from reprise.cluster.systems.system import Node, System  # noqa: E402
-from reprise.cluster.worlds.disks.crash_images.image_files import write_image  # noqa: E402
-from reprise.cluster.worlds.linux import entering  # noqa: E402
-from reprise.cluster.worlds.system.calls import CallThread, call  # noqa: E402
-from reprise.commands.campaign.run.executor import Processes  # noqa: E402
-from reprise.commands.campaign.subjects.catalogue import subject_of  # noqa: E402
-from reprise.commands.campaign.systems.crash_states.recorded_run import RecordedRun  # noqa: E402
-from reprise.commands.campaign.systems.crash_states.resumed_run import tried_state  # noqa: E402
-from reprise.commands.campaign.systems.crash_states.states import StateOrder  # noqa: E402
-from reprise.commands.campaign.systems.crash_states.survey import Survey  # noqa: E402
-from reprise.commands.campaign.systems.resolved_run import resolve  # noqa: E402
-from reprise.commands.campaign.systems.testbed import OF_REAL_RUNS  # noqa: E402
-from reprise.harness.scenario import Scenario  # noqa: E402
-from reprise.harness.store import RunFolder  # noqa: E402
-
 NEW_NETWORK_AND_MOUNTS = 0x40020000
 PRELOAD = ["reprise.commands.campaign.search.many_seeds", *OF_REAL_RUNS]
 WITH_HABITS = str(ROOT / "tests/support/habits/system.py")

@@ -11,10 +11,9 @@ import argparse
 import sys
 from pathlib import Path
 
+import reprise
+
 ROOT = Path(__file__).resolve().parents[1]
-
-import reprise  # noqa: E402
-
 KNOWN = ROOT / "examples" / "systems" / "known-weaknesses.txt"
 STRICT = {"redis": {"aof_load_truncated": "no"}, "postgresql": {"empty_lock_file": "keep"}}
 """With these, the servers refuse to start wherever they would otherwise be helped along."""
