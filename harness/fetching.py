@@ -39,8 +39,9 @@ def require(*libraries: str, extra: str, purpose: str) -> None:
     names = ", ".join(missing)
     if not _is_checkout():
         command = install_command(f"reprise-harness[{extra}]")
+        which = "which is" if len(missing) == 1 else "which are"
         raise UserMistake(
-            f"{purpose} needs {names}, which is not installed; install the extra: {command}"
+            f"{purpose} needs {names}, {which} not installed; install the extra: {command}"
         )
     if os.environ.get(_SWITCH):
         raise UserMistake(f"{purpose} needs {names}, which {_SWITCH} forbids to fetch; unset it")

@@ -127,6 +127,8 @@ def request_from(values: Mapping[str, Any]) -> CommandRequest:
             "give a workload or --scenario, not both: the scenario names its workload"
         )
     if workload is not None and "+" not in workload and workload not in names.workloads:
+        if workload.endswith(".toml"):
+            raise UserMistake(f"{workload} is no workload; for a scenario file write --scenario")
         raise unknown_name("workload", workload, names.workloads)
     if values["bug"] == "":
         raise unknown_name("bug", "", names.bugs)

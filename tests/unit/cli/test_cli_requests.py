@@ -125,6 +125,7 @@ def test_options_win_over_the_file(
     ("arguments", "words"),
     [
         (["registri"], "no workload 'registri'; did you mean 'registry'?"),
+        (["bad.toml"], "bad.toml is no workload; for a scenario file write --scenario"),
         (["registry", "--world", "simm"], "no world 'simm'; did you mean 'sim'?"),
         (["registry", "--nemesis", "kil"], "did you mean 'kill'?"),
         (["registry", "--bug", "B-S0"], "bug: 'B-S0' is unknown"),
