@@ -82,11 +82,11 @@ def test_a_failure_is_shown_checked_and_replayed() -> None:
 @pytest.mark.parametrize(("flaw", "first"), [("none", ALL), ("one-table", "set")])
 def test_a_search_keeps_apart_what_collides(flaw: str, first: str, capsys) -> None:
     """A client whose `elements` also lists what `write` has stored gets no false alarm. The trial
-    that failed is kept.
+    that failed is kept. This system has its data on no disk, so it cannot pass power losses.
     """
     words = f"search --world sim --seeds 1 --seed 0 --jobs 1 --time-limit 0.5 -o flaw={flaw}"
 
-    code = main([*words.split(), "--system", flawed_memory.__file__])
+    code = main([*words.split(), "--nemesis", "none", "--system", flawed_memory.__file__])
 
     printed = capsys.readouterr()
     assert (code, printed.out.split(" on ")[0].replace(" but thin", "")) == (

@@ -257,8 +257,10 @@ def test_a_dependency_frees_the_locks_of_a_client_without_power(database, world,
     script = f"{sys.executable} {worker} {{db-1}}"
     system.write_text(APPLICATION.format(script=script, database=database))
     steps = ["sleep 3000", "power worker-1", "restore worker-1", "sleep 6000"]
+    arguments = {**episode(system, steps), "world": world}
+    del arguments["options"]["recovery_timeout_s"]  # the disk control restarts the database
 
-    result = reprise.run("set", **{**episode(system, steps), "world": world})
+    result = reprise.run("set", **arguments)
 
     assert result.valid is True
     assert (result.folder / "nodes/worker-1/node.log").read_text().startswith("locked\nlocked")
