@@ -12,6 +12,8 @@ group; 0 is the default group).
 
 import msgspec
 
+from reprise.cluster.raft_events import RaftEvent, UnreadLine
+
 
 class _Fact(msgspec.Struct, frozen=True, array_like=True, tag_field="kind", kw_only=True, gc=False):
     at_ns: int = -1
@@ -314,6 +316,10 @@ class Repaired(_Fact, frozen=True, tag="repaired"):
     error: str = ""
 
 
+class RestoreBegun(_Fact, frozen=True, tag="restore_begun"):
+    """The disk of a stopped node is about to be wiped, for the restore of a backup."""
+
+
 class Restored(_Fact, frozen=True, tag="restored"):
     """All nodes were killed at `began_ns` and wiped, and now have a backup in place of their data.
 
@@ -395,6 +401,16 @@ class AssertionsUnread(_Fact, frozen=True, tag="assertions_unread"):
     line: str
     count: int
     torn: bool
+
+
+class Reported(_Fact, frozen=True, tag="reported"):
+    """The program of a system has printed an event of Raft, which names its own group.
+
+    Its time is that at which the line arrived, so it may have happened earlier. Only the events of
+    one node are certainly in order.
+    """
+
+    body: RaftEvent | UnreadLine
 
 
 class KeysStored(_Fact, frozen=True, tag="keys"):
@@ -480,10 +496,12 @@ Event = (
     | WorkLost
     | ZerosLeft
     | Repaired
+    | RestoreBegun
     | Restored
     | ExitExcused
     | Asserted
     | AssertionsUnread
+    | Reported
 )
 
 

@@ -2,8 +2,8 @@
 
 A *planned fault* is one fault that a search wants to have tried on a system. Its name reads
 ``SERVICE[ ROLE]: FAULT``, and may end in a *crash site*: an operation on a kind of file in one
-phase of a node, a child process, or the end of a maintenance operation. Scenarios and results store
-these names, and a name is all that a run needs to inject its fault.
+phase of a node, a child process, the end of a maintenance operation, or a Raft event. Scenarios and
+results store these names, and a name is all that a run needs to inject its fault.
 """
 
 import re
@@ -26,6 +26,7 @@ TOP_FOLDER: Final = "."
 _AT_FILES: Final = re.compile(r"(.+?) at (\w+) of (.*) while (.+)", re.DOTALL)
 _OF_CHILD: Final = re.compile(r"(.+) of child (\d) while (\w+)")
 _AFTER_MAINTENANCE: Final = re.compile(r"(.+) after the operation (.+)")
+_AFTER_EVENT: Final = re.compile(r"(.+) after the event (\w+)")
 
 
 OVERWRITE: Final = "overwrite"
@@ -62,7 +63,16 @@ class MaintenanceSite(NamedTuple):
         return f"after the operation {self.name}"
 
 
-CrashSite = FileSite | ChildSite | MaintenanceSite
+class EventSite(NamedTuple):
+    """The time just after a node has printed a Raft event of this `kind`."""
+
+    kind: str
+
+    def __str__(self) -> str:
+        return f"after the event {self.kind}"
+
+
+CrashSite = FileSite | ChildSite | MaintenanceSite | EventSite
 
 
 def fault_and_site(text: str) -> tuple[str, CrashSite | None]:
@@ -73,6 +83,8 @@ def fault_and_site(text: str) -> tuple[str, CrashSite | None]:
         return found[1], ChildSite(int(found[2]), found[3])
     if found := _AFTER_MAINTENANCE.fullmatch(text):
         return found[1], MaintenanceSite(found[2])
+    if found := _AFTER_EVENT.fullmatch(text):
+        return found[1], EventSite(found[2])
     return text, None
 
 

@@ -48,7 +48,8 @@ class _DiskCrash(Arguments, kw_only=True):
 
 def arguments_of(crash: DiskCrash) -> dict[str, Any]:
     """Return the arguments of the fault that makes `crash`, without those of episodes."""
-    names = [name for name in crash.__struct_fields__ if name not in ("torn", "counts_opens")]
+    of_episodes = ("torn", "counts_opens", "event")
+    names = [name for name in crash.__struct_fields__ if name not in of_episodes]
     return {name: getattr(crash, name) for name in names}
 
 

@@ -60,6 +60,7 @@ def chart_data(
             nodes,
             end_ns,
             lambda event: any(halt.caused(event) for halt in context.planned),
+            {card.raft_group for card in found},
         ),
         "clocks": clock_series(context.history, end_ns),
         "findings": [

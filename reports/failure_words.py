@@ -38,6 +38,7 @@ _OF_TICKS: Final = {
     "synced writes survived": "synced writes were not kept safe",
     "test commands succeeded": "a test command failed",
     "the data was read back after the faults": "the data could not be read after the faults",
+    "the events kept Raft's rules": "a node broke a rule of Raft",
     "the history was causally consistent": "the history was not causally consistent",
     "the history was linearizable": "the history was not linearizable",
     "the last balances followed from the transfers": "the balances did not match the transfers",

@@ -16,6 +16,8 @@ from reprise.cluster.trace import (
     Event,
     Fault,
     Halted,
+    Reported,
+    RoleChanged,
     Started,
     Stopped,
     WorkLost,
@@ -66,6 +68,7 @@ from reprise.reports.operation_context import (
     crashes_between,
     unsynced_sentence,
 )
+from reprise.reports.reported_story import ReportedStory, quoted_group, reported_story
 from reprise.reports.story import story
 from reprise.reports.svg import cycle
 from reprise.reports.wording import (
@@ -173,6 +176,8 @@ class CardLine(msgspec.Struct, frozen=True, kw_only=True):
     stack: ShownStack | None = None
     is_nearest_fault: bool = False
     """Whether no other fault came as soon after a node had handled the element."""
+    is_quoted: bool = False
+    """Whether it is a printed event of Raft that the finding quotes."""
 
 
 class Occurrence(msgspec.Struct, frozen=True, kw_only=True):
@@ -240,6 +245,8 @@ class Card(msgspec.Struct, frozen=True, kw_only=True):
     zeros: list[str] = []
     """The files of the nodes in the story that lost changes, and that got zeros for them."""
     past: NodePast = NodePast()
+    raft_group: str = "0"
+    """Of a system: the group of the events that it quotes."""
 
 
 def cards(evidence: Sequence[Mapping[str, Any]], context: FindingContext) -> list[Card]:
@@ -329,6 +336,7 @@ def _card(number: int, kind: FindingKind, context: FindingContext) -> Card:
         unsynced=files,
         zeros=zeros,
         past=past,
+        raft_group=quoted_group(found.what, context.trace),
     )
 
 
@@ -494,7 +502,7 @@ def _story(
     """
     if at_ns < 0:
         return [], 0
-    trace, faults = context.trace, []
+    trace, faults, printed = context.trace, [], ReportedStory()
     pair = compared_operations(found, named)
     node = str(found.get("node") or (pair[1].ended.node if pair else ""))
     known_ns = pair[0].invoked.time_ns if pair else 0
@@ -514,9 +522,13 @@ def _story(
         events += [*{id(fault.begin): fault.begin for fault in ranked}.values()][:FAULTS_MAX]
         since_ns = min((operation.invoked.time_ns for operation in named), default=at_ns)
         events += leaders_between(since_ns, at_ns, trace)
+        printed = reported_story(found, known_ns, at_ns, trace)
+        if printed.has_leaders:
+            events = [event for event in events if not isinstance(event, RoleChanged)]
+        events += printed.events
         events += last_restore(node, at_ns, trace)
         events += [] if found.get("is_stuck") else lost_work(events, known_ns, trace)
-    phrases = with_both_ends([*events, *crashes], trace)
+    phrases = {**with_both_ends([*events, *crashes], trace), **printed.phrases}
     shown = {id(event) for event in (*events, *crashes)}
     stacks = crash_stacks(context.stacks, trace)
     code = frames_of_events(context.places, trace, shown | phrases.keys())
@@ -531,7 +543,9 @@ def _story(
         if frames and lines and stack == lines[-1].stack:  # two events of one step
             stack = None
         line = replace(line, place=location_phrase(frames), code=code_of(frames[:CALLS_SHOWN]))
-        if isinstance(event, Halted) and any(halt.caused(event) for halt in context.planned):
+        if isinstance(event, Reported):
+            line = replace(line, here=event is printed.wrong, is_quoted=event in printed.quoted)
+        elif isinstance(event, Halted) and any(halt.caused(event) for halt in context.planned):
             line = replace(line, sign="planned", text=f"{line.text} (as planned)")
         lines.append(replace(line, stack=stack, is_nearest_fault=is_nearest))
     return lines, len(

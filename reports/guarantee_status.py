@@ -12,8 +12,7 @@ from urllib.parse import quote
 
 from reprise.harness.checkers.finding import STIMULUS, Finding
 from reprise.harness.checkers.invariant_names import name_of
-from reprise.harness.checkers.run.circumstances import UNSYNCED
-from reprise.harness.checkers.run.synced_writes import SURVIVED
+from reprise.harness.checkers.run.node_agreement import AGREED, REPLAYS
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.checkers.stored_traits import stored_traits
 from reprise.harness.checkers.traits import Tick, Traits
@@ -26,6 +25,7 @@ from reprise.harness.run_result import (
 )
 from reprise.reports.failure_words import OF_PROMISES, failure_of
 from reprise.reports.guarantees import checkers_of, tick_lines
+from reprise.reports.shared_lines import one_line_each, without_needs
 
 
 class GuaranteeBreach(NamedTuple):
@@ -103,7 +103,7 @@ def standing_of(runs: Sequence[RunResult], breaches: Sequence[GuaranteeBreach]) 
     for breach in breaches:
         found, own = breach.found, traits.get(breach.found.checker, Traits())
         hit = [
-            (line.words, failure_of(line.words, name))
+            (words := without_needs(line.words), failure_of(words, name))
             for name, tick, line in ticks
             if _breaks(found, name, tick, traits[name])
         ]
@@ -114,18 +114,19 @@ def standing_of(runs: Sequence[RunResult], breaches: Sequence[GuaranteeBreach]) 
         if own.promise == "data":
             doubts |= {name for name in traits if traits[name].rests_on_data}
         doubted |= set() if breach.is_old else doubts
-        for key in hit:
+        for key in dict.fromkeys(hit):
             broken.setdefault(key, []).append(breach)
-    lines, links, failures = {}, {}, {}
-    owners = {line.words: name for name, _, line in ticks}
+    links, failures, decided = {}, {}, []
+    owners = {(name, without_needs(line.words)) for name, _, line in ticks}
     for name, _, line in ticks:
         only_counts = traits[name].promise == "none" and not traits[name].rests_on_data
         is_open = line.evidence and name in doubted and not (only_counts and judged)
-        lines[line.words] = UndecidedGuarantee(line.words, "not decided") if is_open else line
+        decided.append((name, UndecidedGuarantee(line.words, "not decided") if is_open else line))
+    lines = {without_needs(line.words): line for line in one_line_each(decided)}
     for (statement, failure), found_in in broken.items():
         # A write that was really lost shows more than the rule which would have kept it.
         best = next(
-            (breach for breach in found_in if breach.found.checker == owners.get(statement)),
+            (breach for breach in found_in if (breach.found.checker, statement) in owners),
             found_in[0],
         )
         where = f" ({best.where})" if best.where else ""
@@ -145,8 +146,10 @@ def _own_line(found: Finding, traits: Traits) -> tuple[str, str]:
 
 def _breaks(found: Finding, checker: str, tick: Tick, traits: Traits) -> bool:
     """Return whether a finding is about this tick of a `checker`."""
-    if tick.words == found.guarantee:
+    words = without_needs(tick.words)
+    # A replica that a replay has changed no longer agrees.
+    if words == found.guarantee or (words, found.guarantee) == (AGREED, REPLAYS):
         return True
     if checker != found.checker:
-        return tick.words == SURVIVED and found.invariant == "lost" and bool(found.get(UNSYNCED))
+        return False
     return tick.invariant == found.invariant if tick.invariant else len(traits.ticks) == 1

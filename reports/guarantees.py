@@ -19,9 +19,11 @@ from reprise.harness.records.cause_groups import signature_of
 from reprise.harness.run_result import (
     Guarantee,
     RunResult,
+    Summary,
     UndecidedGuarantee,
 )
 from reprise.reports.fault_counts import crashes_phrase
+from reprise.reports.shared_lines import SHARED, one_line_each, without_needs
 from reprise.reports.wording import counted, fact_amount, fact_name
 
 _USER_FACTS: Final = 3
@@ -44,18 +46,23 @@ def guarantees(results: Iterable[RunResult], causes: Sequence[Cause] = ()) -> li
     ticked = {
         (name, tick.invariant) for name in traits for tick in traits[name].ticks if tick.invariant
     }
+    taken_away = {words for run in runs for words in _named_as_broken(run)}
     for name, _ in broken_rules - ticked:  # this may concern any tick of its checker
-        checkers.pop(name, None)
+        if checkers.pop(name, None):
+            taken_away.update(tick.words for tick in traits[name].ticks if tick.words in SHARED)
     if any(traits[name].promise == "data" for name, _ in broken_rules if name in traits):
         checkers = {
             name: checker for name, checker in checkers.items() if not traits[name].rests_on_data
         }
     totals = _totals(runs)
-    found = [
-        line
-        for name, tick, line in tick_lines(runs, checkers)
-        if (name, tick.invariant) not in broken_rules
-    ]
+    found = one_line_each(
+        [
+            (name, line)
+            for name, tick, line in tick_lines(runs, checkers)
+            if (name, tick.invariant) not in broken_rules
+            and without_needs(line.words) not in taken_away
+        ]
+    )
     for name, checker in checkers.items():
         if checker.user_defined and not traits[name].ticks:
             numbers = [fact for fact, value in checker.facts.items() if type(value) is int]
@@ -136,6 +143,14 @@ def _violated(run: RunResult) -> Iterator[Cause]:
             yield from (Cause(name, rule) for rule in rules or {""})
 
 
+def _named_as_broken(run: RunResult) -> Iterator[str]:
+    """Yield the guarantees that accepted findings name, which may be those of other checkers."""
+    for checker in run.checkers.values():
+        yield from (found.get("guarantee", "") for found in checker.evidence)
+    if isinstance(run, Summary):
+        yield from (violation.get("guarantee", "") for violation in run.violations)
+
+
 def _filled(text: str, totals: Counter[str], facts: Mapping[str, Any]) -> str:
     """Return the text of a tick with its numbers, and with the names in a fact that is a list."""
 
@@ -160,7 +175,7 @@ def of_all_seeds(results: RunResult) -> RunResult:
 
 def guarantee_table(found: Sequence[Guarantee]) -> list[str]:
     """Return guarantees as lines of text, with their evidence in a column."""
-    width = max((len(statement.partition(" (needs ")[0]) for statement, _ in found), default=0)
+    width = max((len(without_needs(statement)) for statement, _ in found), default=0)
     return [
         f"{line.mark} {line.words:<{width}}   {line.evidence or 'not exercised'}" for line in found
     ]

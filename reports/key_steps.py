@@ -14,6 +14,7 @@ from reprise.reports.element.steps import LOG, MESSAGE, WRITE
 from reprise.reports.findings import Card, CardLine, cards
 from reprise.reports.page import ReportData
 from reprise.reports.replica_lanes import Lane, lanes
+from reprise.reports.reported_story import NOT_SYNCED, REPORTED
 
 STEPS_MAX: Final = 9
 
@@ -25,6 +26,7 @@ _ROUTINE: Final = (
     "snapshot",
     "committed",
     "appended",
+    REPORTED,
     WRITE,
     LOG,
     MESSAGE,
@@ -64,11 +66,12 @@ def key_steps(found: Mapping[str, Any], data: ReportData) -> KeySteps:
         data.results.nodes,
         card.at_us * 1000 + 1_000_000,
         lambda event: any(halt.caused(event) for halt in context.planned),
+        [card.raft_group],
     )
     states = {
         lane.node: [_state(lane, line) for line in lines]
         for lane in replicas
-        if lane.group == card.group
+        if str(lane.group) == (card.raft_group if context.system else str(card.group))
     }
     others = {line.who: [""] * len(lines) for line in lines if line.who not in states}
     return KeySteps(card, lines, states | others)
@@ -79,7 +82,8 @@ def _is_read(line: CardLine) -> bool:
 
 
 def _routine(line: CardLine) -> int:
-    return _ROUTINE.index(line.sign) if line.sign in _ROUTINE and not line.here else -1
+    is_telling = line.here or NOT_SYNCED in line.text
+    return _ROUTINE.index(line.sign) if line.sign in _ROUTINE and not is_telling else -1
 
 
 def _state(lane: Lane, line: CardLine) -> str:

@@ -7,6 +7,7 @@ results.json and damaged files raise `harness.store.NotARunFolder`.
 import msgspec
 
 from reprise.cluster.decoding import prepared
+from reprise.cluster.trace import Reported
 from reprise.cluster.worlds.activity import ACTIVITY, Activity
 from reprise.harness.records.coverage_files import coverage_file
 from reprise.harness.records.explanation import read_explanation
@@ -19,22 +20,24 @@ from reprise.reports.short_stories import short_stories
 def read_run(folder: RunFolder) -> ReportData:
     """Read a run. Raise NotARunFolder, and HistoryDamaged for a history that cannot be read."""
     results = folder.read_results()
+    trace = folder.read_trace() if folder.trace.exists() else ()
     return ReportData(
         results=results.replace(started=results.started or folder.start_time),
         history=folder.read_history().operations if folder.history.exists() else (),
-        trace=folder.read_trace() if folder.trace.exists() else (),
+        trace=trace,
         scenario=folder.read_scenario(),
         coverage=coverage_file(folder).exists(),
-        logs=_logs(folder),
+        logs=_logs(folder, {event.node for event in trace if type(event) is Reported}),
         activity=_activity(folder),
         explanation=read_explanation(folder.path),
         short_stories=[*short_stories(folder)],
     )
 
 
-def _logs(folder: RunFolder) -> list[NodeLog]:
+def _logs(folder: RunFolder, with_events: set[str]) -> list[NodeLog]:
     nodes = sorted(folder.path.glob("nodes/*"), key=lambda node: (len(node.name), node.name))
-    return [log for node in nodes if (log := NodeLog.read(node))]
+    logs = (NodeLog.read(node, has_events=node.name in with_events) for node in nodes)
+    return [log for log in logs if log]
 
 
 def _activity(folder: RunFolder) -> Activity | None:

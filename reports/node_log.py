@@ -8,11 +8,13 @@ from pathlib import Path
 from typing import BinaryIO, Final, NamedTuple, Self
 
 import msgspec
+from msgspec.structs import replace
 
 from reprise.cluster.backtraces import announces_uncaught
 from reprise.cluster.decoding import prepared
 from reprise.cluster.worlds.log_times import LOG, TIMES, LogTimes
 from reprise.cluster.worlds.system.log_search import BLOCK_BYTES, undecorated
+from reprise.reports.log_without_events import LogWithoutEvents
 
 _PAUSE_NS: Final = 100_000_000
 """What is added to a line after such a pause is a line of its own: some logs have no newlines."""
@@ -36,21 +38,32 @@ class ReadLimit(NamedTuple):
 
 
 class NodeLog:
-    """The log of one node. Without `times` its lines cannot be merged with others."""
+    """The log of one node. Without `times` its lines cannot be merged with others. If it
+    `has_events` of Raft, their lines are left out, and no offset counts them.
+    """
 
-    def __init__(self, node: str, path: Path, times: LogTimes | None) -> None:
+    def __init__(
+        self, node: str, path: Path, times: LogTimes | None, *, has_events: bool = False
+    ) -> None:
         self.node, self.size, self.times = node, path.stat().st_size, times
         self._path = path
+        self._view = view = LogWithoutEvents(path) if has_events else None
+        if view is not None:
+            self.size = view.size
+            if times is not None:
+                offsets = [*map(view.offset_of, times.offsets)]
+                self.times = replace(times, offsets=offsets, size=view.offset_of(times.size))
 
     @classmethod
-    def read(cls, folder: Path) -> Self | None:
+    def read(cls, folder: Path, *, has_events: bool = False) -> Self | None:
         """Return the log in the `folder` of a node; None if it has none, or an empty one."""
         path = folder / LOG
         # Pages are passed on, so a link must not bring another file of this machine into one.
         if folder.is_symlink() or path.is_symlink() or not path.is_file():
             return None
         size = path.stat().st_size
-        return cls(folder.name, path, _read_times(folder / TIMES, size)) if size else None
+        log = cls(folder.name, path, _read_times(folder / TIMES, size), has_events=has_events)
+        return log if log.size else None
 
     def time_of(self, offset: int) -> int:
         """Return when the byte at `offset` was written."""
@@ -89,7 +102,7 @@ class NodeLog:
     def find(self, lines: Sequence[str]) -> Mapping[str, int]:
         """Return the offsets of `lines`, which `find_matches` has found in this order."""
         offsets: dict[str, int] = {}
-        with self._path.open("rb") as log:
+        with self._open() as log:
             for line in dict.fromkeys(lines):
                 # That function shortens lines, and adds the exception to one about a thread.
                 text = line.removeprefix("...").partition("\ufffd")[0]
@@ -101,7 +114,7 @@ class NodeLog:
 
     def blocks(self, start: int, end: int) -> Iterator[Piece]:
         """Yield the bytes between two offsets. A block ends with a line, unless that is huge."""
-        with self._path.open("rb") as log:
+        with self._open() as log:
             log.seek(start)
             while (offset := log.tell()) < end and (
                 block := log.read(min(BLOCK_BYTES, end - offset))
@@ -109,8 +122,11 @@ class NodeLog:
                 rest = b"" if block.endswith(b"\n") else log.readline(BLOCK_BYTES)
                 yield Piece(offset, block + rest)
 
+    def _open(self) -> BinaryIO:
+        return self._view.open() if self._view else self._path.open("rb")
+
     def _bytes(self, offset: int, size: int) -> bytes:
-        with self._path.open("rb") as log:
+        with self._open() as log:
             log.seek(offset)
             return log.read(size)
 

@@ -60,6 +60,7 @@ from reprise.reports.incidents import (
 )
 from reprise.reports.merged_logs import logged_lines, merged_logs, with_time_of_line
 from reprise.reports.node_log import NodeLog
+from reprise.reports.reported_replicas import GROUPS_MAX, reported_groups
 from reprise.reports.sequence_diagram import DIAGRAMS_MAX, Diagram, diagram
 from reprise.reports.services import limit_phrases, services_phrase, slowdown_phrase
 from reprise.reports.short_stories import ShortStory
@@ -166,7 +167,7 @@ def render(data: ReportData) -> str:
         seed=results.seed,
         coverage=data.coverage,
         planned=[halt.text for halt in planned],
-        about=_about(results, len(nodes), end_ns),
+        about=_about(results, len(nodes), end_ns, len(reported_groups(data.trace))),
         command=reproduce_command(results),
         shrink_command=shrink_command(results),
         has_places=bool(data.explanation.places.of_events),
@@ -340,8 +341,12 @@ def _scope(results: RunResult) -> str:
     return " · ".join(str(part) for part in (tested, results.world, seed) if part)
 
 
-def _about(results: RunResult, nodes: int, end_ns: int) -> list[tuple[str, str]]:
-    """Return names and values for the list below the verdict."""
+def _about(results: RunResult, nodes: int, end_ns: int, printed: int) -> list[tuple[str, str]]:
+    """Return names and values for the list below the verdict. A system has `printed` events of so
+    many Raft groups.
+    """
+    groups = max(results.groups, printed)
+    shown = f", of which the chart shows {GROUPS_MAX}" if printed > GROUPS_MAX else ""
     commit = Commit.of(results.commit)
     pairs = [
         ("workload", results.workload),
@@ -358,7 +363,7 @@ def _about(results: RunResult, nodes: int, end_ns: int) -> list[tuple[str, str]]
         ("seed", results.seed if results.workload else None),
         ("nodes", nodes or None),
         ("services", services_phrase(results)),
-        ("Raft groups", results.groups if results.groups > 1 else None),
+        ("Raft groups", f"{groups:,}{shown}" if groups > 1 else None),
         ("duration", time_phrase(end_ns) if end_ns else None),
         ("fingerprint", results.fingerprint),
         ("started", start_phrase(str(results.started))),

@@ -1,17 +1,18 @@
 """The state of each replica over time, for the replica chart: role and term, applied index, and
 marks for events.
 
-States are the Raft roles, or ``running`` for other systems, and ``down``, ``paused``, ``halted``
-and ``planned`` (a halt that the run wanted), which take precedence. A lane is built from the
-events of one node and group in order. Events of a process apply to all groups of its node.
+States are the Raft roles, or ``running`` for a system that tells none, and ``down``, ``paused``,
+``halted`` and ``planned`` (a halt that the run wanted), which take precedence. A lane is built from
+the events of one node and group in order. Events of a process apply to all groups of its node.
 """
 
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Sequence
 from typing import Any, Final
 
 import msgspec
 
 from reprise.cluster.node_names import service_of
+from reprise.cluster.raft_events import SnapshotInstalled, SnapshotSaved
 from reprise.cluster.trace import (
     Applied,
     Event,
@@ -20,6 +21,7 @@ from reprise.cluster.trace import (
     Halted,
     HitPoint,
     Installed,
+    Reported,
     RoleChanged,
     SnapshotTaken,
     Started,
@@ -28,6 +30,12 @@ from reprise.cluster.trace import (
     effective_ns,
 )
 from reprise.harness.checkers.invariant_names import DURABLE_WRITES
+from reprise.reports.reported_replicas import (
+    ReportedReplica,
+    applied_after,
+    reported_replicas,
+    role_after,
+)
 from reprise.reports.wording import CRASH_POINT_ACTIONS, event_phrase
 
 APPLIED_POINTS_MAX: Final = 4_000
@@ -46,7 +54,10 @@ _MARKED: Final = {
     VersionStarted: "start",
 }
 """Events that are drawn as marks -> the sign of the mark."""
-
+_MARKED_BODIES: Final[dict[type, str]] = {SnapshotSaved: "snapshot", SnapshotInstalled: "install"}
+"""The same for the events that a system prints."""
+PRINTED_MARKS_MAX: Final = 300
+"""Of each of these signs in a lane. More are thinned."""
 
 _HALTED: Final = ("halted", "planned")
 
@@ -87,11 +98,11 @@ class PlannedHalt(msgspec.Struct, frozen=True, kw_only=True):
 
 class Lane(msgspec.Struct, frozen=True, kw_only=True):
     """The chart data of one replica. `applied` alternates time (µs) and index; an index of -1 ends
-    the line of a process. It is empty for other systems.
+    the line of a process. It is empty for a system that prints no applies.
     """
 
     node: str
-    group: int
+    group: int | str
     spans: list[LaneSpan]
     marks: list[LaneMark]
     applied: list[int]
@@ -102,10 +113,11 @@ def lanes(
     nodes: Sequence[str],
     end_ns: int,
     planned: Callable[[Halted], bool] = lambda _: False,
+    wanted_groups: Collection[str] = (),
 ) -> list[Lane]:
     """Return the lanes of `nodes` in order, group by group. A node without events was never up.
 
-    `planned` says whether a halt was wanted.
+    `planned` says whether a halt was wanted. A system with too many groups keeps `wanted_groups`.
     """
     groups: dict[str, list[int]] = {node: [] for node in nodes}
     for event in trace:
@@ -117,7 +129,7 @@ def lanes(
     first = {
         node: "follower" if applies or service_of(node) in led else "running" for node in groups
     }
-    builders = {
+    builders: dict[str, dict[int | str, _Builder]] = {
         node: {
             group: _Builder(
                 node, group, first[node], planned, alone=len(found) < 2, applies=applies
@@ -126,9 +138,18 @@ def lanes(
         }
         for node, found in groups.items()
     }
+    printed = reported_replicas(trace, wanted_groups)
+    for node, replicas in printed.items():
+        builders[node] = {
+            group: _PrintedBuilder(node, group, first.get(node, "running"), replica)
+            for group, replica in replicas.items()
+        }
     for event in trace:
         of_node = builders.get(event.target if type(event) is Fault else event.node, {})
-        if isinstance(event, (Stopped, Fault)):
+        if type(event) is Reported:
+            if (name := str(event.body.group)) in of_node:
+                of_node[name].take(event)
+        elif isinstance(event, (Stopped, Fault)) or event.node in printed:
             for builder in of_node.values():
                 builder.take(event)
         elif event.group in of_node:
@@ -146,7 +167,7 @@ class _Builder:
     def __init__(
         self,
         node: str,
-        group: int,
+        group: int | str,
         first: str,
         planned: Callable[[Halted], bool],
         *,
@@ -245,6 +266,62 @@ class _Builder:
         elif isinstance(event, Stopped) and event.cause not in {"halt", "stop"}:
             label = event.cause
         self._marks.append(LaneMark(event.at_ns // 1000, sign, label, event_phrase(event)))
+
+
+class _PrintedBuilder(_Builder):
+    """Builds the lane of a system's replica, also from the events that it prints.
+
+    Their lines may come before its start is noted, and after its exit.
+    """
+
+    def __init__(self, node: str, group: str, first: str, replica: ReportedReplica) -> None:
+        first = "follower" if replica.has_leaders else first
+        shown = 0 if group == "0" else group
+        super().__init__(node, shown, first, lambda _: False, alone=True, applies=False)
+        self._replica = replica
+        self._begun = self._ended = 0
+        """The last incarnations that have."""
+        self._marked: dict[str, list[Reported]] = {sign: [] for sign in _MARKED_BODIES.values()}
+
+    def take(self, event: Event) -> None:
+        if isinstance(event, Reported):
+            self._printed(event)
+        elif isinstance(event, RoleChanged):
+            # What the node answers when it is asked has no term, and comes later than its events.
+            if not self._replica.has_leaders:
+                super().take(msgspec.structs.replace(event, term=self._term))
+        elif isinstance(event, Started) and event.incarnation == self._begun:
+            self._mark(event)
+        else:
+            if isinstance(event, Started):
+                self._begun = event.incarnation
+            elif isinstance(event, Stopped):
+                self._ended = event.incarnation
+            super().take(event)
+
+    def finished(self, end_us: int) -> Lane:
+        for sign, events in self._marked.items():
+            step = -(-len(events) // PRINTED_MARKS_MAX) or 1
+            self._marks += [
+                LaneMark(event.at_ns // 1000, sign, "", event_phrase(event))
+                for event in events[::step]
+            ]
+        self._marks.sort(key=lambda mark: mark.at_us)
+        return super().finished(end_us)
+
+    def _printed(self, event: Reported) -> None:
+        body, replica = event.body, self._replica
+        if sign := _MARKED_BODIES.get(type(body)):
+            self._marked[sign].append(event)
+        if event.incarnation <= self._ended:
+            return
+        if event.incarnation > self._begun:
+            self._begun, self._role = event.incarnation, self._first
+        if replica.has_applies and (index := applied_after(body)) is not None:
+            self._applied += (event.at_ns // 1000, index)
+        role, term = role_after(body, replica.name, self._role, self._term)
+        self._role = role if replica.has_leaders else self._role
+        self._become(event.at_ns, "paused" if self._state == "paused" else self._role, term)
 
 
 _HANDLERS: Final[dict[type, Callable[[_Builder, Any], None]]] = {

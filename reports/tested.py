@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 
 from reprise.harness.checkers.run.crash_facts import in_vain
 from reprise.harness.checkers.run.expired_waits import WAITED_OUT
-from reprise.harness.planned_fault_names import FileSite, fault_and_site
+from reprise.harness.planned_fault_names import EventSite, FileSite, fault_and_site, site_from
 from reprise.harness.records.cluster_states import counts_of
 from reprise.harness.run_result import RunResult, Summary
 from reprise.reports.accounts import lack_phrase
@@ -143,7 +143,11 @@ def _phrase_of(table: TestedTable, *headings: str) -> str:
     plain: defaultdict[str, list[str]] = defaultdict(list)
     at_sites: defaultdict[str, list[str]] = defaultdict(list)
     for row in table.rows:
-        for fault in (fault for heading in headings for fault in row.faults.get(heading, ())):
+        faults = [fault for heading in headings for fault in row.faults.get(heading, ())]
+        if faults and isinstance(site_from(f"after {row.place}"), EventSite):
+            plain[row.target].append(f"{' and '.join(faults)} after {row.place}")
+            continue
+        for fault in faults:
             plain[row.target] += [] if row.place else [fault]
             at_sites[row.target] += [f"{fault}: {row.place}"] if row.place else []
     parts = []

@@ -38,6 +38,8 @@ from reprise.cluster.trace import (
     ReadConfirmed,
     Reconfigured,
     Repaired,
+    Reported,
+    RestoreBegun,
     Restored,
     RoleChanged,
     SnapshotTaken,
@@ -58,6 +60,7 @@ from reprise.harness.fault_names import fault_name, shown_value
 from reprise.harness.history.operation import Operation
 from reprise.harness.history.promise_calls import ARGS, RESULT, has_answer, is_call
 from reprise.harness.log_gist import gist
+from reprise.reports.raft_wording import reported_phrase
 
 VALUE_LENGTH_MAX: Final = 120
 
@@ -548,6 +551,8 @@ _PHRASES: Final[dict[type, Callable[[Any], str]]] = {
     WorkLost: _work_lost,
     ZerosLeft: _zeros_left,
     Repaired: _repaired,
+    Reported: reported_phrase,
+    RestoreBegun: lambda _: "is wiped for a restore",
     Restored: lambda event: f"was wiped, and got the backup that {event.saved_at} had saved",
     Backtrace: _backtrace,
     ExitExcused: _exit_excused,

@@ -14,6 +14,7 @@ from typing import Any
 
 from reprise.cluster.node_names import OWN
 from reprise.cluster.old_disks import MUST_CATCH_UP, MUST_REFUSE
+from reprise.cluster.raft_maps import LogMap
 from reprise.cluster.systems.dependency import Dependency
 from reprise.cluster.systems.placeholders import NAMES
 from reprise.cluster.systems.services import names_a_service, services_of
@@ -96,6 +97,10 @@ _ATTRIBUTES: Mapping[str, ValueRule] = {
             f'"{MUST_REFUSE}" or "{MUST_CATCH_UP}"',
         ),
     ),
+    "raft_events": (
+        lambda value: isinstance(value, str | Mapping),
+        "the name of a library, or a table of regular expressions",
+    ),
     "files_without_data": (_list_of(_is_text), 'a list of patterns, such as ["*-shm"]'),
     "shares_data": (_list_of(lambda item: isinstance(item, str)), "a list of workloads"),
     "keep_variables": (_list_of(lambda item: isinstance(item, str)), "a list of names"),
@@ -165,6 +170,10 @@ def check_values(values: Mapping[str, Any]) -> None:
         except (re.error, RecursionError, OverflowError) as error:
             shown = reprlib.repr(pattern)
             raise ValueError(f"{name}: {shown} is no regular expression: {error}") from None
+    try:
+        LogMap(values.get("raft_events", ""))
+    except ValueError as error:
+        raise ValueError(f"raft_events: {error}") from None
     for message, promise in _REFUSALS.items():
         if values.get(message) and values.get(promise) != MUST_REFUSE:
             raise ValueError(f'{message}: it has no effect without {promise} = "{MUST_REFUSE}"')

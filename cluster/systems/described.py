@@ -78,6 +78,7 @@ class ServiceDescription(msgspec.Struct, frozen=True, kw_only=True, forbid_unkno
     repair: list[list[str]] = []
     environment: dict[str, str] = {}
     log_errors: list[str] | None = None
+    raft_events: str | dict[str, Any] | None = None
     unset_variables: list[str] | None = None
     assertions: bool = True
     faults: list[str] | None = None
@@ -413,6 +414,7 @@ def fields_of(found: ServiceDescription, here: Path, protocol: Protocol | None) 
         "may_exit",
         "in_order",
         "log_errors",
+        "raft_events",
         "unset_variables",
         "faults",
     )

@@ -68,6 +68,7 @@ class Etcd(Shipped):
     }
     draws = {"snapshot_count": (0, 50, 50, 500), "compaction_batch": (0, 1, 10)}
     snapshot_received = "applying snapshot"
+    raft_events = "etcd"
     maintenance = ("compact", "defragment", "hand_over")
     # A member that has lost its data must be removed and added again, says
     # https://etcd.io/docs/v3.5/op-guide/runtime-configuration/.

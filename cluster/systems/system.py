@@ -139,6 +139,10 @@ class Service(ABC):
     """A command that prints the program's version."""
     log_errors: Sequence[str] = tuple(LOG_ERRORS)
     """Regular expressions; a matching line in a node's log is a finding."""
+    raft_events: str | Mapping[str, Any] = ""
+    """How lines of its log become events of Raft: ``"etcd"`` or ``"hashicorp"`` for a store on that
+    library, or regular expressions by the kind of event. Events in JSON need none.
+    """
     unset_variables: Sequence[str] = ()
     """Regular expressions for the names of variables that its program and commands do not inherit
     from the shell, where they may be meant for another installation.

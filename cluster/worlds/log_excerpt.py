@@ -13,6 +13,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from reprise.cluster.masking.active_masks import masked
+from reprise.cluster.raft_lines import without_events
 
 WINDOW_BYTES = 4 << 20
 """How much of the end of a log is looked at."""
@@ -60,7 +61,7 @@ def log_excerpt(log: Path, start: int = 0) -> str:
 
 def excerpt(text: str, first_lines: int = _FIRST_LINES) -> str:
     """Return the first and last lines of `text`, and the head of its last stack trace. Pure."""
-    lines = [line.rstrip() for line in text.split("\n") if line.strip()]
+    lines = [line.rstrip() for line in without_events(text).split("\n") if line.strip()]
     count = len(lines)
     wanted = {*range(first_lines), *range(count - _LAST_LINES, count), *_head_of_trace(lines)}
     for number in [number for number, line in enumerate(lines) if _CRASH.search(line)][-2:]:

@@ -7,10 +7,13 @@ So a run notes the times itself, and its page merges the logs by them.
 from __future__ import annotations
 
 from array import array
+from bisect import bisect_left, bisect_right
+from typing import NamedTuple, Protocol
 
 import msgspec
 
 LOG, TIMES = "node.log", "node.times"
+BLOCK_BYTES = 1 << 20
 MARKS_MAX = 1 << 17
 _FIRST_GRAIN_NS = 100_000
 
@@ -25,6 +28,27 @@ class LogTimes(msgspec.Struct, frozen=True):
     size: int
     offsets: list[int]
     times_ns: list[int]
+
+
+class LogBlock(NamedTuple):
+    """The bytes of a log from `start` on, and their `times` as readings of CLOCK_MONOTONIC."""
+
+    start: int
+    data: bytes
+    times: LogTimes
+
+    def time_of(self, offset: int) -> int:
+        """Return when the byte at this offset of the log was written."""
+        return self.times.times_ns[max(0, bisect_right(self.times.offsets, offset) - 1)]
+
+
+class TimedLogs(Protocol):
+    """The logs of the nodes while they grow."""
+
+    def block(self, node: str, start: int) -> LogBlock:
+        """Return up to `BLOCK_BYTES` from `start` on, none only at the end of the log. If the
+        program has truncated its log to less than that, return its beginning.
+        """
 
 
 class LogMarks:
@@ -44,6 +68,14 @@ class LogMarks:
             self._times_ns.append(at_ns)
         if len(self._offsets) > MARKS_MAX:
             self._coarsen()
+
+    def block(self, start: int, data: bytes) -> LogBlock:
+        """Return the `data` that the log has from `start` on, with their times."""
+        end = start + len(data)
+        first = max(0, bisect_right(self._offsets, start) - 1)
+        marks = slice(first, max(first + 1, bisect_left(self._offsets, end)))
+        times = LogTimes(end, [*self._offsets[marks]], [*self._times_ns[marks]])
+        return LogBlock(start, data if times.offsets else b"", times)
 
     def encoded(self, size: int, began_ns: int, slowdown: int = 1) -> bytes:
         """Return the content of `TIMES` for a log of `size` bytes; the load began at `began_ns`."""

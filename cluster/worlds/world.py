@@ -24,6 +24,7 @@ from reprise.cluster.trace import Event
 from reprise.cluster.worlds.message_points import MessagePoint, SampledMessage
 
 __all__ = [
+    "AwaitedEvent",
     "ClientFaults",
     "ClockFaults",
     "Connection",
@@ -139,6 +140,17 @@ DiskOperation = Literal[
 ]
 
 
+class AwaitedEvent(msgspec.Struct, frozen=True):
+    """The first Raft event of this `kind` in the file `log` after the byte `since`. The node
+    may have a `log_map`, see `cluster.raft_maps`.
+    """
+
+    kind: str
+    log: str
+    since: int
+    log_map: str | dict[str, Any] = ""
+
+
 class DiskCrash(msgspec.Struct, frozen=True):
     """A crash of the program at its `number`-th `operation` on a path that matches `path`.
 
@@ -148,6 +160,8 @@ class DiskCrash(msgspec.Struct, frozen=True):
 
     If it is `torn`, only writes to several sectors count, and the power loss cuts them short.
     If it `counts_opens`, an open that empties a file is a truncate, as it is in the ledger.
+
+    With an `event`, it comes at any operation on any file, once the program has printed that.
     """
 
     operation: DiskOperation
@@ -157,6 +171,7 @@ class DiskCrash(msgspec.Struct, frozen=True):
     power: bool = False
     torn: bool = False
     counts_opens: bool = False
+    event: AwaitedEvent | msgspec.UnsetType = msgspec.UNSET
 
 
 class Child(msgspec.Struct, frozen=True):

@@ -1,4 +1,4 @@
-"""``reprise lint``: check how the client of a system reports lost replies."""
+"""``reprise lint``: check how the client of a system reports lost replies, and its Raft events."""
 
 from __future__ import annotations
 
@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 import click
+import msgspec
 
 from reprise.commands.campaign.run.world_errors import world_errors
 from reprise.commands.cli.client_watch import watch_client
@@ -17,6 +18,7 @@ from reprise.commands.cli.options import key_value_option, output_options
 from reprise.commands.cli.progress import progress
 
 if TYPE_CHECKING:
+    from reprise.commands.campaign.systems.event_verdicts import EventLint
     from reprise.commands.campaign.systems.lint_verdicts import MethodLint
     from reprise.workloads.promise.definition import Definition
 
@@ -35,6 +37,8 @@ def command(system: str, option: tuple[tuple[str, Any], ...], json: bool, quiet:
 
     This drops replies of the database on purpose. The client must then neither report a failure
     nor send the request again: both make the history wrong.
+
+    If the nodes print Raft events, this also says which are malformed or missing.
     """
     from reprise.commands.campaign.project.systems import (
         is_python_file,
@@ -55,16 +59,20 @@ def command(system: str, option: tuple[tuple[str, Any], ...], json: bool, quiet:
     ensure_isolation()
     if is_python_file(system):
         watch_client(system)
+    events: list[EventLint] = []
     name, started_s = name_of(kind), time.monotonic()
     with (
         temporary_run("reprise-lint-") as folder,
         progress(f"losing replies of {name}", 0, quiet=quiet),
     ):
-        found, unchecked, failure = _lint(under_test, folder.path, promises)
-    valid = _verdict(found)
+        found, unchecked, failure = _lint(under_test, folder.path, promises, events)
+    is_malformed = any(verdict.problems for verdict in events)
+    valid = False if is_malformed else _verdict(found)
     lost, took_s = sum(method.lost for method in found), time.monotonic() - started_s
-    lines = [headline(valid, f"client of {name}", f"{lost} lost replies", f"{took_s:.0f} s")]
+    checked = "client and events" if is_malformed or any(each.seen for each in events) else "client"
+    lines = [headline(valid, f"{checked} of {name}", f"{lost} lost replies", f"{took_s:.0f} s")]
     lines += [f"    {failure}"] if failure else _lines(found, unchecked)
+    lines += [line for verdict in events for line in _event_lines(verdict)]
     methods = {
         method.method: {
             "valid": _verdict([method]),
@@ -75,6 +83,8 @@ def command(system: str, option: tuple[tuple[str, Any], ...], json: bool, quiet:
         for method in found
     }
     results = {"valid": valid, "system": name, "methods": methods, "unchecked": unchecked}
+    if events:
+        results["events"] = msgspec.to_builtins(events[0])
     print_result("\n".join(lines), {**results, "failure": failure}, json=json, quiet=quiet)
     return exit_for(valid)
 
@@ -107,10 +117,22 @@ def _lines(found: list[MethodLint], unchecked: list[str]) -> list[str]:
     return lines
 
 
+def _event_lines(events: EventLint) -> list[str]:
+    if not (events.seen or events.problems):
+        return ["    no Raft events: with them, Raft's own rules are checked (docs/raft-events.md)"]
+    seen = ", ".join(f"{count:,} {kind}" for kind, count in events.seen.items())
+    lines = [f"    Raft events (docs/raft-events.md): {seen or 'none that can be read'}"]
+    for problem in events.problems:
+        times = f" ({problem.lines:,} lines)" if problem.lines > 1 else ""
+        lines.append(f"  ! {problem.what}{times}")
+        lines += [f"      {problem.line}"] if problem.line else []
+    return [*lines, *(f"    {advice}" for advice in events.advice)]
+
+
 def _lint(
-    system: Any, folder: Path, promises: list[Definition]
+    system: Any, folder: Path, promises: list[Definition], events: list[EventLint]
 ) -> tuple[list[MethodLint], list[str], str]:
-    """Start the system and check its client.
+    """Start the system and check its client. The verdict on its events is added to `events`.
 
     Return the verdicts, the names of other methods, and why there is no client, if so.
     """
@@ -118,6 +140,6 @@ def _lint(
 
     try:
         with world_errors():
-            return *lint_system(system, folder, promises), ""
+            return *lint_system(system, folder, promises, events.append), ""
     except ClientFails as failure:
         return [], [], str(failure)

@@ -89,7 +89,8 @@ def examples() -> None:
     """Write the folder examples, with the files that the documentation uses."""
     if os.path.lexists("examples"):
         raise UserMistake("examples exists already")
-    shutil.copytree(EXAMPLES, "examples", ignore=shutil.ignore_patterns("__pycache__"))
+    built = shutil.ignore_patterns("__pycache__", "target")
+    shutil.copytree(EXAMPLES, "examples", ignore=built)
     click.echo("wrote examples")
 
 

@@ -6,6 +6,7 @@ import socket
 from collections.abc import Iterator
 from typing import Any
 
+from events import Events
 from process import Clock
 
 PORT = 7000
@@ -57,9 +58,10 @@ class Link:
 class Network:
     """The listening socket of a node, and all its links."""
 
-    def __init__(self, address: str, clock: Clock) -> None:
+    def __init__(self, address: str, clock: Clock, events: Events) -> None:
         self.listener = socket.create_server((address, PORT), backlog=200)
         self.clock = clock
+        self.events = events
         self.links: dict[socket.socket, Link] = {}
 
     def connect(self, address: str) -> Link:
@@ -81,6 +83,7 @@ class Network:
                     yield link, message
 
     def flush(self) -> None:
+        self.events.flush()
         for link in self.links.values():
             if link.is_open and link.unsent:
                 link.flush()

@@ -20,12 +20,20 @@ READS = ("read", "leases", "stamp_of")
 CEILING_AHEAD_MS = 3000
 
 
+def hash_of(value: Any) -> int:
+    """Return a checksum of a row or a command, which is the same on every node."""
+    return zlib.crc32(repr(value).encode())
+
+
 class Machine:
     """Registers, lists, keys with a lifetime, rows with a time, and the epochs of the nodes."""
 
     def __init__(self) -> None:
         self.tables: dict[str, dict[str, Any]] = {table: {} for table in TABLES}
         self.ceiling = 0
+        self.row_hashes: dict[tuple[str, str], int] = {}
+        self.rows_hash = 0
+        """The sum of the hashes of all rows, so that a change costs only the hash of its row."""
 
     def dump(self) -> dict[str, Any]:
         """Return the machine's part of a snapshot, which is also a backup."""
@@ -34,6 +42,19 @@ class Machine:
     def load(self, snapshot: dict[str, Any]) -> None:
         self.tables = {table: dict(snapshot["state"].get(table, {})) for table in TABLES}
         self.ceiling = snapshot["ceiling"]
+
+    def state_hash(self) -> int:
+        return self.rows_hash + self.ceiling
+
+    def fresh_state_hash(self) -> int:
+        """Hash all rows anew, as after a `load`."""
+        self.row_hashes = {
+            (table, key): hash_of([table, key, value])
+            for table, rows in self.tables.items()
+            for key, value in rows.items()
+        }
+        self.rows_hash = sum(self.row_hashes.values())
+        return self.state_hash()
 
     def digest(self) -> dict[str, int]:
         """Return a checksum of each table with data of clients."""
@@ -54,10 +75,13 @@ class Machine:
 
     def change(self, changes: Changes) -> None:
         for table, key, value in changes:
+            self.rows_hash -= self.row_hashes.pop((table, key), 0)
             if value is None:
                 self.tables[table].pop(key, None)
             else:
                 self.tables[table][key] = value
+                self.row_hashes[table, key] = hash_of([table, key, value])
+                self.rows_hash += self.row_hashes[table, key]
 
     def execute(self, index: int, command: Command) -> Outcome:
         """Work out the command of an entry. The tables stay as they are until `change`."""

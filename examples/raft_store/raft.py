@@ -24,7 +24,7 @@ class Raft(Replica):
     def __init__(self, settings: Settings) -> None:
         self.clock = Clock()
         super().__init__(settings)
-        self.network = Network(settings.addresses[self.name], self.clock)
+        self.network = Network(settings.addresses[self.name], self.clock, self.events)
         self.links: dict[str, Link] = {}
         self.heard_at: dict[str, float] = {}
         self.role = "follower"
@@ -40,6 +40,8 @@ class Raft(Replica):
             link.close()
         if not (link and link.is_open):
             link = self.links[peer] = self.network.connect(self.settings.addresses[peer])
+        if kind == "appended" and fields["match"] is not None:
+            self.events.add("acknowledged", term=self.term, index=fields["match"])
         link.send({"kind": kind, "peer": self.name, "term": self.term, **fields})
 
     def hear(self, kind: str, peer: str, term: int, **fields: Any) -> None:
@@ -82,6 +84,7 @@ class Raft(Replica):
         if self.name not in self.members:
             return
         self.set_term(self.term + 1, self.name)
+        self.events.add("voted", term=self.term, candidate=self.name, **self.log_end())
         self.role = "candidate"
         self.votes: set[str] = set()
         for peer in self.others():
@@ -92,7 +95,12 @@ class Raft(Replica):
         if self.vote in (None, peer) and newest >= [self.term_at(self.last), self.last]:
             self.set_term(self.term, peer)
             self.wait_for_leader()
-            self.tell(peer, "vote")
+            self.give_vote(peer, newest)
+
+    def give_vote(self, peer: str, newest: list[int]) -> None:
+        offered = {"candidate_term": newest[0], "candidate_index": newest[1]}
+        self.events.add("voted", term=self.term, candidate=peer, **self.log_end(), **offered)
+        self.tell(peer, "vote")
 
     def on_vote(self, peer: str) -> None:
         if self.role == "candidate":
@@ -112,6 +120,8 @@ class Raft(Replica):
         self.answered_beats: dict[str, int] = {}
         self.timer = 0
         say(f"leading term {self.term}")
+        votes = {"by": sorted(self.votes), "voters": self.members}
+        self.events.add("leader", term=self.term, **self.log_end(), **votes)
 
     def may_go_on_leading(self) -> bool:
         """Return whether the leader is still a member, and hears from a majority."""
@@ -176,6 +186,15 @@ class Raft(Replica):
         for index in self.match.values():
             if index >= self.first_of_term and self.has_majority_reached(self.match, index):
                 self.commit = max(self.commit, index)
+
+    def report_commit(self) -> None:
+        """Tell of a commit index that the leader has found by counting."""
+        index = self.commit
+        holders = [name for name, match in self.match.items() if match >= index]
+        if self.name in holders:
+            self.events.add("acknowledged", term=self.term, index=index)
+        entry = {"index": index, "entry_term": self.term_at(index)}
+        self.events.add("committed", **entry, term=self.term, by=holders, voters=self.members)
 
     def has_majority_reached(self, progress: dict[str, int], number: int) -> bool:
         return self.is_majority({name for name, reached in progress.items() if reached >= number})

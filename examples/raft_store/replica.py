@@ -7,8 +7,9 @@ since the snapshot, with their index. It is not synced, since the log can repeat
 import json
 from typing import Any
 
+from events import Events
 from files import Folder
-from machine import Changes, Command, Machine
+from machine import Changes, Command, Machine, hash_of
 from process import Dice, Settings, say
 
 Entry = list[Any]
@@ -28,6 +29,7 @@ class Replica:
         self.settings = settings
         self.name = settings.name
         self.dice = Dice()
+        self.events = Events()
         self.folder = Folder(settings.folder)
         self.machine = self.machine_class()
         self.is_log_synced = True
@@ -41,6 +43,9 @@ class Replica:
             f"started in epoch {self.epoch}: snapshot {self.snapshot_index}, "
             f"applied {self.applied}, log {self.last}"
         )
+        state = {"applied": self.applied, "state": self.machine.fresh_state_hash()}
+        self.events.add("started", term=self.term, vote=self.vote, **self.log_end(), **state)
+        self.events.flush()
 
     # The start
 
@@ -97,6 +102,9 @@ class Replica:
     def last(self) -> int:
         return self.base + len(self.log)
 
+    def log_end(self) -> dict[str, int]:
+        return {"last_index": self.last, "last_term": self.term_at(self.last)}
+
     def command_at(self, index: int) -> Command:
         return self.log[index - self.base - 1][1]
 
@@ -107,6 +115,11 @@ class Replica:
         return index <= self.last and self.term_at(index) == term
 
     def append(self, entries: list[Entry]) -> None:
+        previous_term = self.term_at(self.last)
+        for index, (term, command) in enumerate(entries, self.last + 1):
+            entry = {"index": index, "entry_term": term, "hash": hash_of(command)}
+            self.events.add("appended", **entry, previous_term=previous_term, term=self.term)
+            previous_term = term
         self.log += entries
         self.folder.append("log", entries)
         self.is_log_synced = False
@@ -155,6 +168,12 @@ class Replica:
         self.applied = index
         return answer
 
+    def report_applied(self) -> None:
+        index, state = self.applied, self.machine.state_hash()
+        self.events.add(
+            "applied", first=index, index=index, entry_term=self.term_at(index), state=state
+        )
+
     def store_changes(self, index: int, changes: Changes) -> None:
         self.folder.append("store", [[index, changes]])
 
@@ -178,6 +197,7 @@ class Replica:
         snapshot |= self.machine.dump()
         say(f"taking a snapshot at {index}")
         self.folder.replace("snapshot", [snapshot])
+        self.events.add("snapshot", index=index, state=self.machine.state_hash())
         self.note_snapshot(snapshot)
         self.members_after = max(index, self.members_after)
         base = max(self.base, index - TRAILING_ENTRIES)
@@ -196,3 +216,4 @@ class Replica:
         self.folder.begin("store", [])
         self.load_snapshot(snapshot)
         self.find_members()
+        self.events.add("installed", index=self.applied, state=self.machine.fresh_state_hash())

@@ -207,9 +207,13 @@ class Server(Raft):
     def settle(self) -> None:
         """Commit, apply and answer."""
         if self.role == "leader":
+            commit = self.commit
             self.advance_commit()
+            if self.commit > commit:
+                self.report_commit()
         while self.applied < self.commit:
             answer = self.apply_next()
+            self.report_applied()
             if self.applied in self.proposed:
                 _, reply = self.proposed.pop(self.applied)
                 reply({"ok": answer})
@@ -223,6 +227,7 @@ class Server(Raft):
     def answer_reads(self) -> None:
         while self.reads and self.has_majority_reached(self.answered_beats, self.reads[0].beat):
             read = self.reads.pop(0)
+            self.events.add("read", index=self.applied, term=self.term)
             read.reply({"ok": self.machine.look_up(*read.command)})
 
 

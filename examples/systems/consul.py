@@ -121,6 +121,7 @@ class Consul(System):
     # into a new cluster.
     on_wiped_disk = "catch up"
     restores_online = True
+    raft_events = "hashicorp"
     version = ("consul", "version")
     install = "micromamba install -c conda-forge consul"
     unset_variables = ("CONSUL_(?!LICENSE).*",)

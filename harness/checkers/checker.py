@@ -14,7 +14,7 @@ import msgspec
 
 from reprise.cluster.entry_writes import WritesByIncarnation
 from reprise.cluster.ledger import LedgerPart
-from reprise.cluster.trace import Event, Fault
+from reprise.cluster.trace import Event, Fault, Reported
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.history.operation import Operation
 from reprise.harness.user_files import describe_error, mistake_in_file
@@ -80,6 +80,8 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
     unmet_faults: Sequence[Fault] = ()
     """The faults of its disks that no call has met."""
     is_cut_off: bool = False
+    raft_events: Sequence[Reported] = ()
+    """What the nodes of a system have printed, by time. A stored run has them in its trace."""
     refused_disks: Mapping[str, Mapping[str, Any]] = {}
     """Node of the reference cluster that has failed and is down -> the dump of its disk."""
 

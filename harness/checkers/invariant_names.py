@@ -38,6 +38,9 @@ NAMES: Final = {
 }
 CODES: Final = {name: code for code, name in NAMES.items()}
 
+PERSISTENCE: Final = "persistence"
+"""The rule of Raft that a node keeps its term, its vote and what it has acknowledged."""
+
 DURABLE_WRITES: Final = {
     "D1": "the registry row",
     "D2": "the file of data keys",

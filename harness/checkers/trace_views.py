@@ -10,7 +10,7 @@ from collections.abc import Callable, Sequence
 from functools import wraps
 from typing import TypeVar
 
-from reprise.cluster.trace import Appended, Applied, Committed, Event
+from reprise.cluster.trace import Appended, Applied, Committed, Event, Reported
 
 View = TypeVar("View")
 
@@ -30,7 +30,7 @@ def once_per_trace(derive: Callable[[Sequence[Event]], View]) -> Callable[[Seque
     return remembered
 
 
-_FREQUENT = frozenset({Appended, Applied, Committed})
+_FREQUENT = frozenset({Appended, Applied, Committed, Reported})
 
 
 @once_per_trace

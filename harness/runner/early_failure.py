@@ -4,9 +4,10 @@ These checks give no verdict. The run heals its faults and makes its last reads 
 then judged by all checkers.
 """
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from typing import Final
 
+from reprise.cluster.trace import Reported
 from reprise.cluster.worlds.run_signals import RunSignals
 from reprise.cluster.worlds.world import World
 from reprise.harness.checkers.acceptance import NOTHING_ACCEPTED, Acceptance
@@ -36,9 +37,11 @@ async def watch_for_failure(
     cpu_ns: Callable[[], int],
     *,
     acceptance: Acceptance = NOTHING_ACCEPTED,
+    raft_events: Callable[[], Sequence[Reported]] = tuple,
 ) -> None:
     """Set `RunSignals.has_failed` once the history in `journal` violates safety for a cause that is
-    not accepted. `cpu_ns` tells the processor time that was used so far.
+    not accepted. `cpu_ns` tells the processor time that was used so far, and `raft_events` what the
+    nodes have printed.
     """
     checkers = safety_checkers(test.checkers)
     await world.sleep(INTERVAL_NS)
@@ -48,6 +51,7 @@ async def watch_for_failure(
             nodes=test.nodes,
             history=[*journal.operations],
             trace=[*world.trace()],
+            raft_events=raft_events(),
             options=test.options,
             final_state={},
             is_cut_off=True,

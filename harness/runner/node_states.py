@@ -13,6 +13,7 @@ from functools import partial
 from itertools import count
 from typing import TYPE_CHECKING, Any, Final, Protocol, cast, runtime_checkable
 
+from reprise.cluster.raft_lines import without_events
 from reprise.cluster.requests import BAD_REPLY, Reply
 from reprise.cluster.worlds.run_settings import settings_of
 from reprise.cluster.worlds.run_signals import signals_of
@@ -120,7 +121,7 @@ async def with_wrong_data(
     if found["silent"] or not found["differing"]:
         return None
     afterwards = {"moving": [], "following": [*found["held"]], "silent": []}
-    return found | _with_complaints(world, connections, afterwards)
+    return found | _with_complaints(world, connections, afterwards) | _replayed(world, connections)
 
 
 def comparison(replies: Mapping[str, Reply]) -> dict[str, Any]:
@@ -161,20 +162,30 @@ async def observations(
     """Return the further fields of the comparison with which a wait has ended."""
     if not isinstance(world, Replicas) or found.get(NEVER_AT_REST):
         return {}
+    replayed = _replayed(world, connections)
     if not found["differing"]:
         first = signals_of(world).first_states
         before = [first.setdefault(node, found[DIGEST]) for node in found["held"]]
         unchanged = {UNCHANGED: True} if found[DIGEST] in before else {}
-        nodes = world.restarted_without_install([*connections])
-        return unchanged if nodes is None else {**unchanged, WITHOUT_INSTALL: nodes}
+        return {**unchanged, **replayed}
     afterwards = await _afterwards(world, connections, may_write=may_write)
-    return _with_complaints(world, connections, afterwards)
+    return {**_with_complaints(world, connections, afterwards), **replayed}
+
+
+def _replayed(world: World, connections: Connections) -> dict[str, Any]:
+    """Return the field `WITHOUT_INSTALL`, if the world can tell."""
+    if not isinstance(world, Replicas):
+        return {}
+    nodes = world.restarted_without_install([*connections])
+    return {} if nodes is None else {WITHOUT_INSTALL: nodes}
 
 
 def _with_complaints(
     world: World, nodes: Iterable[str], afterwards: Mapping[str, Any]
 ) -> dict[str, Any]:
     logs = {node: world.newest_log(node) for node in nodes} if isinstance(world, Replicas) else {}
+    # Only a leader prints some kinds of event, again and again, and they are no complaint.
+    logs = {node: without_events("\n".join(lines)).split("\n") for node, lines in logs.items()}
     return {AFTERWARDS: {**afterwards, "complaints": complaints(logs)}}
 
 

@@ -1,4 +1,4 @@
-"""Crash the nodes of an unmodified program at an operation on their disk or at a line of their log.
+"""Crash the nodes of a program at an operation on their disk, a line of their log, or a Raft event.
 
 An episode (a script of faults and waits) first *arms* a crash, such as "kill after the second fsync
 of this file", and then waits until it has fired. `Crashes` does both. It also passes the disk
@@ -11,14 +11,19 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Sequence
 from fnmatch import fnmatchcase
-from typing import Any, Final, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
+from reprise.cluster.raft_lines import without_events
 from reprise.cluster.worlds.disks.file_kinds import is_of_kind
+from reprise.cluster.worlds.event_watch import EventWatch
 from reprise.cluster.worlds.world import DiskCrash, DiskCrashes, Programs
 from reprise.harness.generator import SECOND_NS
 from reprise.nemesis.episodes.crash_points import LOAD, REJOIN, START, LearnedSteps, disk_steps
 from reprise.nemesis.episodes.faults import Faults
 from reprise.nemesis.episodes.waits import wait_until
+
+if TYPE_CHECKING:
+    from reprise.cluster.worlds.system.world import SystemWorld
 
 LOG_WAIT_NS: Final = 60 * SECOND_NS
 _POLL_NS: Final = SECOND_NS // 500
@@ -44,6 +49,8 @@ class Crashes:
         self._armed: list[str] = []
         self._how = self._pattern = ""
         self._log_positions: dict[str, int] = {}
+        self._events: dict[str, EventWatch] = {}
+        """Of each node at which a crash is armed for an event."""
         self._on_disk: tuple[str, ...] = ()
         """The operation, files and number of the crash that is armed on disks."""
         self._disk_positions: dict[str, int] = {}
@@ -55,6 +62,8 @@ class Crashes:
             if node in self._phases:
                 before, since_ns, record, byte = self._phases[node]
                 records, (lines, _) = world.disk_records(node, record), world.log_lines(node, byte)
+                # Events have planned faults, and each set of fields would be a kind of line here.
+                lines = without_events("\n".join(lines)).split("\n")
                 self.learned.see(before, records, lines, now_ns - since_ns)
                 if before not in (START, REJOIN):
                     self.replaced += sum(
@@ -96,6 +105,21 @@ class Crashes:
         await self._arm(nodes, how, pattern)
         self._log_positions = {node: self._world.log_end(node) for node in nodes}
 
+    async def arm_event(self, nodes: Sequence[str], how: str, kind: str) -> None:
+        """Crash each of `nodes` after the next Raft event of this kind that it prints.
+
+        Its disk does that before the next operation. `await_crash` does it if none comes first, or
+        if the disk is on another machine than the log.
+        """
+        await self._arm(nodes, how)
+        world = cast("SystemWorld", self._world)
+        for node in nodes:
+            event = world.slots[node].next_event(kind)
+            self._events[node] = EventWatch(event)
+            if self._learns:
+                crash = DiskCrash("write", power=how == "power", counts_opens=True, event=event)
+                await world.arm_disk(node, crash)
+
     async def _arm(self, nodes: Sequence[str], how: str, pattern: str = "") -> None:
         self.recovering = [node for node in nodes if not self._faults.world.running(node)]
         await self.disarm()
@@ -121,11 +145,14 @@ class Crashes:
 
         await wait_until(self._faults.world, all_fired, limit_ns, _POLL_NS)
         armed, is_on_disk = self._armed, not self._pattern
+        at_events = {node: self._event_of(node) for node in self._events}
         await self.disarm()
         if armed and is_on_disk:
             # A client may learn of a crash before the end of the process is noticed.
             crashed_at = cast("DiskCrashes", self._world).crashed_at
-            fired |= {node: step for node in armed if (step := crashed_at(node))}
+            fired |= {
+                node: at_events.get(node, step) for node in armed if (step := crashed_at(node))
+            }
         if fired and (others := [node for node in armed if node not in fired]):
             await self._faults.stop(others, self._how)
         return fired
@@ -151,10 +178,12 @@ class Crashes:
             if disks.crashed_at(node):
                 await disks.wait_exit(node, SECOND_NS)
                 self._faults.note([node], "down")
-        self._pattern = ""
+        self._pattern, self._events = "", {}
 
     async def _fired_at(self, node: str) -> str:
         """Return the step at which `node` has crashed, or crashes now; ``""``: not yet."""
+        if node in self._events:
+            return await self._fired_at_event(node)
         if not self._pattern:
             step = cast("DiskCrashes", self._world).crashed_at(node)
             return "" if self._faults.world.running(node) else step
@@ -162,6 +191,24 @@ class Crashes:
         if line:
             await self._faults.stop([node], self._how)
         return line and f"log line {line[:200]!r}"
+
+    async def _fired_at_event(self, node: str) -> str:
+        disks, is_running = cast("DiskCrashes", self._world), self._faults.world.running(node)
+        if not self._events[node].has_come():
+            return ""
+        if disks.crashed_at(node):
+            if is_running:
+                return ""
+        elif is_running:
+            await self._faults.stop([node], self._how)
+        else:  # something else has ended it
+            return ""
+        # Or the crash would wait for the first operation of the next process.
+        await disks.arm_disk(node, None)
+        return self._event_of(node)
+
+    def _event_of(self, node: str) -> str:
+        return f"event {self._events[node].awaited.kind}"
 
     def _new_line(self, node: str, pattern: str, positions: dict[str, int]) -> str:
         line, positions[node] = self._world.find_log_line(node, positions[node], pattern)

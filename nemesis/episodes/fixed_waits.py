@@ -55,7 +55,7 @@ def _with_fixed_waits(invoked: Operation, completed: Operation, end_s: float) ->
     now_s = invoked.time_ns / SECOND_NS
     is_unharmed = not completed.value.get("struck")
     # Only the waits would release held writes, and disarm a crash point that was not hit.
-    left_out = ("hold-writes", "arm-disk", "arm-log") if is_unharmed else ("hold-writes",)
+    left_out = ("hold-writes", *(("arm-disk", "arm-log", "arm-event") if is_unharmed else ()))
     steps = []
     for step in completed.value["steps"]:
         verb, *arguments = step.split()

@@ -35,12 +35,14 @@ from reprise.harness.planned_fault_names import (
     SERVING,
     TRANSFER,
     ChildSite,
+    EventSite,
     FileSite,
     fault_and_site,
     is_in_install,
     target_and_fault,
 )
 from reprise.nemesis.episodes import operator_steps
+from reprise.nemesis.episodes.event_steps import crash_after_event
 from reprise.nemesis.episodes.planned_fault_steps import (
     AT_MESSAGE,
     PlannedFaultAuthor,
@@ -367,6 +369,24 @@ POWER_LOSS_AT_FILES: Final = replace(
     steps=lambda author: author.crash_at_site("power"),
     effect=ExpectedEffect("power", crashed_at_its_site),
 )
+POWER_LOSS_AT_EVENTS: Final[ListedFault] = FaultTemplate(
+    name="power loss",
+    applies=_is_tested_server,
+    needs=("power",),
+    steps=lambda author: crash_after_event(author, "power"),
+    effect=ExpectedEffect("power", crashed_at_its_site),
+    cost_s=2.5,
+    roles="none",
+    at_events=True,
+)
+KILL_AT_EVENTS: Final = replace(
+    POWER_LOSS_AT_EVENTS,
+    name="kill",
+    applies=_is_tested,
+    needs=("kill",),
+    steps=lambda author: crash_after_event(author, "kill"),
+    effect=ExpectedEffect("kill", crashed_at_its_site),
+)
 FULL_DISK: Final[ListedFault] = FaultTemplate(
     name="full disk",
     applies=_is_tested,
@@ -465,15 +485,19 @@ FAULTS: Final = (
     CUT_TRANSFER,
     LARGE_STATE,
     KILL_OF_CHILD,
+    POWER_LOSS_AT_EVENTS,
+    KILL_AT_EVENTS,
 )
 
 
 def fault_of(planned_name: str) -> ListedFault | None:
     """Return the fault of the planned fault with this name. A user's scenario may have any name."""
     name, site = fault_and_site(target_and_fault(planned_name)[1])
-    wanted = (name, isinstance(site, FileSite), isinstance(site, ChildSite))
+    wanted = (name, *(isinstance(site, kind) for kind in (FileSite, ChildSite, EventSite)))
     found = (
-        fault for fault in FAULTS if (fault.name, bool(fault.at_files), fault.at_children) == wanted
+        fault
+        for fault in FAULTS
+        if (fault.name, bool(fault.at_files), fault.at_children, fault.at_events) == wanted
     )
     return next(found, None)
 
@@ -484,6 +508,13 @@ def effect_of(name: str) -> ExpectedEffect | None:
 
 
 def needs_transfer(name: str) -> bool:
-    """Return whether the planned fault with this name has no effect unless a snapshot is sent."""
+    """Return whether the planned fault with this name has no effect without snapshots."""
     site = fault_and_site(target_and_fault(name)[1])[1]
+    if isinstance(site, EventSite):
+        return site.kind in ("snapshot", "installed")
     return fault_of(name) is SNAPSHOT_TRANSFER or is_in_install(site)
+
+
+def is_at_event(name: str) -> bool:
+    """Return whether the planned fault with this name is a crash after a Raft event."""
+    return isinstance(fault_and_site(target_and_fault(name)[1])[1], EventSite)

@@ -3,8 +3,8 @@ Pure.
 
 A search makes many runs within a budget of time. A *planned fault* is one thing that it wants to
 have tried: a fault from `listed_faults` at one service or role, perhaps at a *crash site* (a file
-operation, child process or maintenance operation) that earlier runs have seen. The budget may end
-at any time, so cheap faults, and those most likely to find a bug, come first.
+operation, child process, maintenance operation or Raft event) that earlier runs have seen. The
+budget may end at any time, so cheap faults, and those most likely to find a bug, come first.
 """
 
 from __future__ import annotations
@@ -13,6 +13,7 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from typing import Any, Final
 
+from reprise.cluster.raft_events import KINDS
 from reprise.harness.planned_fault_names import (
     BUSY,
     IDLE,
@@ -23,6 +24,7 @@ from reprise.harness.planned_fault_names import (
     STARTING_CLEANLY,
     ChildSite,
     CrashSite,
+    EventSite,
     FileSite,
     MaintenanceSite,
     site_from,
@@ -46,6 +48,8 @@ frequent one comes so many times as often.
 """
 _CHANGES_FIRST: Final = ("rename", "truncate", "unlink", "link", "create", "write")
 """Of equally rare operations, those come first that replace or destroy something."""
+_EVENTS_FIRST: Final = ("applied", "acknowledged", "voted", "snapshot")
+"""Each of these events is a promise that the disk must keep, or the reason for a replay."""
 _FIRST: Final = (
     listed.OLD_DISK,
     listed.SNAPSHOT_TRANSFER,
@@ -93,6 +97,9 @@ def _sites_of(
 ) -> Sequence[CrashSite | None]:
     if fault.at_maintenance:
         return [*map(MaintenanceSite, target.scope.maintenance)]
+    if fault.at_events:
+        events = map(EventSite, dict.fromkeys([*_EVENTS_FIRST, *KINDS]))
+        return [site for site in events if str(site) in seen.get(target.name, {})]
     if not (fault.at_files or fault.at_children):
         return [None]
     counts = {site_from(words): count for words, count in seen.get(target.name, {}).items()}
@@ -160,6 +167,8 @@ def cheapest_first(planned_faults: Collection[PlannedFault]) -> list[PlannedFaul
 
     def weight(planned: PlannedFault) -> float:
         target, fault = planned.target, planned.fault
+        if fault.at_events:  # the store's own events show a mistake at the first restart
+            return -1
         if fault == listed.FIRST_POWER_LOSS and target.scope.among_services:  # most keep no files
             return listed.POWER_LOSS.cost_s * LATER
         if fault in _FIRST and (target.role != "leader" or fault.roles == "leader"):

@@ -164,11 +164,11 @@ class PlannedFaultAuthor(ProgramAuthor):
         start = ["restore latest", "await-ready latest", f"sleep {IDLE_MS}", "await-agreement"]
         return ["await-agreement", f"{how} {role}", *start, f"{how} latest", *start]
 
-    def needing_snapshot(self) -> Steps:
+    def needing_snapshot(self, fault: str = "cut") -> Steps:
         """A node misses many writes, and the others drop them from their logs: in their
         maintenance, and by a restart, which ends what they have kept in memory.
         """
-        steps = [f"cut {self.victim}", *self.failover(), f"burst {MISSED_OPERATIONS}"]
+        steps = [f"{fault} {self.victim}", *self.failover(), f"burst {MISSED_OPERATIONS}"]
         steps += [*maintenance_steps("others", self.scope.maintenance), "await-writes 20"]
         if "kill" in self.scope.verbs and self.scope.starts_in_parts:
             steps += ["kill others", "restore latest", "await-writes 5"]

@@ -22,6 +22,7 @@ from reprise.harness.planned_fault_names import (
     STARTING,
     STARTING_CLEANLY,
     CrashSite,
+    EventSite,
     FileSite,
     is_in_install,
     planned_fault_name,
@@ -95,6 +96,7 @@ class FaultTemplate(Generic[Author]):
     """
     at_children: bool = False
     at_maintenance: bool = False
+    at_events: bool = False
     outage_s: float = 0.0
     """Its outages last so long, or longer than the system's leases."""
     turns: int = 1
@@ -137,6 +139,8 @@ class PlannedFault(NamedTuple):
     @property
     def cost_s(self) -> float:
         """About how long it takes where programs start quickly."""
+        if isinstance(self.site, EventSite):
+            return TRANSFER_S if self.site.kind == "installed" else self.fault.cost_s
         if self.is_in_install:
             return TRANSFER_S + self.outage_s
         cost_s = (

@@ -16,6 +16,7 @@ from typing import Any, Final, get_args
 import msgspec
 
 from reprise.cluster.node_names import by_service
+from reprise.cluster.raft_events import KINDS
 from reprise.cluster.worlds.message_points import ANYBODY, CLIENTS, STATEMENT, WITHOUT, WORDS_MAX
 from reprise.cluster.worlds.world import DiskOperation
 from reprise.harness.errors import UserMistake
@@ -111,6 +112,7 @@ VERBS: Final = {
     "arm-disk": Verb(("ROLE", "HOW", "WHEN", "OPERATION", "NAME", "NUMBER"), "disk-crashes"),
     "arm-error": Verb(("ROLE", "ERROR", "NAME", "NUMBER"), "disk-ledger"),
     "arm-log": Verb(("ROLE", "HOW", "PATTERN"), "logs"),
+    "arm-event": Verb(("ROLE", "HOW", "EVENT"), "logs"),
     "arm-point": Verb(("ROLE", "HOW", "POINT", "NUMBER"), "crash-points"),
     "watch-messages": Verb(("ROLE",), "message-crashes"),
     "await-messages": Verb(("ROLE",), "message-crashes"),
@@ -148,6 +150,7 @@ _WORDS: Final[dict[str, Sequence[str]]] = {
     "CHANGE": CHANGES,
     "SHAPE": tuple(GRUDGES),
     "ERROR": DISK_ERRORS,
+    "EVENT": tuple(KINDS),
     "HOW": ("kill", "power"),
     "WHEN": ("before", "during", "after"),
     "SIDE": ("before", "after"),

@@ -19,6 +19,7 @@ from reprise.reports.element.steps import (
 )
 from reprise.reports.finding_operations import SOURCE
 from reprise.reports.findings import Card, CardLine
+from reprise.reports.reported_story import NOT_SYNCED, REPORTED
 
 LINES_MAX: Final = 8
 STEPS_MAX: Final = 3
@@ -34,6 +35,8 @@ def short_story(card: Card) -> list[str]:
     """Return a heading and the most telling lines; nothing without an element or code."""
     if any(line.place for line in card.lines):
         return _last_steps(card)
+    if any(line.here and line.sign == REPORTED for line in card.lines):
+        return _formatted("the events", _around_wrong_event(card), card)
     if not card.subject and (answers := _around_wrong_value(card)):
         return _formatted("the wrong answer", answers, card)
     stuck = [line for line in card.lines if line.sign == STUCK][:_STUCK_MAX]
@@ -51,6 +54,21 @@ def _around_wrong_value(card: Card) -> list[CardLine]:
     outcomes = [line for line in card.lines if line.sign in _OUTCOMES and line not in sources]
     last = [line for line in outcomes if line.at_us <= card.at_us][-3:]
     return [line for line in card.lines if line in (*sources, *last)] if sources else []
+
+
+def _around_wrong_event(card: Card) -> list[CardLine]:
+    """Return the printed events that contradict each other, and the crashes of their nodes."""
+    nodes = {line.who for line in card.lines if line.is_quoted}
+
+    def rank(line: CardLine) -> tuple[bool, bool, int]:
+        is_telling = line.sign == "stopped" or NOT_SYNCED in line.text
+        return not line.is_quoted, not is_telling, abs(line.at_us - card.at_us)
+
+    last_us = max(line.at_us for line in card.lines if line.is_quoted)
+    own = [line for line in card.lines if line.who in nodes and line.at_us <= last_us]
+    own = [line for line in own if line.sign in (REPORTED, "stopped", "exited")]
+    kept = {*map(id, sorted(own, key=rank)[:LINES_MAX])}
+    return [line for line in own if id(line) in kept]
 
 
 def _most_telling(all_lines: list[CardLine], card: Card, count: int) -> list[CardLine]:
@@ -74,6 +92,8 @@ def _most_telling(all_lines: list[CardLine], card: Card, count: int) -> list[Car
         if line in answers:
             return -1, distance_us
         if line.here or line is fault or line is request or line.sign in (STALL, DEAD_WAIT):
+            return 0, distance_us
+        if NOT_SYNCED in line.text:
             return 0, distance_us
         if line.sign == LOG and line.text.startswith(BEFORE_THE_END):
             return 2, distance_us
@@ -112,7 +132,7 @@ def _formatted(name: str, shown: list[CardLine], card: Card) -> list[str]:
 def _fitted_rows(line: CardLine, width: int) -> list[str]:
     """The wrong step and the place of a stuck thread are worth a second line each."""
     rows = [row.partition(CALLED_IN)[0] if len(row) > width else row for row in _rows(line)]
-    if line.here or line.sign in (STUCK, DEAD_WAIT):
+    if line.here or line.sign in (STUCK, DEAD_WAIT, REPORTED):
         return [part for row in rows for part in textwrap.wrap(_cut(row, 3 * width // 2), width)]
     return [_cut(row, width) for row in rows]
 

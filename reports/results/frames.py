@@ -11,8 +11,10 @@ from typing import TYPE_CHECKING, Any, Final, cast
 
 import numpy as np
 import numpy.typing as npt
+from msgspec import UNSET
 
-from reprise.cluster.trace import Event
+from reprise.cluster.raft_events import kind_of
+from reprise.cluster.trace import Event, Reported
 from reprise.harness.history.columns import INFO, INVOKE, OK, Codes, Events, without_collector
 from reprise.harness.history.operation import NEMESIS
 from reprise.reports.fault_spans import FaultSpan
@@ -32,6 +34,8 @@ EVENT_COLUMNS: Final = ("time", "event", "node", "incarnation", "group")
 
 _UNSIGNED: Final = frozenset({"full_node_id", "state_hash"})
 """Fields with numbers of 64 bits."""
+_OF_THE_STORE: Final = frozenset({"group", "vote", "candidate", "state", "hash"})
+"""The fields of printed events that may be numbers of any size, or text."""
 
 
 def operations_frame(events: Events) -> pd.DataFrame:
@@ -106,7 +110,8 @@ def events_frame(trace: Sequence[Event]) -> pd.DataFrame:
     """Return one row per trace event, in order of time.
 
     Columns: those of `EVENT_COLUMNS`, then every field that an event of this run has. A field that
-    a kind of event lacks is missing in its rows.
+    a kind of event lacks is missing in its rows. An event that a Raft store has printed has its
+    kind in ``raft``, its group in ``raft_group``, and a column for each further field.
     """
     import pandas as pd  # noqa: PLC0415 - takes seconds to import
 
@@ -123,6 +128,9 @@ def events_frame(trace: Sequence[Event]) -> pd.DataFrame:
         }
         fields: dict[str, list[Any]] = {}
         for kind, rows in indexes.items():
+            if kind is Reported:
+                _add_printed(fields, trace, rows)
+                continue
             for name in kind.__struct_fields__:
                 if name in {"at_ns", "node", "incarnation", "group"}:
                     continue
@@ -140,6 +148,26 @@ def with_seconds(frame: pd.DataFrame) -> pd.DataFrame:
     """
     times = frame.select_dtypes("timedelta")
     return frame.assign(**{f"{name}_s": times[name].dt.total_seconds() for name in times})
+
+
+def _add_printed(fields: dict[str, list[Any]], trace: Sequence[Event], rows: Sequence[int]) -> None:
+    """Put the fields of the printed events in these `rows` into `fields`."""
+
+    def put(name: str, row: int, value: Any) -> None:
+        if name not in fields:
+            fields[name] = [None] * len(trace)
+        fields[name][row] = value
+
+    for row in rows:
+        body = cast("Reported", trace[row]).body
+        put("raft", row, kind_of(body))
+        for name in body.__struct_fields__:
+            if (value := getattr(body, name)) is None or value is UNSET or value == ():
+                continue
+            if isinstance(value, tuple):
+                value = tuple(map(str, value))
+            column = "raft_group" if name == "group" else name
+            put(column, row, str(value) if name in _OF_THE_STORE else value)
 
 
 def _pairs(

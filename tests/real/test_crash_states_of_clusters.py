@@ -121,7 +121,7 @@ def test_without_local_state_the_history_shows_writes_that_a_power_loss_takes(tm
         f"import sys; sys.path.insert(0, {str(ROOT / 'examples/raft_store')!r})\n"
         "import files, server\n"
         "files.Folder.sync = lambda *_: None\n"
-        "server.run(server.ReferenceServer, sys.argv[1:-1])\n"
+        "server.run(server.Server, sys.argv[1:-1])\n"
     )
     system = subclass(
         tmp_path,

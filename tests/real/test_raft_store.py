@@ -5,6 +5,7 @@ from pathlib import Path
 import pytest
 
 import reprise
+from reprise.cluster.raft_events import KINDS
 from reprise.commands.cli import main
 from reprise.commands.cli.exit_codes import Exit
 
@@ -141,7 +142,7 @@ def test_replicas_are_compared_under_a_promise(tmp_path):
         store=tmp_path,
     )
 
-    assert [finding["checker"] for finding in result.data["evidence"]] == ["nodes"]
+    assert [finding["checker"] for finding in result.data["evidence"]] == ["nodes", "raft states"]
 
 
 def test_lint_calls_the_client_with_the_long_values_of_a_search(tmp_path, capsys):
@@ -174,3 +175,15 @@ def test_a_setup_that_times_out_once_does_not_end_a_search(tmp_path, capsys):
 
     assert main(["search", *words, f"--store={tmp_path}"]) == Exit.VALID
     assert "tried again, since the system's setup timed out: no stream" in capsys.readouterr().out
+
+
+@pytest.mark.long("variants")
+@pytest.mark.parametrize("fault", ["kill", "power loss"])
+def test_the_correct_store_survives_a_crash_after_each_kind_of_event(tmp_path, fault):
+    """Each strikes, so its episode has brought the event about."""
+    entries = [f"system: {fault} after the event {kind}" for kind in KINDS]
+
+    result = run(tmp_path, *entries, system=EXAMPLE / "system.py")
+
+    assert result.valid is True
+    assert {*result.data["facts"]["everyday_faults_struck"]} == {*entries}

@@ -21,7 +21,7 @@ from reprise.cluster.systems.protocols.protocol import LOGIN
 KEEP_VARIABLES = "keep_variables"
 AS_IN_TOML = (
     *("protocol", "client", "port", "ready", "setup", "after_start", "repair"),
-    *("faults", "may_exit", "log_errors", "assertions", "redis_commands"),
+    *("faults", "may_exit", "log_errors", "assertions", "redis_commands", "raft_events"),
 )
 """The keys of a service that mean the same as in a system's TOML file."""
 _OF_SERVICES = {

@@ -13,7 +13,7 @@ from collections.abc import Iterable
 from pathlib import Path
 from typing import Self
 
-from reprise.cluster.worlds.log_times import LOG, TIMES, LogMarks
+from reprise.cluster.worlds.log_times import BLOCK_BYTES, LOG, TIMES, LogBlock, LogMarks
 
 _INTERVAL_S = 0.005
 
@@ -25,7 +25,9 @@ class LogWatch:
     """
 
     def __init__(self, folder: Path, nodes: Iterable[str]) -> None:
-        self._marks = {folder / "nodes" / node / LOG: LogMarks() for node in nodes}
+        self._logs = {node: folder / "nodes" / node / LOG for node in nodes}
+        self._marks = {log: LogMarks() for log in self._logs.values()}
+        self._looking = threading.Lock()
         self._sizes = dict.fromkeys(self._marks, 0)
         self._over = threading.Event()
         self._thread = threading.Thread(target=self._watch, name="log watch", daemon=True)
@@ -39,6 +41,19 @@ class LogWatch:
         self._thread.join()
         self._look()
 
+    def block(self, node: str, start: int) -> LogBlock:
+        """See `TimedLogs`."""
+        log = self._logs[node]
+        with self._looking:
+            self._look()
+            size, data = self._sizes[log], b""
+            start = start if start <= size else 0
+            if start < size:
+                with log.open("rb") as file:
+                    file.seek(start)
+                    data = file.read(min(BLOCK_BYTES, size - start))
+            return self._marks[log].block(start, data)
+
     def store(self, began_ns: int, slowdown: int = 1) -> None:
         """Write the times beside each log; the run began at `began_ns` of CLOCK_MONOTONIC."""
         for log, marks in self._marks.items():
@@ -48,7 +63,8 @@ class LogWatch:
 
     def _watch(self) -> None:
         while not self._over.wait(_INTERVAL_S):
-            self._look()
+            with self._looking:
+                self._look()
 
     def _look(self) -> None:
         for log, marks in self._marks.items():

@@ -15,7 +15,7 @@ from pathlib import Path
 
 from reprise.cluster.node_names import OWN
 from reprise.cluster.systems.system import System
-from reprise.cluster.trace import Restored
+from reprise.cluster.trace import RestoreBegun, Restored
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.file_tree import files_below
 from reprise.cluster.worlds.real_time.timeline import WallTimeline
@@ -77,6 +77,10 @@ class Backups:
         `saved_at`. They may still have to be started. Raises WorldFailed.
         """
         slots, began_ns = self._slots.of_service(OWN), self._timeline.now_ns()
+        for slot in slots:
+            self._trace.record(
+                RestoreBegun(node=slot.node.name, incarnation=len(slot.incarnations))
+            )
         for slot in slots:
             await self._damage.empty_disk(slot.node.name)
             slot.node.rejoined = False

@@ -28,6 +28,7 @@ from reprise.cluster.worlds.system import assertions
 from reprise.cluster.worlds.system.hosts import SystemHost
 from reprise.cluster.worlds.system.log_search import find_matches, first_of_each_error, skip_to
 from reprise.cluster.worlds.system.port_history import PortHistory
+from reprise.cluster.worlds.world import AwaitedEvent
 
 MATCHES_MAX = 20
 """Lines that are reported of each part of a log; those that a fault excuses hide no later ones."""
@@ -184,6 +185,11 @@ class NodeSlot:
     def log_end(self) -> int:
         """Return the size of the log."""
         return self.host.log.stat().st_size if self.host.log.exists() else 0
+
+    def next_event(self, kind: str) -> AwaitedEvent:
+        """Return how to find the first event of this kind that it prints from now on."""
+        log_map = msgspec.to_builtins(self.service.raft_events or "")
+        return AwaitedEvent(kind, str(self.host.log.absolute()), self.log_end(), log_map)
 
     def mark_log(self, fault_ns: int) -> None:
         """Note what is in the log before a disk fault at `fault_ns`, which cannot excuse that."""

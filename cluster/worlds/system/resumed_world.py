@@ -20,7 +20,7 @@ import msgspec
 from msgspec.structs import replace
 
 from reprise.cluster.masking.mask import Secrets
-from reprise.cluster.trace import Backtrace, Event, Logged, Started
+from reprise.cluster.trace import Backtrace, Event, Logged, Reported, Started
 from reprise.cluster.worlds.disks.crash_images.image_files import write_image
 from reprise.cluster.worlds.disks.crash_images.losses import CrashImage
 from reprise.cluster.worlds.errors import WorldFailed
@@ -72,6 +72,7 @@ class CrashedCluster(msgspec.Struct, frozen=True, kw_only=True):
     at_ns: int
     nodes: dict[str, CrashedNode]
     trace: list[Event]
+    raft_events: list[Reported] = []
     home: str
     addresses: dict[str, str] = {}
     attributes: dict[str, Any]

@@ -14,7 +14,7 @@ from reprise.cluster.python_path import IN_CHECKOUT, ROOT
 from reprise.harness.version import VERSION
 
 _NAME: Final = "reprise-harness"
-_NOT_SOURCE: Final = frozenset({"__pycache__", "store", ".venv"})
+_NOT_SOURCE: Final = frozenset({"__pycache__", "store", "target", ".venv"})
 """What somebody who tries the examples leaves among them."""
 
 

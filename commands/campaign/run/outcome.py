@@ -5,6 +5,7 @@ trace, and returns a `Finished` run with its verdict. `store_run` writes that to
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, Sequence
+from heapq import merge
 from pathlib import Path
 from types import MappingProxyType
 from typing import Any, BinaryIO
@@ -16,7 +17,7 @@ from reprise.cluster.ledger import LedgerPart
 from reprise.cluster.masking.mask import Secrets
 from reprise.cluster.masking.recognition import is_generated
 from reprise.cluster.masking.written import without_passwords
-from reprise.cluster.trace import Backtrace, Event, Fault
+from reprise.cluster.trace import Backtrace, Event, Fault, Reported
 from reprise.cluster.worlds.masked_folder import mask_folder
 from reprise.cluster.worlds.world import World
 from reprise.commands.campaign.project.extensions import keep_files
@@ -81,6 +82,7 @@ def judge_run(
     state: Mapping[str, Any],
     raft: Checker | None,
     draws: dict[str, list[int]],
+    raft_events: Sequence[Reported] = (),
     ledgers: Mapping[str, Iterable[LedgerPart]] = MappingProxyType({}),
     entry_writes: WritesByIncarnation = MappingProxyType({}),
     unmet_faults: Sequence[Fault] = (),
@@ -99,6 +101,7 @@ def judge_run(
         nodes=plan.test.nodes,
         history=journal.operations,
         trace=trace,
+        raft_events=raft_events,
         options=plan.test.options,
         final_state=state,
         ledgers=ledgers,
@@ -136,10 +139,16 @@ def judge_run(
             **about_the_run,
         ),
         history=journal.operations,
-        trace=[event for event in trace if type(event) is not Backtrace],
+        trace=_as_stored(trace, raft_events),
         draws=draws,
     )
     return _with_accepted(finished)
+
+
+def _as_stored(trace: Sequence[Event], raft_events: Sequence[Reported]) -> list[Event]:
+    """A node's last line comes before its exit, which may have the same time."""
+    events = [event for event in trace if type(event) is not Backtrace]
+    return [*merge(raft_events, events, key=lambda event: event.at_ns)] if raft_events else events
 
 
 def _for_replays(scenario: Scenario, valid: Valid) -> Scenario:

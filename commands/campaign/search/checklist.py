@@ -20,8 +20,9 @@ import msgspec
 from reprise.cluster.worlds.tape import Stream
 from reprise.commands.campaign.judge.fact_sums import sum_facts
 from reprise.commands.campaign.judge.goals import turn_by_age
-from reprise.commands.campaign.judge.run_record import RunRecord
+from reprise.commands.campaign.judge.run_record import TRIAL, RunRecord
 from reprise.harness.checkers.run.episode_facts import (
+    EVENTS_SEEN,
     MESSAGES_TRIED,
     PLANNED_BEGUN,
     PLANNED_DONE,
@@ -30,8 +31,12 @@ from reprise.harness.checkers.run.episode_facts import (
     PLANNED_WITHOUT_TARGET,
     SITES_SEEN,
 )
-from reprise.harness.planned_fault_names import TRANSFER, fault_and_site, target_and_fault
-from reprise.nemesis.episodes.listed_faults import FIRST_POWER_LOSS, fault_of
+from reprise.harness.planned_fault_names import (
+    TRANSFER,
+    fault_and_site,
+    target_and_fault,
+)
+from reprise.nemesis.episodes.listed_faults import FIRST_POWER_LOSS, fault_of, is_at_event
 from reprise.nemesis.episodes.planned_fault_steps import AT_MESSAGE
 from reprise.nemesis.episodes.planned_faults import SeenSites
 
@@ -85,6 +90,9 @@ class Checklist:
     If every seed may take planned faults and there are several `cores`, the list has priority. A
     planned fault at messages then gets its own seed at once, and other runs use only the cores that
     are left.
+
+    Crashes after Raft events do not wait for a turn of the list: the next seeds take them as soon
+    as their kinds were seen, on up to half of the cores.
     """
 
     def __init__(
@@ -122,6 +130,9 @@ class Checklist:
         results.
         """
         is_urgent = self._is_hurried and not self.earlier_ages.keys() >= self._open().keys()
+        if self._has_planned_faults and (at_events := self._new_at_events()):
+            self.is_repeating = False
+            return at_events
         if not self._has_planned_faults or (number < self._next_number and not is_urgent):
             return {}
         if not self._take_results(self._numbers[: int(_KNOWN_SHARE * len(self._numbers))]):
@@ -134,7 +145,9 @@ class Checklist:
                 return None if self._goes_first and len(awaited) >= self._cores else {}
             if not self._take_results(awaited):
                 return None
-        found = self._open()
+        found = self._new_at_events() or self._open()
+        if not self._has_core_for_events():
+            found = {fault: found[fault] for fault in found if not is_at_event(fault)} or found
         self.is_repeating = not found
         if found:
             return found
@@ -154,6 +167,8 @@ class Checklist:
         """
         self._turns[number] = _Turn(planned_faults, self.is_repeating)
         self._numbers.append(number)
+        if planned_faults and not self.is_repeating and all(map(is_at_event, planned_faults)):
+            return {}  # the rest of the list keeps its turn
         # The first seed shows crash sites, so the one that crashes there does not wait long.
         step = min(self._every, 1 + len(self._numbers))
         self._next_number = number + step * (REPEATS_RARER if self.is_repeating else 1)
@@ -170,11 +185,18 @@ class Checklist:
         turn, facts = self._turns[number], record.facts
         if record.valid is False:
             self.failed += facts.get(PLANNED_BEGUN, ())
-        names = (SITES_SEEN, *_OF_JUDGED_RUNS) if record.is_judged else (SITES_SEEN,)
+        names = (SITES_SEEN, EVENTS_SEEN, *(_OF_JUDGED_RUNS if record.is_judged else ()))
         tries = dict.fromkeys([*turn.planned_faults[:1], *facts.get(PLANNED_BEGUN, ())], 1)
         turn.progress = {_TRIES: tries} | {name: facts[name] for name in names if name in facts}
         if not self._is_repeatable:
             sum_facts(self._progress, self._turns.pop(number).progress or {})
+
+    def learn_events(self, record: RunRecord) -> None:
+        """Take the kinds of event from a run without planned faults. A repeatable search takes only
+        those of a trial, which it waits for: which seeds have ended depends on the number of jobs.
+        """
+        if EVENTS_SEEN in record.facts and (record.state == TRIAL or not self._is_repeatable):
+            sum_facts(self._progress, {EVENTS_SEEN: record.facts[EVENTS_SEEN]})
 
     def learn_from_recording(self, turn: int, record: RunRecord) -> None:
         """Take the snapshot transfer of a recorded seed, if it had one with the draws of `turn`."""
@@ -201,7 +223,10 @@ class Checklist:
         return True
 
     def _planned_faults(self, progress: ChecklistProgress) -> Costs:
-        return self._list_with(progress.get(SITES_SEEN, {}))
+        seen = {**progress.get(SITES_SEEN, {})}
+        for service, sites in progress.get(EVENTS_SEEN, {}).items():
+            seen[service] = seen.get(service, {}) | sites
+        return self._list_with(seen)
 
     def _open(self) -> Costs:
         """Return the planned faults that wait for a seed, the least recently tried first."""
@@ -222,6 +247,23 @@ class Checklist:
             fault: inf if fault in alone or self._fills_a_seed(fault) else costs[fault]
             for fault in left
         }
+
+    def _new_at_events(self) -> Costs:
+        """Return the open crashes after events that have not had their chance, also on an earlier
+        night. One that the end of its seed has cut short gets a second.
+        """
+        if EVENTS_SEEN not in self._progress or not self._has_core_for_events():
+            return {}
+        old = {*self._progress.get(PLANNED_MISSED, ()), *self.earlier_ages}
+        old |= {fault for fault, tries in self._progress.get(_TRIES, {}).items() if tries > 1}
+        new = {fault: cost_s for fault, cost_s in self._open().items() if fault not in old}
+        return {fault: cost_s for fault, cost_s in new.items() if is_at_event(fault)}
+
+    def _has_core_for_events(self) -> bool:
+        """The others keep the rest of the list and random episodes going."""
+        turns = self._turns.values()
+        busy = sum(any(map(is_at_event, turn.planned_faults)) for turn in turns)
+        return self._is_repeatable or busy < max(1, self._cores // 2)
 
     def _fills_a_seed(self, planned: str) -> bool:
         is_begun = planned in self._progress.get(MESSAGES_TRIED, ())

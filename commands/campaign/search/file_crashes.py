@@ -208,4 +208,5 @@ def _first_findings(record: RunRecord) -> str:
     """A failed rejoin names its crash, so it comes before the finding that has caused it."""
     evidence = open_run(Path(record.run)).read_results().evidence
     rejoin = [finding for finding in evidence if finding["checker"] == Rejoin.name]
-    return "; ".join(dict.fromkeys(finding["what"] for finding in [*rejoin[:1], *evidence[:1]]))
+    lines = (finding["what"].partition("\n")[0] for finding in [*rejoin[:1], *evidence[:1]])
+    return "; ".join(dict.fromkeys(lines))

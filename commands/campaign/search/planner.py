@@ -19,7 +19,13 @@ from msgspec.structs import replace
 
 from reprise.cluster.worlds.tape import Stream
 from reprise.commands.campaign.judge.goals import Goal, Goals, a_night_later
-from reprise.commands.campaign.judge.run_record import COUNTED, CRASH_STATE, RECORDING, RunRecord
+from reprise.commands.campaign.judge.run_record import (
+    COUNTED,
+    CRASH_STATE,
+    RECORDING,
+    TRIAL,
+    RunRecord,
+)
 from reprise.commands.campaign.search.attempt import Attempt
 from reprise.commands.campaign.search.attempt_result import AttemptResult
 from reprise.commands.campaign.search.checklist import AGES, Checklist, ChecklistProgress, Costs
@@ -164,6 +170,8 @@ class Planner:
         )
         self._listed: dict[int, Attempt] = {}
         """The seeds that took planned faults from the checklist, by their number."""
+        for record in attempts:
+            self.checklist.learn_events(record)
         for record in sorted(earlier, key=lambda record: record.seed):
             self._recall_planned_faults(record)
 
@@ -275,6 +283,7 @@ class Planner:
 
     def learn_from_trial(self, trial: AttemptResult) -> Sequence[str]:
         """Return the workloads that run alone from now on."""
+        self.checklist.learn_events(replace(trial.record, state=TRIAL))
         return self._turns.learn(trial.record.valid, trial.checkers, self._number)
 
     def learn_from_seed(self, result: AttemptResult) -> tuple[Cell, ...]:
@@ -283,6 +292,8 @@ class Planner:
         is_reserved = scenario.kind == CRASH and bool(scenario.drawn.entries)
         if (number := result.attempt.number) in self._listed or is_reserved:
             self.checklist.learn(number, result.record)
+        else:
+            self.checklist.learn_events(result.record)
         if number in self._recording_turns:
             self.checklist.learn_from_recording(self._recording_turns[number], result.record)
         self._controls.learn(scenario.workload, result.record)

@@ -31,6 +31,7 @@ from reprise.commands.campaign.search.attempt_result import AttemptResult
 from reprise.commands.campaign.search.planner import Planner
 from reprise.commands.campaign.search.runner import AttemptRunner
 from reprise.harness.checkers.checker import Valid
+from reprise.harness.checkers.run.episode_facts import EVENTS_SEEN
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.records.cause_groups import CAUSES_KEPT_MAX
 
@@ -109,7 +110,9 @@ class SearchRecorder:
         if record.state == COUNTED:
             record = replace(record, opened=self._planner.learn_from_seed(result))
         else:
-            record = replace(record, facts={})
+            # A search that is resumed plans its seeds again, and they followed from these events.
+            kept = record.facts.keys() & {EVENTS_SEEN} if result.attempt.is_trial else ()
+            record = replace(record, facts={name: record.facts[name] for name in kept})
         unneeded = ""
         if self._has_new_accepted(record):
             record = replace(record, run=self._stored(result))

@@ -26,10 +26,14 @@ from reprise.commands.campaign.systems.exit_rules import acceptance_of
 from reprise.commands.campaign.systems.observation import Observed
 from reprise.commands.campaign.systems.options import name_rule
 from reprise.commands.campaign.systems.plan import SystemPlan
+from reprise.commands.campaign.systems.replication import with_raft_checkers
 from reprise.commands.campaign.systems.resolved_run import ResolvedRun
 from reprise.commands.campaign.systems.versions import running_versions
+from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.run.cut_off import WAITED, longest_wait
 from reprise.harness.checkers.run.expired_waits import WAITED_OUT, expired_waits
+from reprise.harness.checkers.run.lost_with_power import with_lost_writes
+from reprise.harness.checkers.traits import Traits
 from reprise.harness.records.stuck_nodes import SeenNode, with_waits
 from reprise.harness.runner.timeouts import recovery_limits
 from reprise.workloads.antithesis import TEST_COMMANDS
@@ -44,6 +48,8 @@ def judge_system(
 ) -> Finished:
     """Judge what was `observed` and `seen` of `run`; a simulated one has a `fingerprint`."""
     system = run.system
+    if observed.raft_events:
+        plan = msgspec.structs.replace(plan, test=with_raft_checkers(plan.test, run))
     if observed.is_cut_off:
         history = observed.journal.operations
         wait = longest_wait(history, observed.duration_ns, observed.wait)
@@ -55,10 +61,11 @@ def judge_system(
         plan=plan,
         journal=observed.journal,
         trace=observed.trace,
+        raft_events=observed.raft_events,
         state=observed.state,
         raft=None,
         acceptance=acceptance_of(run),
-        annotate=partial(with_waits, seen=seen, trace=observed.trace),
+        annotate=partial(_annotated, run=run, observed=observed, seen=seen),
         draws=observed.draws,
         fingerprint=fingerprint,
         duration_ns=observed.duration_ns,
@@ -90,6 +97,20 @@ def judge_system(
         secrets=secrets_of_system(system),
     )
     return msgspec.structs.replace(finished, used=used, stores=plan.stores)
+
+
+def _annotated(
+    verdict: Verdict,
+    traits: Traits,
+    *,
+    run: ResolvedRun,
+    observed: Observed,
+    seen: Sequence[SeenNode],
+) -> Verdict:
+    """Return `verdict` with what the faults and the nodes tell about its findings."""
+    history, trace = observed.journal.operations, observed.trace
+    whole = Run(nodes=(*run.own_nodes,), history=history, trace=trace, options={}, final_state={})
+    return with_lost_writes(with_waits(verdict, traits, seen=seen, trace=trace), traits, whole)
 
 
 def _waits_sat_out(run: ResolvedRun, plan: SystemPlan, observed: Observed) -> list[str]:

@@ -13,6 +13,7 @@ import itertools
 import time
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from contextlib import closing, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any
 
@@ -30,6 +31,8 @@ from reprise.cluster.worlds.system.hooks import ask_hook
 from reprise.cluster.worlds.system.leadership import names_of
 from reprise.cluster.worlds.system.reply_cutter import ReplyCutter, why_no_redirection
 from reprise.cluster.worlds.system.world import SystemWorld
+from reprise.commands.campaign.systems.event_lint import lint_events
+from reprise.commands.campaign.systems.event_verdicts import EventLint
 from reprise.commands.campaign.systems.lint_verdicts import (
     REPLIES_MAX,
     LostReply,
@@ -234,9 +237,13 @@ async def lint_client(
 
 
 def lint_system(
-    system: System, folder: Path, promises: Sequence[Definition] = ()
+    system: System,
+    folder: Path,
+    promises: Sequence[Definition] = (),
+    take_events: Callable[[EventLint], None] | None = None,
 ) -> tuple[list[MethodLint], list[str]]:
     """Start `system` with its files in `folder`, and check its client, also for `promises`.
+    `take_events` gets the verdict on its Raft events, if it prints some or is replicated.
 
     Return a verdict for each method, and the methods whose effect cannot be read back. Raises
     ClientFails if there is no client, WorldMissing and WorldFailed.
@@ -269,11 +276,27 @@ def lint_system(
             found.extend(
                 await lint_client(system, world.places(), known, network, has, promises=promises)
             )
+            write = partial(_change_something, system, world.places(), known)
+            if take_events and (events := await lint_events(world, write)):
+                take_events(events)
         finally:
             await world.down()
 
     world.run(main())
     return found, unchecked
+
+
+async def _change_something(system: System, nodes: Sequence[Node], methods: Sequence[str]) -> bool:
+    """Call the first of `methods` without any fault, and return whether that worked."""
+    if not methods:
+        return False
+    leader = nodes[await _leader(system, nodes)]
+    with closing(SystemConnection(system, leader, lambda _began_ns: None)) as connection:
+        caller = _Caller(connection)
+        with suppress(ClientFails):  # the verdict on that method says so
+            await caller.ask(methods[0], *await METHODS[methods[0]].prepare(caller, next(_KEY)))
+            return True
+    return False
 
 
 async def _lint_hooks(

@@ -58,7 +58,8 @@ class RealTimeTestbed(SystemTestbed[Finished]):
     def __init__(
         self, run: ResolvedRun, folder: RunFolder, reach: SshAccess | None = None, opened: str = ""
     ) -> None:
-        super().__init__(run, folder, Tape(run.scenario.seed))
+        self._log_watch = LogWatch(folder.path, run.nodes)
+        super().__init__(run, folder, Tape(run.scenario.seed), self._log_watch)
         self.opened = opened
         self.stacks = NodeStacks()
         self._reach = reach
@@ -70,12 +71,12 @@ class RealTimeTestbed(SystemTestbed[Finished]):
     def open_world(self) -> Iterator[SystemWorld]:
         with (
             offering_another_world(self.run.scenario, try_system),
-            LogWatch(self.folder.path, self.run.nodes) as logs,
+            self._log_watch,
             super().open_world() as world,
         ):
             world.at_look = self.stacks.take
             yield world
-        logs.store(world.start_ns)
+        self._log_watch.store(world.start_ns)
 
     def check_history(self) -> Finished:
         self.observation = self.observed()

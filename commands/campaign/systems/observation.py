@@ -13,7 +13,7 @@ from typing import Any
 import msgspec
 
 from reprise.cluster.effects import EFFECTS
-from reprise.cluster.trace import Event, Fault
+from reprise.cluster.trace import Event, Fault, Reported
 from reprise.cluster.worlds.file_tree import files_below
 from reprise.cluster.worlds.network.packet_queue import REPORTED_GAPS
 from reprise.cluster.worlds.system.world import SystemWorld
@@ -39,6 +39,7 @@ class Observed(msgspec.Struct, frozen=True, kw_only=True):
     first_start_ns: int = 0
     journal: HistoryJournal
     trace: list[Event] = []
+    raft_events: list[Reported] = []
     state: dict[str, Any] = {}
     draws: dict[str, list[int]] = {}
     began_ns: int = 0

@@ -7,10 +7,18 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
+from msgspec.structs import replace
+
+from reprise.cluster.node_names import service_of
+from reprise.cluster.systems.services import stores_of
 from reprise.cluster.systems.system import has_backups
 from reprise.commands.campaign.systems.fault_list import is_application
 from reprise.commands.campaign.systems.resolved_run import ResolvedRun
 from reprise.harness.checkers.checker import Checker, Run, Verdict
+from reprise.harness.checkers.raft.logged_rules import LoggedRules
+from reprise.harness.checkers.raft.logged_states import LoggedStates
+from reprise.harness.checkers.raft.periods import Periods
+from reprise.harness.checkers.run.event_sites import EventSites
 from reprise.harness.checkers.run.majority import MajorityServes
 from reprise.harness.checkers.run.node_agreement import AGREED, REPLAYS
 from reprise.harness.checkers.run.restores import RESTORED, Restores
@@ -19,6 +27,7 @@ from reprise.harness.checkers.run.synced_writes import SURVIVED, SyncedWrites
 from reprise.harness.checkers.traits import Tick, Traits
 from reprise.harness.generator import SECOND_NS
 from reprise.harness.history.joint import JOINABLE
+from reprise.harness.runner.test import Test
 from reprise.nemesis.catalogue import nemeses_in
 
 
@@ -73,3 +82,14 @@ def replication_checkers(
             )
         )
     return [*checkers, NotTested(needs)] if is_replicated and needs else checkers
+
+
+def with_raft_checkers(test: Test, run: ResolvedRun) -> Test:
+    """Return `test` with the checkers of the events that nodes print. The nodes of a store form a
+    cluster, and otherwise those of a service.
+    """
+    clusters = {node: service_of(node) for node in run.nodes}
+    clusters |= {node: store for store, nodes in stores_of(run.system).items() for node in nodes}
+    periods = Periods(clusters)
+    checkers = (LoggedRules(periods), LoggedStates(periods), EventSites())
+    return replace(test, checkers=(*test.checkers, *checkers))

@@ -30,7 +30,7 @@ from reprise.cluster.systems.compose.loading import use_only
 from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN
 from reprise.cluster.worlds.hosts.simulator.hosts import SUPERVISOR, SimulatedHosts
 from reprise.cluster.worlds.hosts.simulator.server import serve
-from reprise.cluster.worlds.hosts.simulator.world import SimulatedWorld
+from reprise.cluster.worlds.hosts.simulator.world import SimulatedLogs, SimulatedWorld
 from reprise.cluster.worlds.linux.abi import CUT_SIGNAL
 from reprise.cluster.worlds.tape import Tape
 from reprise.commands.campaign.project.extensions import add_project, installed_in, reload
@@ -129,7 +129,7 @@ class _SimulatedTestbed(SystemTestbed[Observed]):
     """A system in the simulator. This code is simulated too."""
 
     def __init__(self, run: ResolvedRun, world: SimulatedWorld, tape: Tape) -> None:
-        super().__init__(run, RunFolder(Path(RUN)), tape)
+        super().__init__(run, RunFolder(Path(RUN)), tape, SimulatedLogs())
         self._simulated = world
 
     def make_world(self) -> SimulatedWorld:

@@ -15,7 +15,9 @@ from contextlib import contextmanager
 from reprise.cluster.systems.refused_commands import CommandRefused
 from reprise.cluster.worlds.disks.beside_disk import FilesBesideDisk
 from reprise.cluster.worlds.errors import SystemMistake, WorldFailed
+from reprise.cluster.worlds.log_times import TimedLogs
 from reprise.cluster.worlds.system.programs import noted_commands
+from reprise.cluster.worlds.system.raft_logs import RaftLogs
 from reprise.cluster.worlds.system.world import SystemWorld
 from reprise.cluster.worlds.tape import Tape
 from reprise.cluster.worlds.time_spent import TimeSpent
@@ -32,6 +34,7 @@ from reprise.commands.campaign.systems.observation import (
     overdue_work,
 )
 from reprise.commands.campaign.systems.plan import SystemPlan, all_methods, plan_system
+from reprise.commands.campaign.systems.replication import with_raft_checkers
 from reprise.commands.campaign.systems.resolved_run import ResolvedRun
 from reprise.commands.campaign.systems.services import naming_the_port
 from reprise.harness.checkers.run.availability import CATCH_UP
@@ -42,7 +45,7 @@ from reprise.harness.history.journal import HistoryJournal
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.runner.node_states import note_first_states
 from reprise.harness.runner.test import Test
-from reprise.harness.scenario import TRIAL
+from reprise.harness.scenario import DISK_CONTROL, TRIAL
 from reprise.harness.store import RunFolder
 from reprise.workloads import antithesis
 
@@ -66,8 +69,9 @@ class SystemTestbed(Testbed[Result_co]):
 
     world: SystemWorld
 
-    def __init__(self, run: ResolvedRun, folder: RunFolder, tape: Tape) -> None:
+    def __init__(self, run: ResolvedRun, folder: RunFolder, tape: Tape, logs: TimedLogs) -> None:
         self.run, self.folder, self.tape = run, folder, tape
+        self._logs = logs
         self._plan: SystemPlan | None = None
         self._methods: frozenset[str] = frozenset()
         self._is_up = False
@@ -92,6 +96,7 @@ class SystemTestbed(Testbed[Result_co]):
         with self.folder.open_history() as file, _refusals(self.run.scenario.system, self.folder):
             self.journal = HistoryJournal(file, time.monotonic_ns)
             self.world = self.make_world()
+            self.raft_logs = RaftLogs(self.world, self._logs)
             self.world.startup.untrusted = untrusted_nodes(self.run)
             try:
                 yield self.world
@@ -134,7 +139,7 @@ class SystemTestbed(Testbed[Result_co]):
         world.begin(plan.settings, RulesOfRun(self.run))
         if not goes_on:
             return False
-        _end_early_if_it_fails(self.run, plan, world, self.journal)
+        _end_early_if_it_fails(self.run, plan, world, self.journal, self.raft_logs)
         if not scenario.simulated:
             world.signals.spent = TimeSpent(world.now_ns)
         return True
@@ -157,6 +162,8 @@ class SystemTestbed(Testbed[Result_co]):
             await world.node_disks.ask_for_differences()
         finally:
             await world.down()
+        if self.run.scenario.kind != DISK_CONTROL:  # it puts the disks back on purpose
+            self.raft_logs.read()
 
     def observed(self) -> Observed:
         """Return what the checkers get, once the world is closed."""
@@ -168,6 +175,7 @@ class SystemTestbed(Testbed[Result_co]):
             first_start_ns=world.first_start_ns if self._is_up else 0,
             journal=_without_file(self.journal),
             trace=[*world.trace()],
+            raft_events=self.raft_logs.events,
             state=final_state_of(world, self.folder),
             draws=self.tape.draws(),
             began_ns=world.start_ns,
@@ -233,7 +241,11 @@ def _without_file(journal: HistoryJournal) -> HistoryJournal:
 
 
 def _end_early_if_it_fails(
-    run: ResolvedRun, plan: SystemPlan, world: SystemWorld, journal: HistoryJournal
+    run: ResolvedRun,
+    plan: SystemPlan,
+    world: SystemWorld,
+    journal: HistoryJournal,
+    raft_logs: RaftLogs,
 ) -> None:
     """Watch a seed of a search, and its replay in simulation. Listed faults are all carried out."""
     scenario = plan.scenario
@@ -243,10 +255,16 @@ def _end_early_if_it_fails(
 
         # Computing takes no time in a simulation.
         cpu_ns = (lambda: 0) if scenario.simulated else time.thread_time_ns
-        accepted = acceptance_of(run)
-        world.spawn(
-            watch_for_failure(plan.test, world, journal, world.signals, cpu_ns, acceptance=accepted)
+        watch = watch_for_failure(
+            with_raft_checkers(plan.test, run),
+            world,
+            journal,
+            world.signals,
+            cpu_ns,
+            acceptance=acceptance_of(run),
+            raft_events=tuple if scenario.kind == DISK_CONTROL else raft_logs.so_far,
         )
+        world.spawn(watch)
 
 
 async def _watch_the_time(world: SystemWorld) -> None:

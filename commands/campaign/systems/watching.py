@@ -21,6 +21,7 @@ from msgspec.structs import replace
 from reprise.cluster.systems.compose.deployment import deployment_in
 from reprise.cluster.worlds.hosts.namespaces.opened_files import SWITCH, OpenedFiles
 from reprise.cluster.worlds.linux.open_watch import is_unnoticed
+from reprise.cluster.worlds.real_time.log_watch import LogWatch
 from reprise.cluster.worlds.system.world import SystemWorld
 from reprise.cluster.worlds.tape import Tape
 from reprise.commands.campaign.project.keeping import UsedFiles, project_of
@@ -119,7 +120,7 @@ class _ShortRun(SystemTestbed[None]):
     """A test that only makes the nodes open their files, which they list in the file `opened`."""
 
     def __init__(self, run: ResolvedRun, folder: RunFolder, opened: str) -> None:
-        super().__init__(run, folder, Tape(run.scenario.seed))
+        super().__init__(run, folder, Tape(run.scenario.seed), LogWatch(folder.path, run.nodes))
         self._opened = opened
 
     def make_world(self) -> SystemWorld:

@@ -34,7 +34,8 @@ _FAULTS_NAMED = re.compile(r"(, with [^;]* in between|(^|; )before this, ).*", r
 """How this module and `message_crashes` have named faults in every release."""
 _KINDS_MAX = 3
 """More kinds of faults than these point at no cause."""
-_CRASHES = {"kill": "a kill", "power": "a power loss"}
+POWER_LOSS = "a power loss"
+_CRASHES = {"kill": "a kill", "power": POWER_LOSS}
 _LASTING = {
     "cut": ("a partition", "heal"),
     "degrade": ("bad links", "heal"),
@@ -48,6 +49,8 @@ _DAMAGE = "damaged files"
 _FAILING_DISK = "a failing disk"
 _DISKS = {OLD_DISK: "an old disk", WIPED_DISK: "a wiped disk"}
 REPAIR = "a repair"
+CHANGES_OF_DISKS = frozenset({_DAMAGE, *_DISKS.values(), REPAIR})
+"""The kinds of fault that can take even what was synced."""
 FAULT_WORDS = (
     *_CRASHES.values(),
     *(words for words, _ in _LASTING.values()),
@@ -92,17 +95,21 @@ class FaultsBefore:
 
         All are to blame, unless a power loss has taken something: then the others only came along.
         """
-        since_ns, until_ns = self._span_ns(found)
+        since_ns, until_ns = self.span_ns(found)
         kinds = frozenset(phrase for phrase, _ in _fired(self._events, since_ns, until_ns))
         losses = [event for event in self._events if isinstance(event, WorkLost)]
         if any(since_ns < loss.at_ns <= until_ns for loss in losses):
-            kinds |= {_CRASHES["power"]}  # also if the node was down already
-            return kinds, kinds & {_CRASHES["power"], _DAMAGE, REPAIR}
+            kinds |= {POWER_LOSS}  # also if the node was down already
+            return kinds, kinds & {POWER_LOSS, _DAMAGE, REPAIR}
         return kinds, kinds
 
-    def _span_ns(self, found: Finding) -> tuple[int, int]:
+    def operations_of(self, found: Finding) -> list[Paired]:
+        """Return the operations that show a finding."""
+        return _named(found, self._operations, self._history)
+
+    def span_ns(self, found: Finding) -> tuple[int, int]:
         """Return when the data was last known to be right, and when it was seen to be wrong."""
-        named = _named(found, self._operations, self._history)
+        named = self.operations_of(found)
         if not named:
             return 0, found.time_ns if found.time_ns and found.time_ns > 0 else NEVER
         since_ns = min(operation.called_ns for operation in named)

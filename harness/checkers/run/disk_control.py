@@ -81,7 +81,7 @@ class DiskControl:
             node, reason = next(iter(without_disks.behind.items()))
             return self._inconclusive(
                 f"{node} does not start on the disk that it had before the load ({reason}), "
-                f"so it depends on files elsewhere; {_ADVICE}"
+                f"so it needs a longer recovery_timeout_s, or depends on files elsewhere; {_ADVICE}"
             )
         if kept := _kept_data(before, without_disks):
             return obstructed(self.name, {}, not_on_disks(kept))

@@ -21,6 +21,8 @@ MESSAGES_TRIED = "messages_tried"
 """The fact that has for each planned fault the kinds of message that have had their turn."""
 SITES_SEEN = "places_seen"
 """The field and the fact that say how often each target came to each crash site."""
+EVENTS_SEEN = "events_seen"
+"""The same fact for the crash sites after Raft events, which any run may show."""
 UNTIL_CRASH, IN_PLACE_OF_CRASH = "steps_until_crash", "steps_in_place_of_crash"
 """The fields and facts that have, for each crash that an exact episode has armed on a disk, how
 often a node has done each operation on each kind of file meanwhile. The second is for a crash that

@@ -74,7 +74,7 @@ _OF_SEQUENCES: Final[Mapping[str, Sequence[str]]] = {
 """The steps of which the sequences of faults on the list are made."""
 
 _AIMED_STEPS: Final = {
-    **dict.fromkeys(("arm", "arm-disk", "arm-log", "arm-point"), "crash points"),
+    **dict.fromkeys(("arm", "arm-disk", "arm-log", "arm-event", "arm-point"), "crash points"),
     **dict.fromkeys(("crash-at-message", "crash-at-send"), "crashes at messages"),
 }
 """Step that waits for a crash site -> the count of its episode that says how many did. The

@@ -18,8 +18,13 @@ from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.evidence import finding, obstructed, untested
 from reprise.harness.checkers.run.episode_facts import INSTALLS
 from reprise.harness.checkers.run.healthy_majority import takes_part
-from reprise.harness.checkers.run.replica_outlook import AFTERWARDS, outlook
-from reprise.harness.checkers.run.replica_past import crashes_between, gone_through, removed
+from reprise.harness.checkers.run.replica_outlook import AFTERWARDS, is_only_behind, outlook
+from reprise.harness.checkers.run.replica_past import (
+    crashes_between,
+    gone_through,
+    has_only_restarted,
+    removed,
+)
 from reprise.harness.checkers.trace_views import rare_events
 from reprise.harness.checkers.traits import Tick, Traits
 from reprise.harness.history.joint import plain_name, workload_of
@@ -232,24 +237,38 @@ class NodeAgreement:
             *outlook(suspects, compared.found.get(AFTERWARDS, {}), agreed_ns),
             *(_past(node, compared, earlier, run) for node in suspects),
         ]
+        is_of_replay = is_outvoted and _differs_by_replay(odd, compared, earlier, run)
         return finding(
             self.name,
             "replicas-agree",
             what,
             node=odd if is_outvoted else "",
             time_ns=compared.time_ns,
-            guarantee=AGREED,
+            guarantee=REPLAYS if is_of_replay else AGREED,
             circumstances="; ".join(circumstances),
         )
 
 
+def _times_agreed_ns(node: str, comparisons: Sequence[_Comparison]) -> list[int]:
+    return [each.time_ns for each in comparisons if each.has_agreed and node in each.nodes]
+
+
+def _differs_by_replay(
+    node: str, compared: _Comparison, earlier: Sequence[_Comparison], run: Run
+) -> bool:
+    """Return whether nothing but a replay has happened to `node` since it last agreed."""
+    agreed_ns = max(_times_agreed_ns(node, earlier), default=0)
+    return (
+        node in compared.found.get(WITHOUT_INSTALL, ())
+        and node not in compared.installers
+        and not is_only_behind(node, compared.found.get(AFTERWARDS, {}))
+        and has_only_restarted(node, agreed_ns, compared.time_ns, run)
+    )
+
+
 def _past(node: str, compared: _Comparison, earlier: Sequence[_Comparison], run: Run) -> str:
     """Return what `node` has gone through since it last agreed."""
-    agreed = [
-        comparison.time_ns
-        for comparison in earlier
-        if comparison.has_agreed and node in comparison.nodes
-    ]
+    agreed = _times_agreed_ns(node, earlier)
     past = gone_through(node, max(agreed, default=0), compared.time_ns, run)
     since = f"it last agreed at {agreed[-1] / _SECOND_NS:.1f} s" if agreed else "the start"
     text = f"since {since}, {node} has had {', '.join(past) or 'no fault'}"

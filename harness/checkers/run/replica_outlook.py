@@ -69,6 +69,16 @@ def outlook(nodes: Sequence[str], afterwards: Mapping[str, Any], agreed_ns: int)
         yield f'{node} has logged "{line}"' + (f" at least {count:,} times" if count > 1 else "")
 
 
+def is_only_behind(node: str, afterwards: Mapping[str, Any]) -> bool:
+    """Return whether `node` was seen to be late or stuck, which does not show wrong data."""
+    following = afterwards.get("following", ())
+    return (
+        "agreed_after_ns" in afterwards
+        or node in (*afterwards.get("moving", ()), *afterwards.get("silent", ()))
+        or (bool(following) and node not in following)
+    )
+
+
 def _condition(node: str, afterwards: Mapping[str, Any], *, is_outvoted: bool) -> str:
     moving, following = afterwards["moving"], afterwards["following"]
     if node in afterwards.get("silent", ()):

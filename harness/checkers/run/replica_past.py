@@ -32,6 +32,7 @@ _FAULTS: Final = {
     OLD_DISK: "an old disk",
     WIPED_DISK: "a wiped disk",
 }
+_DELAYS: Final = ("pause", "disk-slow")
 _OF_OPERATORS: Final = {Repaired: "a repair", Restored: "a restore"}
 _NAMED_MAX: Final = 8
 
@@ -57,6 +58,15 @@ def crashes_between(since_ns: int, until_ns: int, run: Run) -> dict[str, int]:
     return {
         stop.node: stop.at_ns for stop in stops if stop.cause in CRASHES and stop.node not in wiped
     }
+
+
+def has_only_restarted(node: str, since_ns: int, until_ns: int, run: Run) -> bool:
+    """Return whether `node` was stopped in this time, and no other fault can have changed it."""
+    events = [event for event in _between(since_ns, until_ns, run) if _phrase(event, node)]
+    harmful = [
+        event for event in events if not (isinstance(event, Fault) and event.action in _DELAYS)
+    ]
+    return bool(harmful) and all(isinstance(event, Stopped) for event in harmful)
 
 
 def gone_through(node: str, since_ns: int, until_ns: int, run: Run) -> list[str]:

@@ -11,7 +11,7 @@ from collections.abc import Collection, Sequence
 from typing import Final, NamedTuple
 
 from reprise.cluster.node_names import is_majority
-from reprise.cluster.trace import Started, Stopped
+from reprise.cluster.trace import Event, Started, Stopped
 from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.trace_views import rare_events
 from reprise.harness.checkers.traits import Tick, Traits
@@ -61,18 +61,7 @@ class SyncedWrites:
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; the facts of its tick."""
-        off: set[str] = set()
-        losses: list[MemoryLoss] = []
-        for event in rare_events(run.trace):
-            if isinstance(event, Started):
-                off.discard(event.node)
-            elif isinstance(event, Stopped) and event.cause == "power":
-                was_majority = is_majority(off, self._nodes)
-                off |= {event.node} & {*self._nodes}
-                if is_majority(off, self._nodes) and not was_majority:
-                    losses.append(MemoryLoss(event.at_ns, set()))
-                if is_majority(off, self._nodes):
-                    losses[-1].nodes.update(off)
+        losses = losses_of_majorities(run.trace, self._nodes)
         writes = 0
         if self._is_built_in and losses:
             by_workload = defaultdict(list)
@@ -90,6 +79,23 @@ class SyncedWrites:
         return is_here and (self._counts_transfers or plain_name(event.f) != "transfer")
 
 
+def losses_of_majorities(trace: Sequence[Event], nodes: Collection[str]) -> list[MemoryLoss]:
+    """Return when a majority of `nodes` was without power at once."""
+    off: set[str] = set()
+    losses: list[MemoryLoss] = []
+    for event in rare_events(trace):
+        if isinstance(event, Started):
+            off.discard(event.node)
+        elif isinstance(event, Stopped) and event.cause == "power":
+            was_majority = is_majority(off, nodes)
+            off |= {event.node} & {*nodes}
+            if is_majority(off, nodes) and not was_majority:
+                losses.append(MemoryLoss(event.at_ns, set()))
+            if is_majority(off, nodes):
+                losses[-1].nodes.update(off)
+    return losses
+
+
 def read_back(events: Sequence[Operation], losses: Sequence[MemoryLoss]) -> int:
     """Count the writes that were acknowledged before a loss, and shown by a read begun after it.
 
@@ -105,18 +111,19 @@ def read_back(events: Sequence[Operation], losses: Sequence[MemoryLoss]) -> int:
             exposed, fresh, past = exposed + fresh, Counter(), past_now
             invoked_since.clear()
         overwrites = plain_name(event.f) in ("write", "cas")
-        for item in _written(event) if overwrites else ():
+        for item in written_by(event) if overwrites else ():
             del exposed[item], fresh[item]  # a read shows only the last write of a value
         if event.type == "invoke":
             invoked_since.add(event.process)
             continue
         if exposed and event.process in invoked_since and event.node in losses[past - 1].nodes:
-            count += sum(exposed.pop(item, 0) for item in _shown(event, exposed))
-        fresh.update(_written(event))
+            count += sum(exposed.pop(item, 0) for item in shown_by(event, exposed))
+        fresh.update(written_by(event))
     return count
 
 
-def _written(event: Operation) -> list[str]:
+def written_by(event: Operation) -> list[str]:
+    """Return a text for each item that `event` writes."""
     match plain_name(event.f), event.value:
         case ("write", [key, value, *_]) | ("cas", [key, [_, value]]):
             return [f"{key}={value}"]
@@ -127,7 +134,8 @@ def _written(event: Operation) -> list[str]:
     return []
 
 
-def _shown(event: Operation, exposed: Collection[str]) -> list[str]:
+def shown_by(event: Operation, exposed: Collection[str]) -> list[str]:
+    """Return the items that `event` has read; for a sum, all that are `exposed`."""
     match plain_name(event.f), event.value:
         case f, [str(key), value] if f in ("read", READ_BACK):
             return [f"{key}={value}"]

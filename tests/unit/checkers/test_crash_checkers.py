@@ -9,8 +9,8 @@ from reprise.cluster.reference.machine.entries import encode_entry
 from reprise.cluster.reference.machine.kv_requests import KvRequest, encode_batch
 from reprise.cluster.trace import Fault, Installed, SnapshotTaken
 from reprise.harness.checkers.evidence import LastCrash
+from reprise.harness.checkers.raft.entries import UNKNOWN
 from reprise.harness.checkers.reference.raft.committed_log import (
-    UNKNOWN,
     committed_logs,
     encryption_entries,
     kv_requests,
@@ -180,7 +180,7 @@ def test_a_tail_that_disagrees_with_the_commit_is_forgotten():
     builder.start("n3", have=1, replay=False, last_index=2)
     builder.append("n3", (3, 2, b"next"))
     log = committed_logs(builder.events)[0]
-    assert log.entries[3, 2] == (b"next", UNKNOWN)
+    assert log.entries[3, 2][:2] == (b"next", UNKNOWN)
 
 
 def test_a_candidate_makes_its_tail_certain_again():
@@ -212,7 +212,7 @@ def test_a_tail_that_may_have_been_replaced_is_not_believed():
     builder.start("n3", have=1, replay=False, last_index=3)
     builder.append("n3", (4, 2, b"new"))
     log = committed_logs(builder.events)[0]
-    assert log.entries[4, 2] == (b"new", UNKNOWN)
+    assert log.entries[4, 2][:2] == (b"new", UNKNOWN)
 
 
 @pytest.mark.parametrize(

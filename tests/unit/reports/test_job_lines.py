@@ -10,7 +10,6 @@ from reprise.commands.campaign.judge.run_record import RunRecord
 from reprise.commands.campaign.search.accounts import violations_of
 from reprise.harness.checkers.reference.durability.acknowledged import Durability
 from reprise.harness.checkers.reference.registry.checker import RegistryModel
-from reprise.harness.checkers.run.circumstances import UNSYNCED
 from reprise.harness.checkers.run.node_agreement import AGREED, REPLAYS
 from reprise.harness.checkers.run.restores import RESTORED
 from reprise.harness.checkers.run.synced_writes import SURVIVED, SyncedWrites
@@ -85,12 +84,12 @@ def test_a_cause_of_another_seed_breaks_its_guarantee_too():
     assert links["synced writes survived"] == "../../registry/second/report.html#findings"
 
 
-@pytest.mark.parametrize(("files", "mark"), [(["wal"], "✗"), ([], "?")])
-def test_a_store_that_has_lost_data_gets_no_tick_for_synced_writes(files, mark):
+@pytest.mark.parametrize(("guarantee", "mark"), [(SURVIVED, "✗"), ("", "?")])
+def test_a_store_that_has_lost_data_gets_no_tick_for_synced_writes(guarantee, mark):
     """That line's own checker only counts. It is broken if a power loss explains the loss."""
     checkers = {
         "synced writes": {"valid": True, "traits": as_stored(SyncedWrites.traits)},
-        "set": {"valid": False, "evidence": [{"invariant": "lost", UNSYNCED: files}]},
+        "set": {"valid": False, "evidence": [{"invariant": "lost", "guarantee": guarantee}]},
     }
     facts = {"writes_before_power_losses": 5, "power_losses_of_majorities": 1}
 

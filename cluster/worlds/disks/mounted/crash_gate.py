@@ -9,7 +9,7 @@ from __future__ import annotations
 
 import errno
 import threading
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from fnmatch import fnmatchcase
 
 from reprise.cluster.ledger import legible
@@ -17,6 +17,7 @@ from reprise.cluster.power_loss import SECTOR_BYTES
 from reprise.cluster.worlds.disks.file_kinds import is_of_kind
 from reprise.cluster.worlds.disks.mounted.messages import HeldOperation
 from reprise.cluster.worlds.disks.mounted.spans import Span
+from reprise.cluster.worlds.event_watch import EventWatch
 from reprise.cluster.worlds.world import DiskCrash
 
 
@@ -27,6 +28,7 @@ class CrashGate:
         """`report` tells the harness that an operation is held; the simulator holds none."""
         self._report = report
         self._crash: DiskCrash | None = None
+        self._event: EventWatch | None = None
         self._count = 0
         self._fired_count = 0
         self._changing = threading.Lock()
@@ -40,6 +42,7 @@ class CrashGate:
             if crash is not None:
                 self._released.clear()
             self._count = 0
+            self._event = EventWatch(crash.event) if crash and crash.event else None
             self._crash = crash
             return self._fired_count
 
@@ -65,17 +68,14 @@ class CrashGate:
         armed crash if this is its operation.
         """
         crash = self._crash
-        if crash is None or operation != crash.operation or (is_open and not crash.counts_opens):
+        if crash is None or not operation or (is_open and not crash.counts_opens):
             return None
-        if crash.torn and span[0] // SECTOR_BYTES >= (span[1] - 1) // SECTOR_BYTES:
-            return None
-        # A pattern that was learned from the ledger has the name as the ledger shows it.
-        names = [name for spelling in paths for name in (spelling, legible(spelling))]
-        matches = any(fnmatchcase(name, crash.path) for name in names)
-        if not (matches or is_of_kind(paths[-1], crash.path)):
+        if not (crash.event or _is_operation_of(crash, operation, paths, span)):
             return None
         with self._changing:
             if crash is not self._crash:  # another thread has just disarmed it
+                return None
+            if self._event is not None and not self._event.has_come():
                 return None
             self._count += 1
             if self._count < crash.number:
@@ -90,3 +90,13 @@ class CrashGate:
             self._report(HeldOperation(operation, legible(path)))
         self._released.wait()
         raise OSError(errno.EIO, "the program was killed here", path)
+
+
+def _is_operation_of(crash: DiskCrash, operation: str, paths: Sequence[str], span: Span) -> bool:
+    if operation != crash.operation:
+        return False
+    if crash.torn and span[0] // SECTOR_BYTES >= (span[1] - 1) // SECTOR_BYTES:
+        return False
+    # A pattern that was learned from the ledger has the name as the ledger shows it.
+    names = [name for spelling in paths for name in (spelling, legible(spelling))]
+    return any(fnmatchcase(name, crash.path) for name in names) or is_of_kind(paths[-1], crash.path)

@@ -1,9 +1,8 @@
-"""Keeps the logs of simulated nodes from filling the memory, in which all files of a simulation
-are.
+"""The logs of simulated nodes: when each part was written, and where it is kept.
 
-The middle of a long log moves to a real disk, and leaves a hole. That happens at a write of a
-program, and so at the same moment in every run. The beginning and the end stay, where the test
-looks for the reason of a crash.
+All files of a simulation are in memory, which a log must not fill. So the middle of a long log
+moves to a real disk, and leaves a hole. That happens at a write of a program, and so at the same
+moment in every run. The beginning and the end stay, where the test looks for the reason of a crash.
 """
 
 from __future__ import annotations
@@ -19,9 +18,8 @@ from typing import BinaryIO
 from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN
 from reprise.cluster.worlds.linux.abi import libc
 from reprise.cluster.worlds.log_excerpt import WINDOW_BYTES
-from reprise.cluster.worlds.log_times import LOG
+from reprise.cluster.worlds.log_times import BLOCK_BYTES, LOG, TIMES, LogBlock, LogMarks
 
-BLOCK_BYTES = 1 << 20
 _FIRST_BYTES, _LAST_BYTES = BLOCK_BYTES, WINDOW_BYTES + BLOCK_BYTES
 _MOVED_AT_ONCE_BYTES = 8 << 20
 _PUNCH_HOLE = 3
@@ -34,7 +32,8 @@ class GuestLogs:
     def __init__(self, nodes: Iterable[str], outside: str, folder: str) -> None:
         """`outside` leads to the real root folder; `folder` is the run's there, or ``""``."""
         self.outside = outside
-        self.of_nodes = [f"nodes/{node}/{LOG}" for node in sorted(nodes)]
+        self._marks = {node: LogMarks() for node in sorted(nodes)}
+        self.of_nodes = [*map(_log_of, self._marks)]
         self._names = [*self.of_nodes, "clients.log", "runner.log"]
         self._spill_folders = [
             outside + spill_folder for spill_folder in (folder, *_DISKS) if spill_folder
@@ -42,8 +41,12 @@ class GuestLogs:
         self._moved: dict[str, tuple[BinaryIO, int]] = {}
         """Log -> a file with its middle at the same offsets, and where that middle ends."""
 
-    def writes(self, file: os.stat_result) -> None:
-        """Note that a guest is about to write to a `file` outside the disks, which may be a log."""
+    def writes(self, node: str, file: os.stat_result, now_ns: int) -> None:
+        """Note that a guest of `node` is about to write to a `file` outside the disks, which may be
+        a log.
+        """
+        if node in self._marks and _is(file, _log_of(node)):
+            self._marks[node].add(file.st_size, now_ns)
         if file.st_size < _MOVED_AT_ONCE_BYTES and not self._moved:
             return
         name = next((name for name in self._names if _is(file, name)), "")
@@ -69,6 +72,22 @@ class GuestLogs:
             return os.pread(
                 log.fileno(), min(size, _FIRST_BYTES - offset) if before_hole else size, offset
             )
+
+    def block(self, node: str, start: int) -> LogBlock:
+        """See `TimedLogs`."""
+        name = _log_of(node)
+        size = _size_of(name)
+        start = start if start <= size else 0
+        data = self.read(name, start, BLOCK_BYTES) if start < size else b""
+        return self._marks[node].block(start, data)
+
+    def store_times(self, began_ns: int) -> None:
+        """Write the times beside each log, once the run is over: a new file would change the inode
+        numbers that the simulated programs see.
+        """
+        for node, marks in self._marks.items():
+            if (log := Path(RUN, _log_of(node))).exists():
+                log.with_name(TIMES).write_bytes(marks.encoded(log.stat().st_size, began_ns))
 
     def blocks(self, name: str) -> Iterator[bytes]:
         """Yield all of a log, if it exists."""
@@ -99,9 +118,18 @@ class GuestLogs:
         return tempfile.TemporaryFile(dir=spill_folder)
 
 
+def _log_of(node: str) -> str:
+    return f"nodes/{node}/{LOG}"
+
+
+def _size_of(name: str) -> int:
+    log = Path(RUN, name)
+    return log.stat().st_size if log.exists() else 0
+
+
 def _is(file: os.stat_result, name: str) -> bool:
     try:
-        return os.path.samestat(file, Path(RUN, name).stat())
+        return os.path.samestat(file, os.stat(f"{RUN}/{name}"))
     except FileNotFoundError:
         return False
 

@@ -1,16 +1,14 @@
-"""Records the messages, disk calls and times of log lines in the deterministic simulator, for the
-HTML report of a stored run.
+"""Records the messages and disk calls in the deterministic simulator, for the HTML report of a
+stored run.
 
-It draws no random number and takes no simulated time. It writes its files after the run, because a
+It draws no random number and takes no simulated time. It writes its file after the run, because a
 new file would change the inode numbers that the simulated programs see. A run that is not stored
 records nothing of this.
 """
 
 from __future__ import annotations
 
-import os
 from collections import deque
-from collections.abc import Iterable
 from pathlib import Path
 
 from reprise.cluster.ledger import legible
@@ -22,19 +20,16 @@ from reprise.cluster.worlds.activity import (
     DiskCall,
     MessageRecord,
 )
-from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN
 from reprise.cluster.worlds.hosts.simulator.scheduler import NOW
-from reprise.cluster.worlds.log_times import LOG, TIMES, LogMarks
 from reprise.cluster.worlds.network.links import Link
 
 
 class ActivityRecorder:
-    """The messages, disk calls and times of logs of one simulation."""
+    """The messages and disk calls of one simulation."""
 
-    def __init__(self, clock: memoryview, nodes: Iterable[str]) -> None:
+    def __init__(self, clock: memoryview) -> None:
         self._clock = clock
         self._activity = ActivityWriter()
-        self._marks = {name: LogMarks() for name in nodes}
         self._under_way: dict[int, deque[MessageRecord]] = {}
         """The number of a connection's sending end -> its messages that have not arrived."""
 
@@ -82,24 +77,8 @@ class ActivityRecorder:
         details = (legible(path), offset, length, legible(source), masked_sample(data, DATA_BYTES))
         self._activity.add(DiskCall(self._clock[NOW], node, operation, *details))
 
-    def writes(self, node: str, file: os.stat_result) -> None:
-        """Note that a node is about to write to a `file` outside its disk, which may be its log."""
-        if node in self._marks and (log := _log_of(node)) and os.path.samestat(file, log):
-            self._marks[node].add(file.st_size, self._clock[NOW])
-
     def store(self, folder: Path, began_ns: int) -> None:
-        """Write the files into the `folder` of the run; 0: the load has not begun."""
-        began_ns = began_ns or self._clock[NOW]
+        """Write the file into the `folder` of the run, whose load began at `began_ns`."""
         for end in [*self._under_way]:
             self.dropped(end)
         (folder / ACTIVITY).write_bytes(self._activity.encoded(began_ns))
-        for node, marks in self._marks.items():
-            if log := _log_of(node):
-                (folder / "nodes" / node / TIMES).write_bytes(marks.encoded(log.st_size, began_ns))
-
-
-def _log_of(node: str) -> os.stat_result | None:
-    try:
-        return os.stat(f"{RUN}/nodes/{node}/{LOG}")
-    except FileNotFoundError:
-        return None

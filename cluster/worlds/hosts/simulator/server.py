@@ -258,7 +258,9 @@ def _supervise(
     ending.memory_bytes = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1024
     ending.refused, ending.ignored = supervisor.departures()
     if supervisor.recording:
-        supervisor.recording.store(Path(RUN), supervisor.began_ns)
+        began_ns = supervisor.began_ns or now_ns
+        supervisor.recording.store(Path(RUN), began_ns)
+        logs.store_times(began_ns)
     if supervisor.prepared.fills:
         ending.kept = supervisor.prepared.kept
     if simulation.folder:

@@ -26,7 +26,6 @@ from reprise.cluster.worlds.hosts.simulator.kernel_messages import mend_on_retur
 from reprise.cluster.worlds.hosts.simulator.logs import GuestLogs
 from reprise.cluster.worlds.hosts.simulator.long_receives import LongReceives
 from reprise.cluster.worlds.hosts.simulator.machine_calls import is_random, read_random
-from reprise.cluster.worlds.hosts.simulator.recording import ActivityRecorder
 from reprise.cluster.worlds.hosts.simulator.scheduler import NOW, WALL, ThreadScheduler
 from reprise.cluster.worlds.hosts.simulator.sockets import Sockets
 from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS, handles
@@ -66,11 +65,9 @@ class Streams:
         long_receives: LongReceives,
         logs: GuestLogs,
         assertions: AssertionFiles,
-        recording: ActivityRecorder | None,
     ) -> None:
         self._long_receives = long_receives
         self._logs = logs
-        self._recording = recording
         self._scheduler = scheduler
         self._sockets = sockets
         self._files = files
@@ -188,9 +185,7 @@ class Streams:
 
     def writes_outside(self, thread: Thread, found: os.stat_result) -> None:
         """Note that a guest is about to write to a file on no disk, which may be its log."""
-        self._logs.writes(found)
-        if self._recording:
-            self._recording.writes(thread.node.name, found)
+        self._logs.writes(thread.node.name, found, self._scheduler.clock[NOW])
 
     def _write_file(self, thread: Thread, copy: int, flags: int, data: bytes) -> None:
         """Write to a file on a disk, which was opened with `flags`."""

@@ -231,7 +231,6 @@ class Supervisor:
             long_receives=receives,
             logs=self.logs,
             assertions=self.assertions,
-            recording=self.recording,
         )
         transfers = Transfers(sockets, files, streams.writes_outside)
         status = FileStatus(files, world, page.clock, sockets.tcp)
@@ -355,7 +354,7 @@ class Supervisor:
             tracer.use([StatusShortcuts(page, status, self._world.devices)])
 
     def _record(self) -> ActivityRecorder:
-        self.network.recording = recording = ActivityRecorder(self.clock, self._nodes)
+        self.network.recording = recording = ActivityRecorder(self.clock)
         for name, disk in self.disks.items():
             disk.watch(partial(recording.disk_call, name))
         return recording

@@ -32,6 +32,7 @@ from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN
 from reprise.cluster.worlds.hosts.simulator.hosts import SUPERVISOR
 from reprise.cluster.worlds.hosts.simulator.links import CLIENTS
 from reprise.cluster.worlds.linux.watchdog import TICK_S, WATCHDOG
+from reprise.cluster.worlds.log_times import BLOCK_BYTES, LogBlock
 from reprise.cluster.worlds.message_points import SampledMessage
 from reprise.cluster.worlds.real_time.event_loop import RunLoop, is_set_within
 from reprise.cluster.worlds.run_settings import RunSettings
@@ -45,6 +46,8 @@ _GRACE_NS = 60 * SECOND_NS
 _ALARM_NS = 5 * SECOND_NS
 """So long before its deadline a run looks for a call that blocks its event loop."""
 _SILENT_NS = SECOND_NS // 5
+_READ_S = 1e-6
+"""With a clock that stands still, the search of a long log would count as spinning."""
 _COLLECT_S = 0.1
 _FULL_COLLECTION_EVERY = 50
 
@@ -82,11 +85,24 @@ class _WholeLog(io.RawIOBase):
         return self._offset
 
     def readinto(self, buffer: Any) -> int:
-        time.sleep(1e-6)  # with a clock that stands still, a long search would count as spinning
+        time.sleep(_READ_S)
         data = SUPERVISOR.logs.read(self._name, self._offset, len(buffer))
         buffer[: len(data)] = data
         self._offset += len(data)
         return len(data)
+
+
+class SimulatedLogs:
+    """The `TimedLogs` of a simulation."""
+
+    def block(self, node: str, start: int) -> LogBlock:
+        """See `TimedLogs`. A short block takes no time, so a print that is added to a program
+        leaves its run as it was.
+        """
+        block: LogBlock = SUPERVISOR.logs.block(node, start)
+        if len(block.data) == BLOCK_BYTES:
+            time.sleep(_READ_S)
+        return block
 
 
 def _tell_supervisor(event: Event) -> None:

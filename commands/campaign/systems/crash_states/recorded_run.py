@@ -104,6 +104,7 @@ def _recording_of(
         folders=world.folders,
         history=history,
         trace=observed.trace,
+        raft_events=observed.raft_events,
         stages=stages_in(history, observed.trace, cut_ns),
         setups=[replace(setup, at_ns=setup.at_ns - began_ns) for setup in world.setups],
         logs={times.parent.name: _log_beside(times) for times in nodes.glob(f"*/{TIMES}")},

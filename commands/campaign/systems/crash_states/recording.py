@@ -17,7 +17,7 @@ from typing import Final
 import msgspec
 
 from reprise.cluster.ledger import legible
-from reprise.cluster.trace import Event, Fault, Repaired, Started, Stopped, VersionStarted
+from reprise.cluster.trace import Event, Fault, Repaired, Reported, Started, Stopped, VersionStarted
 from reprise.cluster.worlds.disks.crash_images.complete_times import (
     complete_times,
     latest_within,
@@ -72,6 +72,7 @@ class ClusterRecording(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     folders: dict[str, Streamed] = {}
     history: list[Operation]
     trace: list[Event]
+    raft_events: list[Reported] = []
     stages: list[RecordingStage]
     """As far as all disks were recorded, and no node was stuck."""
     setups: list[Setup]

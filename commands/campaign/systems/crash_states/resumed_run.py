@@ -197,9 +197,10 @@ class _CrashStateTestbed(RealTimeTestbed):
         return world
 
     async def set_starting_point(self, plan: SystemPlan) -> SystemPlan:
-        """Put the history until the crash into the journal, and plan only the recovery."""
+        """Take over the history and the events until the crash, and plan only the recovery."""
         for operation in self._state.history:
             self.journal.record(operation, operation.time_ns)
+        self.raft_logs.continue_after(self._state.cluster.raft_events)
         return _plan_of_recovery(self._state, self.run.system, plan, self.journal)
 
 

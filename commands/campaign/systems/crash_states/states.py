@@ -18,6 +18,7 @@ import msgspec
 from msgspec.structs import replace
 
 from reprise.cluster.ledger import legible
+from reprise.cluster.raft_lines import may_have_events, without_events
 from reprise.cluster.trace import Event, Started, Stopped, WorkLost, ZerosLeft
 from reprise.cluster.worlds.disks.crash_images.crash_states import further_states, partial_losses
 from reprise.cluster.worlds.disks.crash_images.losses import CrashImage, CrashState, image_of
@@ -52,6 +53,8 @@ from reprise.workloads.resuming import cut_history
 
 _SHOWN: Final = 5
 """So many operations of each node are kept on either side of the crash."""
+_LOG_BYTES_WITH_EVENTS: Final = 65_536
+"""How far back the lines for people are looked for among the events of a Raft store."""
 _LOG_BYTES: Final = 8192
 
 
@@ -188,10 +191,12 @@ def _state(
         ).without_given(setup.given.get(node, {}))
         for node, image in images.items()
     }
+    printed = bisect_right(recording.raft_events, at_ns, key=lambda event: event.at_ns)
     cluster = CrashedCluster(
         at_ns=at_ns,
         nodes=nodes,
         trace=trace,
+        raft_events=recording.raft_events[:printed],
         home=recording.home,
         addresses=setup.addresses,
         attributes=setup.attributes,
@@ -291,6 +296,9 @@ def _events(
 
 def _last_lines(log: RecordedLog, at_ns: int) -> str:
     end = [*log.times.offsets, log.times.size][bisect_right(log.times.times_ns, at_ns)]
-    text = log.text[max(0, end - _LOG_BYTES) : end].decode(errors="replace")
-    begin = text.find("\n") + 1 if end > _LOG_BYTES else 0
-    return text[begin : text.rfind("\n") + 1]
+    has_events = may_have_events(log.text[max(0, end - _LOG_BYTES) : end])
+    size = _LOG_BYTES_WITH_EVENTS if has_events else _LOG_BYTES
+    text = log.text[max(0, end - size) : end].decode(errors="replace")
+    text = text[text.find("\n") + 1 if end > size else 0 : text.rfind("\n") + 1]
+    text = without_events(text) if has_events else text
+    return text[text.find("\n", -_LOG_BYTES) + 1 :] if len(text) > _LOG_BYTES else text

@@ -18,6 +18,7 @@ from msgspec.structs import asdict, replace
 from reprise.cluster.command_name import CALLED
 from reprise.cluster.decoding import prepared
 from reprise.cluster.masking.mask import Secrets
+from reprise.cluster.trace import Reported
 from reprise.cluster.worlds.disks.crash_images.image_files import read_image, write_image
 from reprise.cluster.worlds.disks.crash_images.losses import CrashImage
 from reprise.cluster.worlds.masked_folder import mask_folder
@@ -51,7 +52,7 @@ class _Stored(msgspec.Struct, frozen=True):
 def write_state(state: ClusterState, run: RunFolder, secrets: Secrets) -> None:
     """Store `state`, with its `secrets` masked like those on any stored disk."""
     cluster = asdict(state.cluster)
-    del cluster["nodes"], cluster["trace"]
+    del cluster["nodes"], cluster["trace"], cluster["raft_events"]
     stored = _Stored(cluster, {}, {}, len(state.history))
     for name, node in state.cluster.nodes.items():
         stored.nodes[name] = asdict(node)
@@ -77,8 +78,13 @@ def read_state(run: RunFolder) -> ClusterState | None:
     try:
         stored = msgspec.convert(json.loads((top / "state.json").read_bytes()), prepared(_Stored))
         nodes = {name: _node(top, name, stored) for name in stored.nodes}
-        trace = [event for event in run.read_trace() if event.at_ns <= crash.at_ns]
-        cluster = CrashedCluster(nodes=nodes, trace=trace, **stored.cluster)
+        past = [event for event in run.read_trace() if event.at_ns <= crash.at_ns]
+        cluster = CrashedCluster(
+            nodes=nodes,
+            trace=[event for event in past if not isinstance(event, Reported)],
+            raft_events=[event for event in past if isinstance(event, Reported)],
+            **stored.cluster,
+        )
     except (OSError, ValueError, KeyError, TypeError) as error:
         raise UserMistake(
             f"{top} is missing or damaged ({error}); "

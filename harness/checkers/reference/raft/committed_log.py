@@ -1,14 +1,8 @@
 """Rebuilds the logs of all nodes and the committed log of each group from the trace.
 
-`GroupLog` keeps the entries of a raft group as a tree and marks the committed path through it;
+`GroupLog` adds the log of each node to the tree of entries in `harness.checkers.raft.entries`;
 `encryption_entries`, `kv_requests` and `clock_ceilings` decode committed bytes. No other checker
-module decodes log entries. Contradictions are returned as a `Conflict`, and the caller judges
-them.
-
-An entry is identified by (index, term): by Raft's log matching property this determines the entry
-and all entries before it (Ongaro & Ousterhout 2014, section 5.3). So each entry stores the term of
-its predecessor, and a `Committed` event commits the whole path to the root. A node may crash after
-writing an entry and before reporting it; such gaps are `UNKNOWN`, never guessed.
+module decodes log entries.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -52,26 +46,10 @@ from reprise.cluster.trace import (
     RoleChanged,
     Started,
 )
+from reprise.harness.checkers.raft.entries import UNKNOWN, Conflict, EntryTree
 from reprise.harness.checkers.reference.raft.encrypted_entries import EntryReader
 from reprise.harness.checkers.reference.run_keys import revealed
 from reprise.harness.checkers.trace_views import once_per_trace
-
-UNKNOWN = -1
-"""The term of an entry that no event reports."""
-
-
-class Conflict(msgspec.Struct, frozen=True, gc=False):
-    """Two events that cannot both occur in a correct Raft.
-
-    `kind`: ``data`` (one (index, term), two contents), ``history`` (one (index, term), two terms of
-    its predecessor) or ``commit`` (two entries committed at one index). `term` belongs to the newer
-    event, `known_term` to the older one.
-    """
-
-    kind: str
-    index: int
-    term: int
-    known_term: int
 
 
 class TracedLog:
@@ -105,30 +83,13 @@ class LostLogTail(msgspec.Struct, frozen=True, gc=False):
     holders: tuple[str, ...]
 
 
-class GroupLog:
-    """All entries that any node of one raft group ever appended, and the committed path through
-    them.
-    """
-
-    __slots__ = (
-        "commit",
-        "committed",
-        "entries",
-        "has_keys",
-        "peers",
-        "raft_cutover",
-        "shrinkings",
-        "unreadable",
-    )
+class GroupLog(EntryTree[bytes]):
+    """The entries of one raft group, and which of them each node has."""
 
     def __init__(self) -> None:
+        super().__init__()
         self.peers: dict[str, TracedLog] = {}
         self.shrinkings: list[LostLogTail] = []
-        self.entries: dict[tuple[int, int], tuple[bytes, int]] = {}
-        """(index, term) -> (data, term of the previous entry or UNKNOWN)."""
-        self.committed: dict[int, int] = {}
-        """Index -> term. Indexes are missing only where no node reported an entry."""
-        self.commit = 0
         self.has_keys = False
         """Whether the nodes have data keys, so that bootstraps and rotations take effect."""
         self.raft_cutover = 0
@@ -136,52 +97,22 @@ class GroupLog:
         self.unreadable: list[int] = []
         """Committed entries after the cutover that no data key decrypts."""
 
-    def append(self, peer: TracedLog, entries: Sequence[tuple[int, int, bytes]]) -> Conflict | None:
-        """Append `entries` to the log of `peer`, replacing what was there and after it; return the
+    def append(self, peer: TracedLog, event: Appended) -> Conflict | None:
+        """Append entries to the log of `peer`, replacing what was there and after it; return the
         first conflict.
         """
-        first = entries[0][0]
-        previous = peer.terms.get(first - 1, UNKNOWN)
+        first = event.entries[0][0]
+        terms = peer.terms
+        previous = terms.get(first - 1, UNKNOWN)
         if first <= peer.last:
             peer.forget_behind(first - 1)
-        terms = peer.terms
-        tree = self.entries
         conflict = None
         index = first
-        for index, term, data in entries:
-            known = tree.get((index, term))
-            if known is None:
-                tree[index, term] = (data, previous)
-            else:
-                known_data, known_previous = known
-                if known_data != data:
-                    conflict = conflict or Conflict("data", index, term, term)
-                if known_previous != previous:
-                    if known_previous == UNKNOWN:
-                        tree[index, term] = (known_data, previous)
-                    elif previous != UNKNOWN:
-                        conflict = conflict or Conflict("history", index, previous, known_previous)
-            terms[index] = term
-            previous = term
+        for index, term, data in event.entries:
+            found = self.add((index, term), data, previous, event)
+            conflict = conflict or found
+            terms[index] = previous = term
         peer.last = index
-        return conflict
-
-    def commit_to(self, index: int, term: int) -> Conflict | None:
-        """Mark the path to (index, term) as committed; return a conflict if another path already
-        is.
-        """
-        if index <= self.commit:
-            known = self.committed.get(index, term)
-            return None if known == term else Conflict("commit", index, term, known)
-        conflict = None
-        for position, term_there in self.path(index, term):
-            if position <= self.commit:
-                known = self.committed.get(position, term_there)
-                if known != term_there:
-                    conflict = Conflict("commit", position, term_there, known)
-                break
-            self.committed[position] = term_there
-        self.commit = index
         return conflict
 
     def restart(self, peer: TracedLog, last_index: int) -> None:
@@ -222,19 +153,6 @@ class GroupLog:
         peer.terms = {index: self.committed.get(index, UNKNOWN)}
         peer.last = index
 
-    def path(self, index: int, term: int) -> Iterator[tuple[int, int]]:
-        """Yield (index, term) of the entry and its predecessors, back to the root or the first
-        unknown one.
-        """
-        entries = self.entries
-        while index > 0 and term != UNKNOWN:
-            yield index, term
-            entry = entries.get((index, term))
-            if entry is None:
-                return
-            index -= 1
-            term = entry[1]
-
     def fill_holes(self) -> None:
         """Commit entries that were reported only after the event that committed them."""
         index = self.commit
@@ -254,12 +172,7 @@ class GroupLog:
                 self.unreadable.append(index)
             elif readable is not data:
                 entry_id = (index, self.committed[index])
-                self.entries[entry_id] = (readable, self.entries[entry_id][1])
-
-    def data(self, index: int) -> bytes | None:
-        """Return the bytes committed at `index`, or None if no event reports them."""
-        known = self.entries.get((index, self.committed.get(index, UNKNOWN)))
-        return None if known is None else known[0]
+                self.entries[entry_id] = (readable, *self.entries[entry_id][1:])
 
     def committed_data(self) -> Iterator[tuple[int, bytes]]:
         """Yield (index, bytes) of every known committed entry, in order."""
@@ -298,7 +211,7 @@ def committed_logs(trace: Sequence[Event]) -> dict[int, GroupLog]:
         if peer is None:
             peer = log.peers[event.node] = TracedLog()
         if isinstance(event, Appended):
-            log.append(peer, event.entries)
+            log.append(peer, event)
         elif isinstance(event, Committed):
             log.commit_to(event.index, event.term)
         elif isinstance(event, RoleChanged):

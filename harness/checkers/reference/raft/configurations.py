@@ -15,8 +15,9 @@ import msgspec
 from reprise.cluster.decoding import prepared
 from reprise.cluster.trace import Appended, Event, SnapshotTaken
 from reprise.harness.checkers.memberships import TracedMembers
-from reprise.harness.checkers.reference.raft.committed_log import UNKNOWN, GroupLog
-from reprise.harness.checkers.reference.raft.decisions import Report
+from reprise.harness.checkers.raft.entries import UNKNOWN
+from reprise.harness.checkers.raft.violations import Report
+from reprise.harness.checkers.reference.raft.committed_log import GroupLog
 
 _TAG = b"\x02"
 """Begins the entry of a configuration; voters, outgoing voters and learners follow."""
@@ -79,8 +80,8 @@ class ConfigurationRules:
             found = self._after.get(entry_id)
             if found or entry is None:
                 break
-            if entry[0][:1] == _TAG:
-                found = TracedMembers(entry_id[0], *_names(entry[0][1:]))
+            if (data := entry[0]) and data[:1] == _TAG:
+                found = TracedMembers(entry_id[0], *_names(data[1:]))
                 break
             found = self.first if entry_id[0] == 1 else None
         if found:

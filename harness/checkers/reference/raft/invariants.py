@@ -5,13 +5,12 @@ over. Observing must take microseconds. So only terms and indexes are kept per n
 else comes from the tree of entries in `committed_log`: since log matching is checked on every
 append, comparing the last entry is enough to compare the whole path.
 
-* From the paper (Ongaro & Ousterhout 2014, figure 3 and sections 5.2 to 5.4): election safety,
-  leader append-only, log matching, leader completeness, state machine safety.
+* The rules in `harness.checkers.raft`, which are also those for the events of a system.
 * A leader commits only what a quorum of its configuration has on disk. This requires events of
   different nodes in causal order.
 * The commit index of a node never decreases within one incarnation.
-* Votes, elections, commits and reads follow the rules in `decisions`, applying those in
-  `apply_order`, and members those in `configurations`.
+* The members follow the rules in `configurations`.
+* The applied index on disk covers the entries whose effects are there.
 * What a node reported as durable (its term, its committed entries) survives a restart.
 
 A node may crash after a write and before reporting it, so a missing event is no violation.
@@ -46,25 +45,21 @@ from reprise.cluster.trace import (
 from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.disk_faults import is_file_damage
 from reprise.harness.checkers.evidence import LastCrash, capped, finding
+from reprise.harness.checkers.invariant_names import PERSISTENCE
 from reprise.harness.checkers.memberships import TracedMembers, members_of
-from reprise.harness.checkers.reference.raft.apply_order import ApplyOrder
-from reprise.harness.checkers.reference.raft.committed_log import (
-    UNKNOWN,
-    Conflict,
-    GroupLog,
-    TracedLog,
-)
+from reprise.harness.checkers.raft.apply_order import ApplyOrder
+from reprise.harness.checkers.raft.commits import NOTHING, CommitRules, Reached
+from reprise.harness.checkers.raft.elections import ElectionRules, LogEnd
+from reprise.harness.checkers.raft.entries import UNKNOWN, EntryRules
+from reprise.harness.checkers.raft.persistence import lost_entry, lost_term
+from reprise.harness.checkers.raft.violations import Report, with_quotes
+from reprise.harness.checkers.reference.raft.committed_log import GroupLog, TracedLog
 from reprise.harness.checkers.reference.raft.configurations import ConfigurationRules
-from reprise.harness.checkers.reference.raft.decisions import DecisionRules, Report
 from reprise.harness.checkers.traits import Traits
-
-_CONFLICTS = {"data": "log matching", "history": "log matching", "commit": "state machine safety"}
 
 
 class _Member(TracedLog):
     """One replica: its log, and the state that it must not lose."""
-
-    __slots__ = ("commit", "configurations", "durable_last", "durable_term", "role", "term")
 
     def __init__(self) -> None:
         super().__init__()
@@ -75,6 +70,13 @@ class _Member(TracedLog):
         """By index; the last one is in force."""
         self.durable_last = 0
         self.durable_term = 0
+        self.appended: Appended | None = None
+        self.synced: Appended | None = None
+        """Its newest write to the log, and the newest that was durable."""
+        self.stored = 0
+        """The last entry whose effect it stored together with the applied index."""
+        self.reads: dict[int, Reached] = {}
+        """Request -> what was committed when the read was asked for."""
 
     def holds(self, index: int, term: int) -> bool:
         """Return whether the log has the entry (index, term) on disk, as far as the trace reports
@@ -86,28 +88,15 @@ class _Member(TracedLog):
 class _Group:
     """One raft group."""
 
-    __slots__ = (
-        "applied",
-        "changes",
-        "commit_by_term",
-        "leaders",
-        "log",
-        "members",
-        "order",
-        "rules",
-    )
-
     def __init__(self, report: Report) -> None:
-        self.rules = DecisionRules(report)
-        self.order = ApplyOrder(report)
         self.log = GroupLog()
+        self.elections = ElectionRules(report)
+        self.commits = CommitRules(report)
+        self.entries = EntryRules(self.log, report, digest_of=zlib.crc32)
+        self.order = ApplyOrder(report)
         self.changes = ConfigurationRules(self.log, report)
         self.members: dict[str, _Member] = {}
-        self.leaders: dict[int, str] = {}
-        self.applied: dict[int, int] = {}
-        """Index -> digest of the first entry that was applied there."""
-        self.commit_by_term: dict[int, int] = {}
-        """Term -> the highest index that was first committed in it."""
+        self.newest_commit: Committed | None = None
 
     def holders(self, index: int, term: int) -> list[str]:
         """Return the nodes that have an entry on disk."""
@@ -168,7 +157,9 @@ class RaftInvariants:
             "forgetful_disks": self._refused + len(self._lost_state),
             "forgetful_disks_refused": self._refused,
             "entries_committed": self.entries_committed,
-            "terms_with_leader": sum(len(group.leaders) for group in self._groups.values()),
+            "terms_with_leader": sum(
+                len(group.elections.leaders) for group in self._groups.values()
+            ),
         }
         if self.violations:
             return Verdict(valid=False, facts=facts, evidence=capped(self.violations))
@@ -195,18 +186,16 @@ class RaftInvariants:
         group, member = self._find(event)
         first = event.entries[0][0]
         if first <= member.last and member.role == "leader":
-            what = (
-                f"{event.node} is leader of term {member.term} and overwrote its own entry {first}"
-            )
-            self._violation("leader append-only", what, event, index=first)
-        conflict = group.log.append(member, event.entries)
+            group.entries.leader_appended(event, member.term, first, member.appended)
+        conflict = group.log.append(member, event)
+        member.appended = event
         if event.durable:
             member.durable_last = member.last
-            member.durable_term = member.term
+            member.durable_term, member.synced = member.term, event
         elif first <= member.durable_last:
             member.durable_last = first - 1
         if conflict is not None:
-            self._conflict(conflict, event)
+            group.entries.contradicted(event, conflict)
         elif member.configurations:
             group.changes.appended(event, member.configurations[-1])
             if member.role == "leader":
@@ -222,13 +211,14 @@ class RaftInvariants:
         if event.term == member.term and member.role == "leader":
             self._check_quorum(group, member, event)
         if event.counted_term:
-            group.rules.counted(event, member.configurations)
+            _check_count(group, member, event)
         log = group.log
         if index > log.commit:
-            group.commit_by_term[member.term] = index
-        conflict = log.commit_to(index, event.term)
+            group.commits.committed(event, member.term, index)
+            group.newest_commit = event
+        conflict = log.commit_to(index, event.term, event)
         if conflict is not None:
-            self._conflict(conflict, event)
+            group.entries.contradicted(event, conflict)
 
     def _check_quorum(self, group: _Group, leader: _Member, event: Committed) -> None:
         """Check that a quorum has the committed entry on disk.
@@ -264,23 +254,39 @@ class RaftInvariants:
             self._violation("commit by quorum", what, event)
 
     def _snapshot_taken(self, event: SnapshotTaken) -> None:
-        group, _ = self._find(event)
-        group.order.snapshot(event)
+        group, member = self._find(event)
+        if 0 <= event.durable_applied < member.stored:
+            what = (
+                f"{event.node} has applied index {event.durable_applied} on disk after a snapshot, "
+                f"but stored the effects of entry {member.stored}: a restart would apply it again"
+            )
+            self._violation("apply order", what, event)
         group.changes.snapshot(event)
 
     def _voted(self, event: VoteDecided) -> None:
-        self._find(event)[0].rules.voted(event)
+        elections = self._find(event)[0].elections
+        if event.granted and not event.pre:
+            elections.voted(event, event.term, event.candidate)
+            own = LogEnd(event.last_term, event.last_index)
+            offered = LogEnd(event.candidate_term, event.candidate_index)
+            elections.compared_logs(event, event.candidate, own, offered)
 
     def _read_asked(self, event: ReadAsked) -> None:
-        group, _ = self._find(event)
-        group.rules.asked(event, group.log.commit)
+        group, member = self._find(event)
+        member.reads[event.request] = Reached(group.log.commit, group.newest_commit)
 
     def _read_confirmed(self, event: ReadConfirmed) -> None:
         group, _ = self._find(event)
-        group.rules.confirmed(event, group.log.committed.get(event.index))
+        entry_term = group.log.committed.get(event.index, UNKNOWN)
+        group.commits.confirmed_read(event, event.term, event.index, entry_term)
 
     def _read_answered(self, event: ReadAnswered) -> None:
-        self._find(event)[0].rules.answered(event)
+        group, member = self._find(event)
+        read, needed = (
+            f"a read of {', '.join(event.keys)}",
+            member.reads.pop(event.request, NOTHING),
+        )
+        group.commits.answered_read(event, read, event.applied, needed)
 
     def _reconfigured(self, event: Reconfigured) -> None:
         if event.applied:
@@ -294,53 +300,40 @@ class RaftInvariants:
         known.append(members_of(event))
 
     def _applied(self, event: Applied) -> None:
-        group, _ = self._find(event)
-        group.order.applied(event)
-        index = event.index
-        digest = group.applied.get(index)
-        if digest == event.digest:
-            return
-        if digest is not None:
-            what = (
-                f"{event.node} applied an entry at {index} whose digest {event.digest:08x} "
-                f"differs from {digest:08x}, which was applied there before"
-            )
-            self._violation("state machine safety", what, event)
-            return
-        group.applied[index] = event.digest
-        data = group.log.data(index)
-        if data is not None and zlib.crc32(data) != event.digest:
-            what = f"{event.node} applied another entry at {index} than the one committed there"
-            self._violation("state machine safety", what, event)
+        group, member = self._find(event)
+        group.order.applies(event, event.index)
+        if event.decision != "halt":
+            group.order.reached(event, event.index)
+        if event.decision == "kv":
+            member.stored = event.index
+        group.entries.applied(event, event.index, event.digest)
 
     def _installed(self, event: Installed) -> None:
         group, member = self._find(event)
         group.log.install(member, event.index)
-        group.order.installed(event)
+        group.order.reached(event, event.index)
+        member.stored = 0
         member.durable_last = event.index
         member.commit = max(member.commit, event.index)
 
     def _started(self, event: Started) -> None:
         self._crashes.observe(event)
         group, member = self._find(event)
-        group.order.started(event)
+        group.order.reached(event, max(0 if event.restored else event.have, event.snapshot_index))
+        member.stored = 0
         log = group.log
         kept = event.last_index
         lost = min(member.durable_last, log.commit)
         while lost > kept and not _holds_committed(log, member, lost):
             lost -= 1
-        if lost > kept:
-            what = (
-                f"{event.node} had the committed entry {lost} on disk, but its log ends at {kept} "
-                f"after the restart"
-            )
+        if what := lost_entry(event.node, kept, lost):
             if self._damaged.get((event.node, event.group)):
                 self._note_lost_state(what, event, lost)
             else:
-                self._violation("persistence", what, event, index=lost)
+                self._violation(PERSISTENCE, what, event, member.synced, index=lost)
         if self._damaged.pop((event.node, event.group), False):
             member.durable_term = 0
-            group.rules.forget(event.node)
+            group.elections.forget(event.node)
         log.restart(member, event.last_index)
         member.durable_last = min(member.durable_last, event.last_index)
         member.role = "follower"
@@ -360,48 +353,20 @@ class RaftInvariants:
     def _role_changed(self, event: RoleChanged) -> None:
         group, member = self._find(event)
         term = event.term
-        if term < member.term:
-            what = f"{event.node} reports term {term} after term {member.term}, which was durable"
-            self._violation("persistence", what, event)
+        if what := lost_term(event.node, term, member.term):
+            self._violation(PERSISTENCE, what, event, member.synced)
         member.role = event.role
         member.term = term
         group.log.tip(member, event.last_index, event.last_term)
         if event.role != "leader":
             return
-        known = group.leaders.setdefault(term, event.node)
-        if known != event.node:
-            what = f"{event.node} became leader of term {term}, which {known} already led"
-            self._violation("election safety", what, event)
-        if member.configurations:
-            group.rules.elected(event, member.configurations[-1])
-        self._check_completeness(group, member, event)
-
-    def _check_completeness(self, group: _Group, member: _Member, event: RoleChanged) -> None:
-        """Check that the log of a new leader has everything committed in earlier terms.
-
-        Its `last_index` already includes the empty entry of its own term.
-        """
-        needed = max(
-            (index for term, index in group.commit_by_term.items() if term < event.term), default=0
-        )
-        if needed == 0:
-            return
-        last = event.last_index - (event.last_term == event.term)
-        if last < needed:
-            what = (
-                f"{event.node} became leader of term {event.term} with a log that ends at {last}, "
-                f"but entry {needed} was committed before"
-            )
-            self._violation("leader completeness", what, event, index=needed)
-            return
-        term = _term_through(group.log, member, last, needed)
-        committed = group.log.committed.get(needed, UNKNOWN)
-        if UNKNOWN not in (term, committed) and term != committed:
-            what = (
-                f"{event.node} became leader of term {event.term} with an entry of term {term} at "
-                f"{needed}, where one of term {committed} was committed"
-            )
-            self._violation("leader completeness", what, event, index=needed)
+        group.elections.elected(event, term)
+        votes = group.elections.votes.get(term)
+        if votes is not None and member.configurations:
+            voters = [name for name, vote in votes.items() if vote.candidate == event.node]
+            voters += [] if event.node in voters else [event.node]
+            group.elections.counted_votes(event, term, voters, member.configurations[-1])
+        _check_completeness(group, member, event)
 
     # -- findings ----------------------------------------------------------------------------------
 
@@ -414,46 +379,45 @@ class RaftInvariants:
         found = finding(self.name, "outside the fault model", what, event, index=index)
         self._lost_state.setdefault(event.node, found)
 
-    def _conflict(self, conflict: Conflict, event: Event) -> None:
-        index, term, known = conflict.index, conflict.term, conflict.known_term
-        what = {
-            "data": f"{event.node} and a peer have different data in entry {index} of term {term}",
-            "history": (
-                f"before entry {index}, {event.node} has term {term} and a peer term {known}"
-            ),
-            "commit": f"{event.node} reports an entry of term {term} as committed at {index}, "
-            f"where one of term {known} already is",
-        }[conflict.kind]
-        self._violation(_CONFLICTS[conflict.kind], what, event, index=index)
-
-    def _violation(self, invariant: str, what: str, event: Event, **fields: Any) -> None:
+    def _violation(
+        self, rule: str, what: str, event: Event, other: Event | None = None, **fields: object
+    ) -> None:
+        """See `Report`."""
+        what = with_quotes(f"{rule}: {what}", event, other)
+        crash_point = self._crashes.of(event.node)
         self.violations.append(
-            finding(
-                self.name,
-                invariant,
-                f"{invariant}: {what}",
-                event,
-                crash_point=self._crashes.of(event.node),
-                **fields,
-            )
+            finding(self.name, rule, what, event, crash_point=crash_point, **fields)
         )
+
+
+def _check_count(group: _Group, leader: _Member, event: Committed) -> None:
+    """Check a commit index that a leader has found by counting copies."""
+    group.commits.counted_copies(event, event.counted_term, event.index, event.term)
+    for configuration in reversed(leader.configurations):
+        if configuration.index == event.configuration:
+            group.commits.counted_quorum(event, event.index, event.acknowledged, configuration)
+            return
+
+
+def _check_completeness(group: _Group, leader: _Member, event: RoleChanged) -> None:
+    """Check the log of a new leader, whose `last_index` already includes the empty entry of its own
+    term.
+    """
+    needed = group.commits.committed_until(event.term - 1).number
+    last = event.last_index - (event.last_term == event.term)
+    if needed and group.commits.elected(event, event.term, last):
+        position = needed
+        while position <= last and leader.term_at(position) == UNKNOWN:
+            position += 1
+        held_term = group.log.term_before(position, leader.term_at(position), needed)
+        committed_term = group.log.committed.get(needed, UNKNOWN)
+        group.commits.compared_entry(event, event.term, held_term, committed_term)
 
 
 def _holds_committed(log: GroupLog, member: _Member, index: int) -> bool:
     """Return whether `member` is known to have the committed entry at `index`."""
     term = member.term_at(index)
     return term != UNKNOWN and term == log.committed.get(index)
-
-
-def _term_through(log: GroupLog, member: _Member, last: int, index: int) -> int:
-    """Return the term of `member` at `index`, derived from its entries up to `last`, or UNKNOWN."""
-    position = index
-    while position <= last and member.term_at(position) == UNKNOWN:
-        position += 1
-    for there, term in log.path(position, member.term_at(position)):
-        if there == index:
-            return term
-    return UNKNOWN
 
 
 class RaftChecker:

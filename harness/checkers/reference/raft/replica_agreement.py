@@ -1,7 +1,7 @@
 """Checks replica agreement and snapshot fidelity: equal applied index, equal state hash.
 
 Nodes report a state hash when they apply an entry, take or install a snapshot, and at the end of
-the run. Where hashes for one (group, index) differ, `right_states` says which is right. A hash of 0
+the run. Where hashes for one (group, index) differ, `wrong_states` says who is wrong. A hash of 0
 means "recovering" and is skipped, and so is a replica whose row was corrupted on purpose
 (``reg.row_corrupt``) until its store is rebuilt. The verdict is unknown if no two incarnations
 could be compared.
@@ -16,9 +16,12 @@ from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.disk_faults import ROW_CORRUPT
 from reprise.harness.checkers.evidence import EVIDENCE_MAX, LastCrash, finding
 from reprise.harness.checkers.memberships import members_at
-from reprise.harness.checkers.reference.raft.right_states import Report, right_states
+from reprise.harness.checkers.raft.states import Origin, StateReport, WrongState, wrong_states
+from reprise.harness.checkers.raft.violations import with_quotes
 from reprise.harness.checkers.traits import Traits
 
+Report = Applied | Installed | SnapshotTaken
+"""Events with a state hash."""
 _Incarnation = tuple[str, int]
 """(node, incarnation) that reported a hash."""
 
@@ -34,7 +37,7 @@ class Agreement:
     def check(self, run: Run) -> Verdict:
         """See `Checker`; facts ``hashes_compared``, ``snapshot_hashes_compared``."""
         first: dict[tuple[int, int], tuple[int, _Incarnation]] = {}
-        mismatches: set[tuple[int, int]] = set()
+        differing_groups: set[int] = set()
         corrupt: dict[tuple[str, int], None] = {}
         applied = snapshots = 0
         for event in _reports(run.trace, corrupt):
@@ -46,8 +49,8 @@ class Agreement:
             elif known[1] != incarnation:
                 applied += 1
             if known[0] != event.state_hash:
-                mismatches.add(group_index)
-        evidence = self._mismatch_findings(run, mismatches) if mismatches else []
+                differing_groups.add(event.group)
+        evidence = self._mismatch_findings(run, differing_groups) if differing_groups else []
         applied += self._check_final_state(run, first, evidence, corrupt)
         facts = {"hashes_compared": applied + snapshots, "snapshot_hashes_compared": snapshots}
         if evidence:
@@ -85,49 +88,37 @@ class Agreement:
                     evidence.append(finding(self.name, "replicas-agree", what, **fields))
         return compared
 
-    def _mismatch_findings(
-        self, run: Run, mismatches: AbstractSet[tuple[int, int]]
-    ) -> list[dict[str, Any]]:
+    def _mismatch_findings(self, run: Run, groups: AbstractSet[int]) -> list[dict[str, Any]]:
         """Return a finding for each event with another state than the right one at its entry."""
-        states: dict[tuple[int, int], dict[int, dict[str, None]]] = {}
-        all_reports = [*_reports(run.trace, {})]
-        right = right_states(all_reports)
-        events = [event for event in all_reports if (event.group, event.index) in mismatches]
-        for event in events:
-            known = states.setdefault((event.group, event.index), {})
-            known.setdefault(event.state_hash, {})[event.node] = None
+        reports = [
+            StateReport(event, event.index, event.state_hash, _ORIGINS[type(event)])
+            for event in _reports(run.trace, {})
+        ]
+        wrong_by_event = {
+            id(wrong.report.event): wrong
+            for group in groups
+            for wrong in wrong_states([each for each in reports if each.event.group == group])
+        }
         evidence: list[dict[str, Any]] = []
         crashes = LastCrash()
-        reports = iter(events)
-        report = next(reports, None)
-        for seen in run.trace:
-            if report is None:
-                break
-            crashes.observe(seen)
-            if seen is not report:
-                continue
-            known = states[report.group, report.index]
-            expected = right[report.group, report.index]
-            if report.state_hash != expected:
-                others = list(known[expected])
-                evidence.append(self._mismatch_finding(report, expected, others, crashes))
-            report = next(reports, None)
+        for event in run.trace:
+            crashes.observe(event)
+            if wrong := wrong_by_event.get(id(event)):
+                evidence.append(self._mismatch_finding(wrong, crashes))
         return evidence
 
-    def _mismatch_finding(
-        self, event: Report, expected: int, others: list[str], crashes: LastCrash
-    ) -> dict[str, Any]:
+    def _mismatch_finding(self, wrong: WrongState, crashes: LastCrash) -> dict[str, Any]:
+        event, right = wrong.report.event, wrong.right[0]
         invariant, text = _HASH_EVENTS[type(event)]
-        others = [node for node in others if node != event.node] or ["before"]
-        what = f"{event.node} {text.format(index=event.index)} than {', '.join(others)}"
+        what = f"{event.node} {text.format(index=wrong.report.index)} than {wrong.others}"
         return finding(
             self.name,
             invariant,
-            what,
+            with_quotes(what, event, right.event),
             event,
             crash_point=crashes.of(event.node),
-            state_hash=f"{event.state_hash:016x}",
-            expected_hash=f"{expected:016x}",
+            state_hash=f"{wrong.report.state:016x}",
+            expected_hash=f"{right.state:016x}",
         )
 
 
@@ -151,6 +142,7 @@ def _reports(trace: Sequence[Event], corrupt: dict[tuple[str, int], None]) -> It
             yield event
 
 
+_ORIGINS: dict[type, Origin] = {Applied: "applied", Installed: "loaded", SnapshotTaken: "saved"}
 _HASH_EVENTS: dict[type, tuple[str, str]] = {
     Applied: ("replicas-agree", "has another state after entry {index}"),
     SnapshotTaken: (

@@ -74,6 +74,8 @@ def test_the_image_holds_all_of_a_node_and_nothing_of_its_worlds():
         "backtraces.py",
         "durations.py",
         "frames.py",
+        "raft_lines.py",
+        "raft_maps.py",
         "random_tokens.py",
         "command_name.py",
         "long_waits.py",

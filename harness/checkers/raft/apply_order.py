@@ -1,0 +1,35 @@
+"""The rule that a replica applies every entry once and in order.
+
+A repeated entry is often harmless, because sessions recognise a repeated request. The mistake is
+reported where it is made.
+"""
+
+from reprise.cluster.trace import Event
+from reprise.harness.checkers.raft.violations import Report
+
+
+class ApplyOrder:
+    """The applied index of each node of one group."""
+
+    def __init__(self, report: Report) -> None:
+        self._report = report
+        self._applied: dict[str, tuple[int, Event]] = {}
+
+    def reached(self, event: Event, index: int) -> None:
+        """Note the applied index of a node after a start, an install or an apply."""
+        self._applied[event.node] = index, event
+
+    def forget(self, node: str) -> None:
+        """Let a node go on from any index."""
+        self._applied.pop(node, None)
+
+    def applies(self, event: Event, index: int, *, may_skip: bool = False) -> bool:
+        """Check that this entry follows the one applied before; return whether that is known."""
+        known = self._applied.get(event.node)
+        if known is None:
+            return False
+        before, older = known
+        if before != index - 1 and (before >= index or not may_skip):
+            what = f"{event.node} applied entry {index} when its applied index was {before}"
+            self._report("apply order", what, event, older, index=index)
+        return True

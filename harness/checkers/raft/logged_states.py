@@ -1,0 +1,149 @@
+"""The checker that compares the states which the nodes of a system print: equal index, equal state,
+also after a replay or an install. A state that differs once goes on to differ, so only the first
+is reported.
+"""
+
+from collections import Counter
+from collections.abc import Iterator, Sequence
+from typing import Any, Final
+
+from reprise.cluster.raft_events import (
+    EntriesApplied,
+    NodeStarted,
+    SnapshotInstalled,
+    SnapshotSaved,
+)
+from reprise.cluster.trace import Reported
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import finding
+from reprise.harness.checkers.raft.logged_rules import in_group
+from reprise.harness.checkers.raft.periods import Period, Periods, Step
+from reprise.harness.checkers.raft.states import StateReport, WrongState, wrong_states
+from reprise.harness.checkers.raft.violations import with_quotes
+from reprise.harness.checkers.run.node_agreement import AGREED, REPLAYS
+from reprise.harness.checkers.traits import Tick, Traits
+
+_AFTER_RESTART: Final = "after a restart"
+_CASES: Final[dict[type, tuple[str, str]]] = {
+    EntriesApplied: ("", "has another state after entry {index}"),
+    NodeStarted: (_AFTER_RESTART, "started with another state at entry {index}"),
+    SnapshotSaved: ("in a snapshot", "saved a snapshot at entry {index} with another state"),
+    SnapshotInstalled: (
+        "after an install",
+        "installed a snapshot at entry {index} with another state",
+    ),
+}
+"""Event -> the message that tells its cause from others, and the text of its finding."""
+_REPLAY: Final = (_AFTER_RESTART, "has another state after the replay of entry {index}")
+
+
+class LoggedStates:
+    """Compares the states within each period of a run."""
+
+    name = "raft states"
+    traits = Traits(
+        promise="nodes",
+        judges_part=True,
+        scope="the run",
+        is_main=True,
+        after_restore="goes on",
+        ticks=(
+            Tick(
+                AGREED,
+                "{states_compared:state} at equal indexes",
+                is_optional=True,
+                counter="states_compared",
+            ),
+            Tick(
+                REPLAYS,
+                "{restarts_compared:restart}, with {entries_replayed:entry/entries} replayed",
+                is_optional=True,
+                counter="restarts_compared",
+            ),
+        ),
+    )
+
+    def __init__(self, periods: Periods) -> None:
+        self._periods = periods
+
+    def check(self, run: Run) -> Verdict:
+        """See `Checker`; the facts of its ticks, unless no event has a state."""
+        facts: Counter[str] = Counter()
+        evidence: list[dict[str, Any]] = []
+        for period in self._periods.of(run):
+            if reports := [*_reports(period.steps)]:
+                replays = _replays(reports)
+                facts.update(_facts(reports, replays))
+                if not evidence and (wrong := wrong_states(reports)):
+                    evidence.append(self._finding(period, wrong[0], replays))
+        return Verdict(valid=not evidence, facts=dict(facts), evidence=evidence)
+
+    def _finding(
+        self, period: Period, wrong: WrongState, replays: Sequence[StateReport]
+    ) -> dict[str, Any]:
+        event, index = wrong.report.event, wrong.report.index
+        assert isinstance(event, Reported)
+        message, text = _CASES[type(event.body)]
+        if isinstance(event.body, EntriesApplied) and wrong.report in replays:
+            message, text = _REPLAY
+        what = f"{event.node} {text.format(index=index)} than {wrong.others}"
+        return finding(
+            self.name,
+            "replicas-agree",
+            with_quotes(in_group(period, what), event, wrong.right[0].event),
+            event,
+            index=index,
+            message=message,
+            guarantee=REPLAYS if message == _AFTER_RESTART else AGREED,
+        )
+
+
+def _reports(steps: Sequence[Step]) -> Iterator[StateReport]:
+    for step in steps:
+        event = step.event
+        match body := event.body:
+            case EntriesApplied() if body.state is not None:
+                # An entry that it had at its start must leave the state as it was then.
+                yield StateReport(event, max(body.index, step.replay_end), body.state, "applied")
+            case SnapshotSaved() if body.state is not None:
+                yield StateReport(event, body.index, body.state, "saved")
+            case NodeStarted(applied=int(index)) | SnapshotInstalled(index=int(index)):
+                if body.state is not None:
+                    yield StateReport(event, index, body.state, "loaded")
+
+
+def _replays(reports: Sequence[StateReport]) -> list[StateReport]:
+    """Return the reports of restarted nodes: of their starts, and of the entries that an earlier
+    process had applied.
+    """
+    highest: dict[str, int] = {}
+    before_process: dict[tuple[str, int], int] = {}
+    replays = []
+    for report in reports:
+        event, node = report.event, report.event.node
+        passed = before_process.setdefault((node, event.incarnation), highest.get(node, 0))
+        is_start = isinstance(event, Reported) and isinstance(event.body, NodeStarted)
+        is_replay = report.origin == "applied" and report.index <= passed
+        if is_replay or (is_start and report.index > 0 and event.incarnation > 1):
+            replays.append(report)
+        highest[node] = max(report.index, highest.get(node, 0))
+    return replays
+
+
+def _facts(reports: Sequence[StateReport], replays: Sequence[StateReport]) -> dict[str, int]:
+    """Count the states that could have differed from that of another process. One state for all
+    entries proves nothing.
+    """
+    if len({report.state for report in reports}) < 2:
+        reports = replays = ()
+    first_nodes: dict[int, str] = {}
+    counts = Counter(report.index for report in reports)
+    compared = [report for report in replays if counts[report.index] > 1]
+    return {
+        "states_compared": sum(
+            first_nodes.setdefault(report.index, report.event.node) != report.event.node
+            for report in reports
+        ),
+        "restarts_compared": len({(each.event.node, each.event.incarnation) for each in compared}),
+        "entries_replayed": sum(report.origin == "applied" for report in compared),
+    }

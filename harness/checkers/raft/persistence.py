@@ -1,0 +1,27 @@
+"""The rule that a node keeps what it has told others: its term, its vote, and the committed entries
+that it has acknowledged (figure 2, "persistent state").
+
+Each function returns what is wrong, or ``""``. The caller knows whether a damaged disk excuses it.
+"""
+
+
+def lost_term(node: str, term: int, promised: int) -> str:
+    """A node that has acted in the term `promised` now reports `term`."""
+    if term >= promised:
+        return ""
+    return f"{node} reports term {term} after term {promised}, which was durable"
+
+
+def lost_vote(node: str, term: int, vote: str, promised: str) -> str:
+    """A node that has voted for `promised` in `term` now reports `vote`, or ``""`` for none."""
+    if vote == promised:
+        return ""
+    found = f"a vote for {vote}" if vote else "no vote"
+    return f"{node} had voted for {promised} in term {term}, but has {found} after the restart"
+
+
+def lost_entry(node: str, last: int, promised: int, when: str = "after the restart") -> str:
+    """The log of a node that has stored the committed entry `promised` now ends at `last`."""
+    if last >= promised:
+        return ""
+    return f"{node} had the committed entry {promised} on disk, but its log ends at {last} {when}"

@@ -1,0 +1,82 @@
+"""Write the episodes that crash nodes just after a Raft event which they print. Pure.
+
+Most kinds of event come with each write. The others need a cause first, such as an election.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from reprise.harness.planned_fault_names import EventSite
+from reprise.nemesis.episodes.planned_fault_steps import (
+    BACKLOG,
+    MISSED_OPERATIONS,
+    SITE_MS,
+    PlannedFaultAuthor,
+    maintenance_steps,
+)
+from reprise.nemesis.episodes.schedule import Steps
+
+UNDER_LOAD_MS: Final = 3000
+AFTER_OUTAGE_MS: Final = 15_000
+"""How long an event may take that comes with the load, and one that needs a start or an election.
+"""
+
+
+def crash_after_event(author: PlannedFaultAuthor, how: str) -> Steps:
+    """Bring about the event of the planned fault, after which a node gets a ``kill`` or loses its
+    ``power``.
+    """
+    site = author.planned.site
+    assert isinstance(site, EventSite)
+    return _WITH_A_CAUSE.get(site.kind, _under_load)(author, how, site.kind)
+
+
+def _under_load(author: PlannedFaultAuthor, how: str, kind: str) -> Steps:
+    """A store may print a kind only at its leader, or only at followers. And if all nodes crash, no
+    peer repairs what one of them has lost.
+    """
+    role = author.pick("all", "leader", "follower") if author.is_repeat else "all"
+    return [f"burst {BACKLOG}", f"arm-event {role} {how} {kind}", f"await-crash {UNDER_LOAD_MS}"]
+
+
+def _in_start(author: PlannedFaultAuthor, how: str, kind: str) -> Steps:
+    role = author.pick("all", "leader", "follower") if author.is_repeat else "follower"
+    return [f"burst {BACKLOG}", f"{how} {role}", *_on_return(how, kind)]
+
+
+def _in_election(author: PlannedFaultAuthor, how: str, kind: str) -> Steps:
+    """Any of the others may win. But if all were to crash at their votes, the first candidate would
+    do so before anybody has voted for it.
+    """
+    if not (author.scope.fails_over and author.scope.tells_leader):
+        return [f"{how} all", *_on_return(how, kind)]
+    lost, wait = f"{how} leader", f"await-crash {AFTER_OUTAGE_MS}"
+    if kind == "leader":
+        return [lost, f"arm-event others {how} {kind}", wait]
+    return [f"arm-event follower {how} {kind}", lost, wait]
+
+
+def _in_snapshot(author: PlannedFaultAuthor, how: str, kind: str) -> Steps:
+    """The last operation is not awaited, since it may hang once the peers are down."""
+    asked = maintenance_steps("all", author.scope.maintenance)[:-1]
+    steps = [f"burst {BACKLOG}", f"arm-event all {how} {kind}", *asked]
+    return [*steps, f"burst {MISSED_OPERATIONS}", f"await-crash {SITE_MS}"]
+
+
+def _in_install(author: PlannedFaultAuthor, how: str, kind: str) -> Steps:
+    absence = author.needing_snapshot("cut" if "cut" in author.scope.verbs else how)
+    return [*absence, *_on_return(how, kind)]
+
+
+def _on_return(how: str, kind: str) -> Steps:
+    return [f"arm-event touched {how} {kind}", "restore touched", f"await-crash {AFTER_OUTAGE_MS}"]
+
+
+_WITH_A_CAUSE: Final = {
+    "started": _in_start,
+    "voted": _in_election,
+    "leader": _in_election,
+    "snapshot": _in_snapshot,
+    "installed": _in_install,
+}

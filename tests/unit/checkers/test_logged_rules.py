@@ -1,0 +1,340 @@
+"""Raft's rules for the events that a system prints: each catches its mistake, and none takes
+correct Raft, a late line or a changed disk for one.
+"""
+
+import itertools
+
+import msgspec
+import pytest
+
+from reprise.cluster.raft_lines import events_in
+from reprise.cluster.trace import Fault, Repaired, Reported, RestoreBegun
+from reprise.cluster.worlds.system.node import started
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.raft.logged_rules import LoggedRules
+from reprise.harness.checkers.raft.logged_states import LoggedStates
+from reprise.harness.checkers.raft.periods import Periods
+
+NODES = ("n1", "n2", "n3")
+CLUSTERS = dict.fromkeys(NODES, "system")
+
+
+def run_of(script):
+    """Each step is ``NODE KIND FIELD=JSON...``, ``NODE restart``, ``NODE garbled`` or a fault."""
+    trace, events = [started(node, 1) for node in NODES], []
+    incarnations = dict.fromkeys(NODES, 1)
+    for at_ns, step in enumerate(filter(str.strip, script.split(";")), 1):
+        node, kind, *fields = step.split()
+        incarnations[node] += kind == "restart"
+        who = {"at_ns": at_ns, "node": node, "incarnation": incarnations[node]}
+        if kind == "restart":
+            trace.append(msgspec.structs.replace(started(node, 0), **who))
+        elif kind in ("restore", "repair"):
+            trace.append({"restore": RestoreBegun, "repair": Repaired}[kind](**who))
+        elif kind == "fault":
+            trace.append(Fault(**who, action=fields[0], target=node))
+        else:
+            pairs = ['"{}":{}'.format(*field.split("=")) for field in fields]
+            line = "{" + ",".join([f'"raft":"{kind}"', *pairs]) + "}" * (kind != "garbled")
+            events += [Reported(**who, body=body) for _, body in events_in(line.encode())]
+    return Run(nodes=NODES, history=[], trace=trace, raft_events=events, options={}, final_state={})
+
+
+def findings(script, clusters=CLUSTERS):
+    """Return the findings of both checkers."""
+    run = run_of(script)
+    verdicts = [checker(Periods(clusters)).check(run) for checker in (LoggedRules, LoggedStates)]
+    assert not verdicts[0].facts["malformed_events"]
+    assert [verdict.valid for verdict in verdicts] == [not each.evidence for each in verdicts]
+    return [found for verdict in verdicts for found in verdict.evidence]
+
+
+def causes(script):
+    """Return the rules of the causes, each with its message."""
+    found = [each for each in findings(script) if not each.get("is_consequence")]
+    names = {"I6": "replicas-agree"}
+    return [
+        f"{names.get(each['invariant'], each['invariant'])} {each.get('message', '')}".strip()
+        for each in found
+    ]
+
+
+ACKED = "n2 started; n2 acknowledged term=1 index=5; n1 committed index=5 term=1;"
+THREE_APPLIED = (
+    "n1 started applied=0 state=0; n1 applied index=1 state=7; n1 applied index=2 state=8;"
+)
+MISTAKES = [
+    ("election safety", "n1 leader term=2; n2 leader term=2"),
+    ("one vote per term", "n1 voted term=2 candidate=1; n1 restart; n1 voted term=2 candidate=2"),
+    (
+        "one vote per term",
+        "n1 started; n1 voted term=2 candidate=1 synced=false; n1 voted term=2 candidate=2",
+    ),
+    (
+        "vote for a newer log",
+        "n1 voted term=3 candidate=2 last_index=4 last_term=2 candidate_index=9 candidate_term=1",
+    ),
+    ("election by quorum", "n1 leader term=2 by=[1,4] voters=[1,2,3]"),
+    ("commit by quorum", "n1 committed index=5 by=[1,1] voters=[1,2,3]"),
+    ("commit of an earlier term", "n1 committed index=5 term=4 entry_term=2 by=[1,2]"),
+    ("leader completeness", "n1 committed index=5 term=1; n2 leader term=2 last_index=4"),
+    (
+        "leader completeness",
+        (
+            "n1 committed index=5 term=1; n2 started; n2 voted term=2 candidate=2 last_index=4;"
+            "n2 leader term=2"
+        ),
+    ),
+    (
+        "leader completeness",
+        "n1 committed index=5 term=2 entry_term=2; n2 leader term=3 last_index=5 last_term=1",
+    ),
+    (
+        "leader append-only",
+        (
+            "n1 started; n1 leader term=2; n1 appended index=4 entry_term=2 term=2;"
+            "n1 appended index=4 entry_term=2 term=2"
+        ),
+    ),
+    (
+        "log matching",
+        "n1 appended index=4 entry_term=2 hash=1; n2 appended first=3 index=4 entry_term=2 hash=2",
+    ),
+    (
+        "log matching",
+        (
+            "n1 appended first=1 index=2 entry_term=2; n2 appended index=2 entry_term=2 "
+            "previous_term=1"
+        ),
+    ),
+    ("state machine safety", "n1 applied index=4 hash=1; n2 applied index=4 hash=2"),
+    ("state machine safety", "n1 applied index=4 entry_term=1; n2 committed index=4 entry_term=2"),
+    (
+        "state machine safety",
+        "n1 appended index=4 entry_term=1 hash=1; n2 applied index=4 entry_term=1 hash=2",
+    ),
+    (
+        "state machine safety",
+        (
+            "n1 applied index=4 entry_term=1; n2 appended index=5 entry_term=3 previous_term=2;"
+            "n2 committed index=5 entry_term=3"
+        ),
+    ),
+    ("stale read", "n1 read index=4 read_index=5"),
+    ("stale read", "n1 committed index=5 term=1; n2 read index=4 term=2"),
+    ("persistence term", "n1 acknowledged term=3 index=1; n1 restart; n1 started term=2"),
+    ("persistence term", "n1 voted term=3 candidate=1; n1 restart; n1 started term=2 vote=1"),
+    ("persistence vote", "n1 voted term=3 candidate=2; n1 restart; n1 started term=3 vote=null"),
+    ("persistence vote", "n1 voted term=3 candidate=2; n1 restart; n1 started term=3 vote=0"),
+    ("persistence entry", ACKED + "n2 restart; n2 started last_index=4"),
+    ("persistence entry", ACKED + "n2 voted term=2 candidate=3 last_index=4"),
+    (
+        "persistence entry",
+        (
+            "n2 started; n2 appended index=5 entry_term=1; n2 acknowledged term=1 index=5;"
+            "n1 committed index=5 term=1; n2 appended index=4 entry_term=1"
+        ),
+    ),
+    ("apply order", "n1 started; n1 applied index=4; n1 applied index=4"),
+    ("apply order", "n1 started applied=3; n1 applied index=4; n1 applied index=3"),
+    ("apply order", "n1 started applied=3; n1 applied first=5 index=5; n2 installed"),
+    ("apply order", "n1 started; n1 installed index=9; n1 applied index=9"),
+    ("replicas-agree", THREE_APPLIED + "n2 applied index=2 state=9"),
+    ("replicas-agree in a snapshot", THREE_APPLIED + "n1 snapshot index=1 state=8"),
+    ("replicas-agree after an install", THREE_APPLIED + "n2 installed index=2 state=7"),
+    ("replicas-agree after a restart", THREE_APPLIED + "n1 restart; n1 started applied=1 state=8"),
+    (
+        "replicas-agree after a restart",
+        THREE_APPLIED + "n1 restart; n1 started applied=1; n1 applied index=2 state=9",
+    ),
+    (
+        "replicas-agree after a restart",
+        THREE_APPLIED + "n1 restart; n1 started applied=2 state=8; n1 applied index=1 state=7",
+    ),
+]
+
+
+def late(script, node):
+    """Return `script` with all lines of `node` after those of the others."""
+    steps = [step for step in script.split(";") if step.strip()]
+    return ";".join(sorted(steps, key=lambda step: step.split()[0] == node))
+
+
+@pytest.mark.parametrize(("rule", "script"), MISTAKES)
+def test_a_mistake_breaks_its_rule_whichever_lines_come_first(rule, script):
+    """Of two states without a witness, the later is blamed, so only the rule is the same."""
+    assert causes(script) == [rule]
+    for node in NODES:
+        assert [cause[:10] for cause in causes(late(script, node))] == [rule[:10]]
+
+
+CORRECT = {
+    "a vote again for the same candidate": (
+        'n1 voted term=2 candidate=2; n1 restart; n1 started term=2 vote="2";'
+        "n1 voted term=2 candidate=2"
+    ),
+    "a vote that was lost before it was synced": (
+        "n1 started; n1 voted term=2 candidate=1 synced=false; n1 restart;"
+        "n1 started term=1 vote=null; n1 voted term=2 candidate=2"
+    ),
+    "a vote that is printed after the winner's entries have come": (
+        "n1 voted term=3 candidate=2 last_index=5 last_term=3 candidate_index=4 candidate_term=2"
+    ),
+    "the winner in place of the own vote": (
+        "n1 voted term=2 candidate=1; n2 voted term=2 candidate=2; n1 restart;"
+        "n1 started term=2 vote=2"
+    ),
+    "a term from the page cache": "n1 started term=3; n1 restart; n1 started term=2",
+    "a commit after the election of a later term": (
+        "n2 leader term=2 last_index=4; n3 committed index=9 term=2"
+    ),
+    "a learner among the holders": "n1 committed index=5 by=[1,2,9] voters=[1,2,3]",
+    "a follower's commit of an earlier term": "n1 committed index=5 term=4 entry_term=2",
+    "figure 8, where acknowledged entries are replaced and later committed": (
+        "n2 started; n2 appended first=2 index=5 entry_term=2; n2 acknowledged term=2 index=5;"
+        "n2 appended index=2 entry_term=3; n2 restart; n2 started last_index=2;"
+        "n1 committed index=5 entry_term=2 term=4"
+    ),
+    "a deposed leader that gets its own entries again": (
+        "n1 started; n1 leader term=2; n1 appended index=4 entry_term=2 term=2;"
+        "n1 appended index=4 entry_term=3 term=3; n1 appended index=4 entry_term=2 term=4"
+    ),
+    "a snapshot in place of the log": ACKED + "n2 restart; n2 started last_index=0 applied=5",
+    "an acknowledgement before the lines of its entries": (
+        ACKED + "n2 appended index=4 entry_term=1; n2 appended index=5 entry_term=1"
+    ),
+    "batches, and entries that the state machine does not see": (
+        "n1 started applied=0; n1 applied first=1 index=4; n1 applied index=9; n2 installed"
+    ),
+    "an install that is not printed": "n1 started applied=0; n1 applied first=50 index=50",
+    "an install of an older snapshot": (
+        "n1 started applied=9 state=9; n1 installed index=5 state=5; n1 applied index=6 state=6"
+    ),
+    "a snapshot in the background": THREE_APPLIED + "n1 snapshot index=1 state=7",
+    "a replay from the snapshot": (
+        THREE_APPLIED + "n1 restart; n1 started applied=1 state=7; n1 applied index=2 state=8"
+    ),
+    "a replay that is skipped": (
+        THREE_APPLIED + "n1 restart; n1 started applied=2 state=8; n1 applied index=1 state=8;"
+        "n1 applied first=2 index=3 state=9; n2 installed"
+    ),
+    "a skipped replay whose start is garbled": (
+        THREE_APPLIED + "n1 restart; n1 garbled; n1 applied index=1 state=8"
+    ),
+    "a restart that is not printed": "n1 applied index=4; n1 restart; n1 applied index=1",
+    "an apply that is garbled": (
+        "n1 started applied=0; n1 garbled; n1 applied first=2 index=2; n2 installed"
+    ),
+    "two groups": 'n1 leader term=2 group="a"; n2 leader term=2 group="b"; n3 leader term=2',
+    "a restore": (
+        "n1 started; n2 started; n1 leader term=2; n1 applied index=1 state=1; n1 restore;"
+        "n2 restore; n2 restart; n2 started; n2 leader term=2; n2 applied index=1 state=2"
+    ),
+    "lines from before a restore that come after it": (
+        "n2 started; n1 restore; n2 restore; n1 restart; n2 restart; n1 started; n1 leader term=2;"
+        "n2 started; n2 leader term=2"
+    ),
+    "a member that is replaced": (
+        ACKED + "n2 fault remove; n2 restart; n2 started term=0 last_index=0"
+    ),
+    "a refused old disk, and the own one again": (
+        ACKED + "n2 fault disk-old; n2 restart; n2 started term=0; n2 voted term=7 candidate=1;"
+        "n2 fault disk-heal; n2 restart; n2 started term=1"
+    ),
+    "a second leader by the vote of a wiped node": (
+        "n2 fault disk-empty; n1 leader term=2; n3 leader term=2"
+    ),
+    "a repair": ACKED + "n2 restart; n2 repair; n2 restart; n2 started last_index=0",
+    "damaged files": "n2 fault disk-flip; n1 applied index=1 state=1; n3 applied index=1 state=2",
+}
+
+
+@pytest.mark.parametrize("case", CORRECT)
+def test_correct_raft_raises_no_alarm(case):
+    """Each is a reason for which a simpler rule would fail a correct store."""
+    assert findings(CORRECT[case]) == []
+
+
+@pytest.mark.parametrize(
+    ("fault", "expected"),
+    [
+        ("disk-eio", ["election safety", "replicas-agree"]),
+        ("remove", ["election safety", "replicas-agree"]),
+        ("disk-old", ["replicas-agree"]),
+    ],
+)
+def test_the_rules_go_on_after_a_fault_as_far_as_it_allows(fault, expected):
+    """An old disk excuses a second leader, but not replicas that differ."""
+    script = (
+        f"n2 fault {fault}; n1 leader term=2; n3 leader term=2;"
+        "n1 applied index=1 state=1; n3 applied index=1 state=2"
+    )
+
+    assert causes(script) == expected
+
+
+def test_a_replaced_member_counts_again_from_its_next_start():
+    """Its new disk must keep what it promises."""
+    script = (
+        "n2 started; n2 fault remove; n2 restart; n2 started; n2 voted term=3 candidate=1;"
+        "n2 restart; n2 started term=2"
+    )
+
+    assert causes(script) == ["persistence term"]
+
+
+def test_the_nodes_of_two_clusters_are_not_compared():
+    """Each has its own terms."""
+    assert findings("n1 leader term=2; n2 leader term=2", {"n1": "one", "n2": "other"}) == []
+
+
+def test_a_finding_quotes_both_events_and_names_its_group():
+    """The earlier comes first."""
+    [found] = findings('n1 leader term=2 group="a"; n2 leader term=2 group="a"')
+
+    assert found["what"].splitlines() == [
+        "election safety: in group a, n2 became leader of term 2, which n1 already led",
+        'n1 at 0.000 s: {"raft":"leader","group":"a","term":2}',
+        'n2 at 0.000 s: {"raft":"leader","group":"a","term":2}',
+    ]
+
+
+def test_what_follows_from_a_forgotten_vote_is_no_cause_of_its_own():
+    """One bug is one cause."""
+    script = (
+        "n1 voted term=2 candidate=2; n2 leader term=2; n1 restart; n1 started term=2 vote=null;"
+        "n1 voted term=2 candidate=3; n3 leader term=2"
+    )
+
+    assert (causes(script), len(findings(script))) == (["persistence vote"], 3)
+
+
+def test_a_majority_that_has_replayed_wrongly_is_blamed_and_not_its_witness():
+    """The witness has applied the entry without a restart."""
+    for first, second in itertools.permutations(("n2", "n3")):
+        wrong = "{0} restart; {0} started applied=2 state=9;"
+        [found] = findings(wrong.format(first) + wrong.format(second) + THREE_APPLIED)
+
+        assert (found["node"], found["guarantee"]) == (first, "replays changed nothing")
+
+
+def test_replays_are_counted_by_restarts_and_entries():
+    """The entry that no process of the node had applied is no replay."""
+    script = THREE_APPLIED + (
+        "n1 restart; n1 started applied=0 state=0; n1 applied index=1 state=7;"
+        "n1 applied index=2 state=8; n1 applied index=3 state=9; n2 applied index=3 state=9"
+    )
+
+    facts = LoggedStates(Periods(CLUSTERS)).check(run_of(script)).facts
+
+    assert facts == {"states_compared": 1, "restarts_compared": 1, "entries_replayed": 2}
+
+
+def test_a_state_that_never_changes_earns_no_tick():
+    """It could not have differed."""
+    script = (
+        "n1 applied index=1 state=0; n1 applied index=2 state=0; n2 applied index=2 state=0;"
+        "n1 restart; n1 started applied=2 state=0"
+    )
+
+    assert not any(LoggedStates(Periods(CLUSTERS)).check(run_of(script)).facts.values())

@@ -1,0 +1,270 @@
+"""A search crashes the nodes of a store just after each kind of Raft event that they print."""
+
+from pathlib import Path
+from unittest.mock import Mock
+
+import pytest
+from msgspec.structs import replace
+
+from reprise.cluster.raft_events import KINDS, EntriesApplied, NodeStarted, UnreadLine
+from reprise.cluster.trace import Reported, Stopped
+from reprise.cluster.worlds.disks.mounted.crash_gate import CrashGate
+from reprise.cluster.worlds.event_watch import EventWatch
+from reprise.cluster.worlds.tape import Stream
+from reprise.cluster.worlds.world import AwaitedEvent, DiskCrash
+from reprise.commands.campaign.judge.run_record import TRIAL, RunRecord
+from reprise.commands.campaign.search.attempt_result import AttemptResult
+from reprise.commands.campaign.search.checklist import MISSES_MAX
+from reprise.commands.campaign.search.planner import Planner, SearchMode
+from reprise.commands.campaign.systems.faults import planned_faults_of
+from reprise.commands.campaign.systems.resolved_run import resolve
+from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.run.episode_effects import EpisodeFacts
+from reprise.harness.checkers.run.episode_facts import (
+    EVENTS_SEEN,
+    PLANNED_BEGUN,
+    PLANNED_DONE,
+    PLANNED_FIRED,
+    PLANNED_MISSED,
+)
+from reprise.harness.checkers.run.event_sites import EventSites
+from reprise.harness.errors import UserMistake
+from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.scenario import Drawn, Scenario
+from reprise.nemesis.episodes.crashes import Crashes
+from reprise.nemesis.episodes.faults import Faults
+from reprise.nemesis.episodes.listed_faults import effect_of, is_at_event
+from reprise.nemesis.episodes.planned_fault_steps import draw_planned_fault
+from reprise.nemesis.episodes.planned_faults import PLANNED_FAULTS
+from reprise.nemesis.episodes.steps import check_steps
+from reprise.reports import tested
+
+STORE = str(Path(__file__).parents[3] / "examples/raft_store/system.py")
+NODES = ("n1", "n2", "n3")
+APPLIED = b'{"raft":"applied","index":1}\n'
+
+
+def planner(world="local"):
+    scenario = Scenario(workload="register", system=STORE, world=world, nodes=3)
+    return Planner(scenario, None, SearchMode(profiles=True), ())
+
+
+def seen(*kinds):
+    return {EVENTS_SEEN: {"system": {f"after the event {kind}": 1 for kind in kinds}}}
+
+
+def finish(search, attempt, facts):
+    record = RunRecord(attempt.scenario.seed, True, "", facts, 0.0)
+    search.learn_from_seed(AttemptResult(attempt, record, []))
+
+
+def run_of(history=(), trace=(), raft_events=()):
+    return Run(
+        nodes=NODES,
+        history=history,
+        trace=trace,
+        options={},
+        final_state={},
+        raft_events=raft_events,
+    )
+
+
+def awaited(log, kind="applied"):
+    return AwaitedEvent(kind, str(log), log.stat().st_size)
+
+
+def append(log, text):
+    with log.open("ab") as file:
+        file.write(text)
+
+
+@pytest.fixture
+def log(tmp_path):
+    """It has an event from before the crash was armed."""
+    (tmp_path / "node.log").write_bytes(APPLIED)
+    return tmp_path / "node.log"
+
+
+def test_only_a_new_whole_event_of_the_kind_counts(log):
+    """The rest of a line may come with a later write."""
+    watch = EventWatch(awaited(log))
+    append(log, b'applied\n{"raft":"committed","index":2}\n{"raft":"applied"}\n' + APPLIED[:12])
+    assert not watch.has_come()
+
+    append(log, APPLIED[12:])
+    assert watch.has_come()
+
+
+def test_an_event_is_found_in_a_truncated_log(log):
+    """The log is then read from its beginning."""
+    append(log, APPLIED)
+    watch = EventWatch(awaited(log))
+    log.write_bytes(APPLIED)
+
+    assert watch.has_come()
+
+
+def test_the_disk_crashes_at_the_first_operation_after_the_event(log):
+    """So the disk is as it was at the line, however late the nemesis looks."""
+    gate, crash = CrashGate(), DiskCrash("write", event=awaited(log))
+    gate.arm(crash)
+    assert gate.meet("write", "wal") is None
+
+    append(log, APPLIED)
+    assert gate.meet("", "wal") is None, "that is no change of the disk"
+    assert gate.meet("fsync", "wal") is crash
+    assert gate.meet("fsync", "wal") is None
+
+
+def test_a_run_tells_which_kinds_its_nodes_have_printed():
+    """A store declares nothing, and one without events adds no crash site."""
+    bodies = [NodeStarted(), EntriesApplied(index=1), EntriesApplied(index=2), UnreadLine(line="")]
+    events = [Reported(at_ns=0, node="n1", incarnation=1, body=body) for body in bodies]
+
+    assert EventSites().check(run_of(raft_events=events)).facts[EVENTS_SEEN] == {
+        "system": {"after the event started": 1, "after the event applied": 2}
+    }
+    assert not EventSites().check(run_of()).facts
+
+
+def test_the_next_seed_takes_the_crashes_after_the_kinds_that_were_seen():
+    """They wait for no turn of the list, and take none away."""
+    search = planner()
+    first, second = search.next_attempt(), search.next_attempt()
+    assert not any(map(is_at_event, second.scenario.drawn.entries))
+
+    finish(search, first, seen("applied", "voted"))
+
+    assert search.next_attempt().scenario.drawn.entries == (
+        "system: power loss after the event applied",
+        "system: power loss after the event voted",
+        "system: kill after the event applied",
+        "system: kill after the event voted",
+    )
+    rest = search.next_attempt().scenario.drawn.entries
+    assert rest, "the list has kept its turn"
+    assert not any(map(is_at_event, rest))
+
+
+@pytest.mark.parametrize("world", ["local", "sim"])
+def test_the_trial_of_joint_workloads_shows_the_kinds(world):
+    """It ends long before the first seed."""
+    search = planner(world)
+    record = RunRecord(0, True, "", seen("applied"), 0.0)
+    search.checklist.learn_events(replace(record, state=TRIAL))
+
+    assert search.next_attempt().scenario.drawn.entries == (
+        "system: power loss after the event applied",
+        "system: kill after the event applied",
+    )
+
+
+def test_crashes_after_events_leave_a_core_to_the_rest():
+    """They fill more than one seed."""
+    search = planner()
+    finish(search, search.next_attempt(), seen(*KINDS))
+    first = search.next_attempt()
+    assert all(map(is_at_event, first.scenario.drawn.entries))
+    assert not any(map(is_at_event, search.next_attempt().scenario.drawn.entries))
+
+    finish(search, first, {PLANNED_DONE: dict.fromkeys(first.scenario.drawn.entries, 1)})
+    assert is_at_event(search.next_attempt().scenario.drawn.entries[0])
+
+
+def test_a_simulated_search_does_not_depend_on_when_other_seeds_end():
+    """Or `--jobs` would change its seeds."""
+    early, late = planner("sim"), planner("sim")
+    finish(early, early.next_attempt(), seen("applied"))
+    late.next_attempt()
+
+    assert [early.next_attempt() for _ in range(3)] == [late.next_attempt() for _ in range(3)]
+
+
+def test_a_kind_that_does_not_come_again_is_given_up():
+    """It is a gap, and more time is not asked for."""
+    search = planner()
+    finish(search, search.next_attempt(), seen("installed"))
+    name, tries = "system: kill after the event installed", 0
+    for _ in range(400):
+        attempt = search.next_attempt()
+        entries = attempt.scenario.drawn.entries
+        if search.checklist.is_repeating:
+            break
+        tries += name in entries
+        done = dict.fromkeys((entry for entry in entries if entry != name), 1)
+        missed = dict.fromkeys({name} & {*entries}, 1)
+        facts = {PLANNED_BEGUN: done | missed, PLANNED_DONE: done, PLANNED_MISSED: missed}
+        finish(search, attempt, facts)
+
+    assert tries == MISSES_MAX
+    assert name not in search.checklist.wanted()
+    assert search.checklist.table()["system"]["kill after the event installed"] == "no effect"
+
+
+@pytest.mark.parametrize("struck", [{}, {"n1": "event voted"}])
+def test_the_kill_that_brings_the_event_about_is_not_the_fault(struck):
+    """Only the armed crash counts."""
+    entry = {"entry": "system: kill after the event voted"}
+    done = {"steps": [], "counts": {}, "nodes": ["n1"], "struck": struck}
+    history = [
+        Operation(process=NEMESIS, type="info", f="episode", time_ns=at_ns, value=value)
+        for at_ns, value in ((0, entry), (100, entry | done))
+    ]
+    trace = [Stopped(cause="kill", exit_code=-9, at_ns=5, node="n1", incarnation=1)]
+    facts = EpisodeFacts(effect_of).check(run_of(history, trace)).facts
+
+    assert (PLANNED_FIRED in facts, PLANNED_MISSED in facts) == (bool(struck), not struck)
+
+
+@pytest.mark.parametrize("is_repeat", [False, True])
+@pytest.mark.parametrize("nodes", [1, 3])
+def test_each_kind_has_steps_that_arm_its_crash(nodes, is_repeat):
+    """A single node has no peers that could elect it."""
+    entries = [f"system: power loss after the event {kind}" for kind in KINDS]
+    drawn = Drawn(kind=PLANNED_FAULTS, entries=tuple(entries))
+    scenario = Scenario(
+        workload="register",
+        system=STORE,
+        world="local",
+        nodes=nodes,
+        nemesis=["episodes"],
+        drawn=drawn,
+    )
+
+    for kind, planned in zip(KINDS, planned_faults_of(resolve(scenario)), strict=True):
+        steps = draw_planned_fault(planned, "n1", 20, Stream(kind, 1), is_repeat=is_repeat)
+        check_steps({"steps": steps}, NODES[:nodes])
+        [armed] = [step for step in steps if step.startswith("arm-event")]
+        assert armed.endswith(f" power {kind}")
+        assert steps[-2].startswith("await-crash")
+
+
+def test_a_step_with_an_unknown_kind_is_refused():
+    """The message suggests the right one."""
+    with pytest.raises(UserMistake, match="applied"):
+        check_steps({"steps": ["arm-event all kill aplied"]}, NODES)
+
+
+def test_events_are_not_learned_as_lines_of_the_log():
+    """Their many forms would crowd out the other crash points."""
+    world = Mock(capabilities={"disk-ledger"}, now_ns=lambda: 0, disk_records=lambda *_: [])
+    world.log_lines.return_value = ([APPLIED.decode().strip(), "log opened"], 0)
+    crashes = Crashes(Faults(world))
+    crashes.enter(["n1"], "start")
+    crashes.enter(["n1"])
+
+    points = [crashes.learned.choose("start", Stream("point", seed)) for seed in range(9)]
+    assert {point.pattern for point in points} == {"log.*?opened"}
+
+
+def test_gaps_name_the_events():
+    """Other crash sites are only counted."""
+    rows = [
+        tested.TestedRow("store", "", {"not yet": ["burst"]}),
+        tested.TestedRow("store", "the event applied", {"tried": ["kill"]}),
+        tested.TestedRow("store", "the event installed", {"not yet": ["power loss", "kill"]}),
+    ]
+
+    assert tested._phrase_of(tested.TestedTable([], rows, []), "not yet") == (
+        "not yet: store (burst, power loss and kill after the event installed)"
+    )
