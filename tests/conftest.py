@@ -77,6 +77,15 @@ def _mysql() -> str | None:
     return which("mysqld")  # not MariaDB's link of this name
 
 
+def _cargo() -> str | None:
+    """Find a cargo that has the `rust-version` of examples/raft_rs. Debian's may be too old."""
+    if not (program := shutil.which("cargo")):
+        return None
+    said = subprocess.run([program, "--version"], capture_output=True, text=True, check=False)
+    version = re.match(r"cargo 1\.(\d+)", said.stdout)
+    return program if version and int(version[1]) >= 85 else None
+
+
 def _fuse() -> str | None:
     return shutil.which("fusermount3") if Path("/dev/fuse").exists() else None
 
@@ -110,6 +119,7 @@ def _compose(*, is_first: bool) -> Callable[[], str | None]:
 NEEDS: dict[str, Callable[[], str | None]] = {
     "antithesis": _exists(f"{os.environ.get('TMPDIR', '/tmp')}/reprise-test-libraries/antithesis"),
     "beanstalkd": _program("beanstalkd"),
+    "cargo": _cargo,
     "chromium": _program("chromium"),
     "compose": _program("docker-compose"),
     "compose 1": _compose(is_first=True),
