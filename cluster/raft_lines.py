@@ -40,11 +40,11 @@ def events_in(lines: bytes, log_map: LogMap | None = None) -> Iterator[tuple[int
         if _KIND.search(line):
             for event in _events_of(masked_head(line, len(line))):
                 yield end, event
+        elif log_map and (mapped := _mapped_events(line, log_map)):
+            for event in mapped:
+                yield end, event
         elif _is_rest_of_object(line):
             yield end, _unread(line)
-        elif log_map:
-            for event in _mapped_events(line, log_map):
-                yield end, event
 
 
 def may_have_events(lines: bytes) -> bool:

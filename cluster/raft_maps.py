@@ -104,6 +104,7 @@ def _patterns_of(described: str | Mapping[str, Any]) -> Iterator[_Pattern]:
         for entry in entries if isinstance(entries, list | tuple) else [entries]:
             pattern = _pattern_of(kind, entry)
             _check_fields(pattern, has_terms=_TERM in described)
+            _check_constants(pattern)
             yield pattern
 
 
@@ -128,6 +129,15 @@ def _check_fields(pattern: _Pattern, *, has_terms: bool) -> None:
     required = {_TERM} if kind == _TERM else _required(kind) - ({_TERM} if has_terms else set())
     for name in sorted(required - given):
         raise ValueError(f"{kind} needs the field {name}, as in (?P<{name}>\\d+)")
+
+
+def _check_constants(pattern: _Pattern) -> None:
+    for field in msgspec.structs.fields(KINDS[pattern.kind]) if pattern.kind in KINDS else ():
+        if field.name in pattern.constants:
+            try:
+                msgspec.convert(pattern.constants[field.name], field.type, strict=False)
+            except msgspec.ValidationError as error:
+                raise ValueError(f"{pattern.kind}: {field.name} is wrong: {error}") from None
 
 
 def _required(kind: str) -> set[str]:

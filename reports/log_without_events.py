@@ -67,11 +67,11 @@ class _Reader(io.RawIOBase):
         return self._offset
 
     def readinto(self, buffer: "WriteableBuffer", /) -> int:
-        room = memoryview(buffer)
+        space = memoryview(buffer)
         start, length = self._view.stretch_at(self._offset)
         self._file.seek(start)
-        data = self._file.read(min(length, len(room)))
-        room[: len(data)] = data
+        data = self._file.read(min(length, len(space)))
+        space[: len(data)] = data
         self._offset += len(data)
         return len(data)
 

@@ -25,6 +25,20 @@ def hash_of(value: Any) -> int:
     return zlib.crc32(repr(value).encode())
 
 
+def row_hashes_of(tables: dict[str, dict[str, Any]]) -> dict[tuple[str, str], int]:
+    """Return the hash of each row, by table and key."""
+    return {
+        (table, key): hash_of([table, key, value])
+        for table, rows in tables.items()
+        for key, value in rows.items()
+    }
+
+
+def state_hash_in(snapshot: dict[str, Any]) -> int:
+    """Return the hash of the state that a machine would load from `snapshot`."""
+    return sum(row_hashes_of(snapshot["state"]).values()) + int(snapshot["ceiling"])
+
+
 class Machine:
     """Registers, lists, keys with a lifetime, rows with a time, and the epochs of the nodes."""
 
@@ -48,11 +62,7 @@ class Machine:
 
     def fresh_state_hash(self) -> int:
         """Hash all rows anew, as after a `load`."""
-        self.row_hashes = {
-            (table, key): hash_of([table, key, value])
-            for table, rows in self.tables.items()
-            for key, value in rows.items()
-        }
+        self.row_hashes = row_hashes_of(self.tables)
         self.rows_hash = sum(self.row_hashes.values())
         return self.state_hash()
 

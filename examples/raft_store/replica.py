@@ -9,7 +9,7 @@ from typing import Any
 
 from events import Events
 from files import Folder
-from machine import Changes, Command, Machine, hash_of
+from machine import Changes, Command, Machine, hash_of, state_hash_in
 from process import Dice, Settings, say
 
 Entry = list[Any]
@@ -197,7 +197,7 @@ class Replica:
         snapshot |= self.machine.dump()
         say(f"taking a snapshot at {index}")
         self.folder.replace("snapshot", [snapshot])
-        self.events.add("snapshot", index=index, state=self.machine.state_hash())
+        self.events.add("snapshot", index=index, state=state_hash_in(snapshot))
         self.note_snapshot(snapshot)
         self.members_after = max(index, self.members_after)
         base = max(self.base, index - TRAILING_ENTRIES)

@@ -9,7 +9,7 @@ from testing anything, the run is *masked*, and its verdict is unknown.
 
 from __future__ import annotations
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from typing import Final
 
 import msgspec
@@ -97,6 +97,8 @@ class Acceptance(msgspec.Struct, frozen=True):
                     found["is_accepted"] = True
                     if signed.hides and not sightings[-1].rough_entry:
                         found.update(unchecked=signed.hides, blocks_pass=True)
+        if _free_followers(failed.values(), sightings):
+            return self.mark(verdicts, traits, run)
         return [*dict.fromkeys(sightings)]
 
     def _sighting(self, found: Finding, faults: FaultsBefore | None) -> Sighting:
@@ -137,6 +139,18 @@ class Acceptance(msgspec.Struct, frozen=True):
         """Return the entries that accept `signature` after these `faults`."""
         wanted = _entry(signature, faults)
         return [entry for entry in self.entries if parse_entry(entry).covers(wanted)]
+
+
+def _free_followers(verdicts: Iterable[Verdict], sightings: Sequence[Sighting]) -> bool:
+    """Make a cause of each finding that was put down to an accepted one, since it may be another
+    bug. Return whether there was any.
+    """
+    accepted = {sighting.cause for sighting in sightings if sighting.is_accepted}
+    findings = [found for verdict in verdicts for found in verdict.evidence]
+    followers = [found for found in findings if found.get("follows") in accepted]
+    for found in followers:
+        del found["follows"], found["is_consequence"]
+    return bool(followers)
 
 
 def _entry(signature: Cause, faults: frozenset[str]) -> AcceptEntry:

@@ -52,7 +52,7 @@ class Finding(TypedRecord):
     is_consequence: bool = False
     """Whether it merely follows from another finding, see `harness.checkers.consequences`."""
     follows: str = ""
-    """Of a consequence in the reference cluster: the stored signature of its cause."""
+    """Of a consequence, if its checker can tell: the stored signature of its cause."""
     is_latent: bool = False
     """Whether it has done no harm in its run, as a missing fsync without a power loss."""
     is_accepted: bool = False

@@ -34,13 +34,14 @@ class _Replica:
         """The highest that it has acted in."""
         self.unsynced_terms: list[int] = []
         """Those in which its process has given a vote that a crash may take back."""
+        self.has_voted = False
         self.has_gone_on = False
         """Whether its process has applied an entry that it did not have at its start."""
 
 
 class NodeRules:
-    """Checks one period; `checks` counts by rule. If the store `prints_installs`, an entry that it
-    leaves out cannot have come in a snapshot.
+    """Checks one period; `checks` counts by rule the events that could have broken it. If the store
+    `prints_installs`, an entry that it leaves out cannot have come in a snapshot.
     """
 
     def __init__(self, report: Report, checks: Counter[str], *, prints_installs: bool) -> None:
@@ -96,7 +97,8 @@ class NodeRules:
     def _voted(self, event: Reported, body: VoteGiven, replica: _Replica) -> None:
         candidate = str(body.candidate)
         is_first = event.node not in self._elections.votes.get(body.term, ())
-        self._checks["one vote per term"] += 1
+        self._checks["one vote per term"] += replica.has_voted
+        replica.has_voted = True
         self._elections.voted(event, body.term, candidate)
         if not body.synced and is_first:
             replica.unsynced_terms.append(body.term)
@@ -110,7 +112,7 @@ class NodeRules:
                 self._elections.compared_logs(event, candidate, own, offered)
 
     def _elected(self, event: Reported, body: BecameLeader) -> None:
-        self._checks["election safety"] += 1
+        self._checks["election safety"] += bool(self._elections.leaders)
         self._elections.elected(event, body.term)
         if body.by and body.voters:
             self._checks["election by quorum"] += 1

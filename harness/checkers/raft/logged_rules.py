@@ -1,18 +1,20 @@
 """The checker that holds the events which a system prints to the rules of Raft.
 
 It reports the first violation of each rule. The properties of the paper break only some time after
-a mistake, so beside the violation of a stricter rule theirs is no cause of its own.
+a mistake, so beside the violation of a stricter rule in the same period theirs is no cause of its
+own. Which of the two was printed first says nothing, since lines may be late.
 """
 
 from collections import Counter
-from collections.abc import Mapping
-from functools import partial
-from typing import Any, Final
+from collections.abc import Sequence
+from typing import Final
 
-from reprise.cluster.raft_events import SnapshotInstalled, UnreadLine
-from reprise.cluster.trace import Event
+from reprise.cluster.raft_events import NodeStarted, SnapshotInstalled, UnreadLine
+from reprise.cluster.trace import Event, Reported
 from reprise.harness.checkers.checker import Run, Verdict
-from reprise.harness.checkers.evidence import finding
+from reprise.harness.checkers.evidence import finding, obstructed
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.raft.causes import one_of_each_signature, with_first_as_cause
 from reprise.harness.checkers.raft.logged_logs import LogRules
 from reprise.harness.checkers.raft.logged_nodes import NodeRules
 from reprise.harness.checkers.raft.periods import Disks, Period, Periods
@@ -57,54 +59,50 @@ class LoggedRules:
 
     def check(self, run: Run) -> Verdict:
         """See `Checker`; facts ``raft_checks`` by rule, ``raft_events``, ``malformed_events``."""
-        bodies = [event.body for event in run.raft_events]
-        unread = [body for body in bodies if type(body) is UnreadLine]
-        prints_installs = any(type(body) is SnapshotInstalled for body in bodies)
+        printed = [event for event in run.raft_events if type(event.body) is not UnreadLine]
+        malformed = _malformed(run.raft_events)
+        prints_installs = any(type(event.body) is SnapshotInstalled for event in printed)
         checks: Counter[str] = Counter()
-        firsts = _FirstViolations()
+        found: list[Finding] = []
         for period in self._periods.of(run):
-            report = partial(firsts.add, period)
-            NodeRules(report, checks, prints_installs=prints_installs).check(period)
+            firsts = _FirstViolations(period)
+            NodeRules(firsts.add, checks, prints_installs=prints_installs).check(period)
             if period.disks == Disks.WHOLE:
-                LogRules(report, checks).check(period.steps)
+                LogRules(firsts.add, checks).check(period.steps)
+            found += with_first_as_cause(firsts.by_distance(), _is_further_from_mistake)
         facts = {
             "raft_checks": dict(+checks),
-            "raft_events": len(bodies) - len(unread),
-            "malformed_events": sum(bool(line.error) for line in unread),
+            "raft_events": len(printed),
+            "malformed_events": len(malformed),
         }
-        evidence = firsts.findings()
-        return Verdict(valid=not evidence, facts=facts, evidence=evidence)
+        if not found and malformed and any(map(_is_meant_as_event, printed)):
+            return obstructed(self.name, facts, _unreadable(malformed))
+        return Verdict(valid=not found, facts=facts, evidence=one_of_each_signature(found))
 
 
 class _FirstViolations:
-    """Keeps the earliest violation of each signature."""
+    """Keeps the earliest violation of each signature in a period."""
 
-    def __init__(self) -> None:
-        self._found: dict[tuple[str, object], dict[str, Any]] = {}
+    def __init__(self, period: Period) -> None:
+        self._period = period
+        self._found: dict[tuple[str, object], Finding] = {}
 
     def add(
-        self,
-        period: Period,
-        rule: str,
-        what: str,
-        event: Event,
-        other: Event | None = None,
-        **fields: object,
+        self, rule: str, what: str, event: Event, other: Event | None = None, **fields: object
     ) -> None:
         """See `Report`."""
         signature = rule, fields.get("message")
         if signature not in self._found or event.at_ns < self._found[signature]["time_ns"]:
-            what = with_quotes(f"{rule}: {in_group(period, what)}", event, other)
-            self._found[signature] = finding(LoggedRules.name, rule, what, event, **fields)
+            what = with_quotes(f"{rule}: {in_group(self._period, what)}", event, other)
+            self._found[signature] = Finding.of(
+                finding(LoggedRules.name, rule, what, event, **fields)
+            )
 
-    def findings(self) -> list[dict[str, Any]]:
-        """Return them by time, with the consequences marked."""
-        found = sorted(self._found.values(), key=lambda each: each["time_ns"])
-        nearest = min(map(_distance_from_mistake, found), default=0)
-        return [
-            {**each, "is_consequence": True} if _distance_from_mistake(each) > nearest else each
-            for each in found
-        ]
+    def by_distance(self) -> list[Finding]:
+        """Return them with the nearest to a mistake first."""
+        return sorted(
+            self._found.values(), key=lambda found: (_distance_from_mistake(found), found.time_ns)
+        )
 
 
 def in_group(period: Period, what: str) -> str:
@@ -112,6 +110,29 @@ def in_group(period: Period, what: str) -> str:
     return f"in group {period.name}, {what}" if period.name else what
 
 
-def _distance_from_mistake(found: Mapping[str, Any]) -> int:
-    rule = found["invariant"]
-    return _CONSEQUENCES.index(rule) if rule in _CONSEQUENCES else -1
+def _distance_from_mistake(found: Finding) -> int:
+    return _CONSEQUENCES.index(found.invariant) if found.invariant in _CONSEQUENCES else -1
+
+
+def _is_further_from_mistake(found: Finding, cause: Finding) -> bool:
+    return _distance_from_mistake(found) > _distance_from_mistake(cause)
+
+
+def _malformed(events: Sequence[Reported]) -> list[Reported]:
+    return [event for event in events if type(event.body) is UnreadLine and event.body.error]
+
+
+def _is_meant_as_event(event: Reported) -> bool:
+    """A program that knows nothing of events may well log ``"raft": "started"``."""
+    return type(event.body) not in (NodeStarted, SnapshotInstalled) or (
+        event.body != type(event.body)()
+    )
+
+
+def _unreadable(malformed: Sequence[Reported]) -> str:
+    node, first = malformed[0].node, malformed[0].body
+    assert isinstance(first, UnreadLine)
+    return (
+        f"{node} has printed a malformed event, so Raft's rules could not see all that it did: "
+        f"{first.error}. Mend it; `reprise lint` lists all such lines\n{first.line}"
+    )

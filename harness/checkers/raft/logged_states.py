@@ -1,11 +1,11 @@
 """The checker that compares the states which the nodes of a system print: equal index, equal state,
 also after a replay or an install. A state that differs once goes on to differ, so only the first
-is reported.
+of each replica is reported. One bug may strike several replicas, so the earliest is the cause.
 """
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from typing import Any, Final
+from typing import Final
 
 from reprise.cluster.raft_events import (
     EntriesApplied,
@@ -16,6 +16,8 @@ from reprise.cluster.raft_events import (
 from reprise.cluster.trace import Reported
 from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.evidence import finding
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.raft.causes import one_of_each_signature, with_first_as_cause
 from reprise.harness.checkers.raft.logged_rules import in_group
 from reprise.harness.checkers.raft.periods import Period, Periods, Step
 from reprise.harness.checkers.raft.states import StateReport, WrongState, wrong_states
@@ -69,25 +71,26 @@ class LoggedStates:
     def check(self, run: Run) -> Verdict:
         """See `Checker`; the facts of its ticks, unless no event has a state."""
         facts: Counter[str] = Counter()
-        evidence: list[dict[str, Any]] = []
+        found: list[Finding] = []
         for period in self._periods.of(run):
             if reports := [*_reports(period.steps)]:
                 replays = _replays(reports)
                 facts.update(_facts(reports, replays))
-                if not evidence and (wrong := wrong_states(reports)):
-                    evidence.append(self._finding(period, wrong[0], replays))
-        return Verdict(valid=not evidence, facts=dict(facts), evidence=evidence)
+                firsts = _first_of_each_replica(wrong_states(reports))
+                own = [self._finding(period, wrong, replays) for wrong in firsts]
+                found += with_first_as_cause(own, lambda _later, _first: True)
+        return Verdict(valid=not found, facts=dict(facts), evidence=one_of_each_signature(found))
 
     def _finding(
         self, period: Period, wrong: WrongState, replays: Sequence[StateReport]
-    ) -> dict[str, Any]:
+    ) -> Finding:
         event, index = wrong.report.event, wrong.report.index
         assert isinstance(event, Reported)
         message, text = _CASES[type(event.body)]
         if isinstance(event.body, EntriesApplied) and wrong.report in replays:
             message, text = _REPLAY
         what = f"{event.node} {text.format(index=index)} than {wrong.others}"
-        return finding(
+        found = finding(
             self.name,
             "replicas-agree",
             with_quotes(in_group(period, what), event, wrong.right[0].event),
@@ -96,6 +99,18 @@ class LoggedStates:
             message=message,
             guarantee=REPLAYS if message == _AFTER_RESTART else AGREED,
         )
+        return Finding.of(found)
+
+
+def _first_of_each_replica(wrong: Sequence[WrongState]) -> Iterator[WrongState]:
+    """Leave out the installs after the first: they may have come from a wrong replica."""
+    nodes: set[str] = set()
+    for each in wrong:
+        event = each.report.event
+        is_install = isinstance(event, Reported) and isinstance(event.body, SnapshotInstalled)
+        if event.node not in nodes and not (nodes and is_install):
+            yield each
+        nodes.add(event.node)
 
 
 def _reports(steps: Sequence[Step]) -> Iterator[StateReport]:

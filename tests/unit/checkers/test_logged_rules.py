@@ -10,10 +10,12 @@ import pytest
 from reprise.cluster.raft_lines import events_in
 from reprise.cluster.trace import Fault, Repaired, Reported, RestoreBegun
 from reprise.cluster.worlds.system.node import started
+from reprise.harness.checkers.acceptance import Acceptance
 from reprise.harness.checkers.checker import Run
 from reprise.harness.checkers.raft.logged_rules import LoggedRules
 from reprise.harness.checkers.raft.logged_states import LoggedStates
 from reprise.harness.checkers.raft.periods import Periods
+from reprise.harness.verdict import judge
 
 NODES = ("n1", "n2", "n3")
 CLUSTERS = dict.fromkeys(NODES, "system")
@@ -307,6 +309,76 @@ def test_what_follows_from_a_forgotten_vote_is_no_cause_of_its_own():
     )
 
     assert (causes(script), len(findings(script))) == (["persistence vote"], 3)
+
+
+def test_a_mistake_in_one_group_explains_nothing_in_another():
+    """Groups do not share terms or votes."""
+    script = (
+        "n1 voted term=2 candidate=2 group=1; n1 restart; n1 started term=2 vote=null group=1;"
+        "n2 leader term=2 group=2; n3 leader term=2 group=2"
+    )
+
+    assert causes(script) == ["persistence vote", "election safety"]
+
+
+TWO_BUGS = {
+    "rules": (
+        "n1 voted term=2 candidate=2; n1 restart; n1 started term=2 vote=null;"
+        "n2 leader term=5; n3 leader term=5"
+    ),
+    "states": THREE_APPLIED
+    + "n2 restart; n2 started applied=1 state=8; n3 snapshot index=2 state=9",
+}
+
+
+@pytest.mark.parametrize("case", TWO_BUGS)
+def test_an_accepted_cause_hides_no_finding_that_was_put_down_to_it(case):
+    """That may be another bug, so it fails the run until it is accepted too."""
+    entries = []
+    for expected in (1, 2):
+        checkers = [checker(Periods(CLUSTERS)) for checker in (LoggedRules, LoggedStates)]
+        run, acceptance = run_of(TWO_BUGS[case]), Acceptance(tuple(entries))
+        judged = judge(checkers, run, stimuli={}, harness_facts={}, acceptance=acceptance)
+
+        assert (judged.valid, len(judged.sightings)) == (False, expected)
+        entries = [sighting.entry for sighting in judged.sightings]
+
+
+def test_a_wrong_state_that_spreads_is_one_finding():
+    """It stays wrong at its node, and a snapshot carries it to another."""
+    script = THREE_APPLIED + (
+        "n2 applied index=1 state=5; n2 applied index=2 state=6; n1 snapshot index=2 state=8;"
+        "n2 snapshot index=2 state=6; n3 installed index=2 state=6"
+    )
+
+    assert [found["node"] for found in findings(script)] == ["n2"]
+
+
+@pytest.mark.parametrize(
+    ("script", "checks"),
+    [
+        ("n1 voted term=1 candidate=1; n2 voted term=1 candidate=1; n1 leader term=1", {}),
+        ("n1 leader term=1; n2 leader term=2", {"election safety": 1}),
+        ("n1 voted term=1 candidate=1; n1 voted term=2 candidate=2", {"one vote per term": 1}),
+    ],
+)
+def test_only_an_event_that_could_have_broken_a_rule_counts_as_a_check(script, checks):
+    """A first vote and a first leader contradict nothing."""
+    assert LoggedRules(Periods(CLUSTERS)).check(run_of(script)).facts["raft_checks"] == checks
+
+
+@pytest.mark.parametrize(
+    ("script", "valid"),
+    [
+        ("n1 leader term=1; n2 leader epoch=1", "unknown"),
+        ("n1 started applied=0; n1 aplied index=1", "unknown"),
+        ("n1 leader term=1; n2 leader term=1; n3 leader", False),
+        ("n1 started; n1 leader; n1 stopped", True),
+    ],
+)
+def test_a_malformed_event_forbids_a_pass(script, valid):
+    """The last program has a field raft in its log, but prints no events."""
+    assert LoggedRules(Periods(CLUSTERS)).check(run_of(script)).valid == valid
 
 
 def test_a_majority_that_has_replayed_wrongly_is_blamed_and_not_its_witness():

@@ -150,6 +150,15 @@ def test_the_map_of_hashicorp_finds_the_term_of_a_leader_in_old_releases_too():
     ]
 
 
+def test_a_mapped_line_may_look_like_the_rest_of_an_event():
+    """Such a rest ends with a brace that it has not opened."""
+    log_map = LogMap({"leader": r"won term (?P<term>\d+)"})
+
+    [(_, event)] = events_in(b'"n1" won term 3 }', log_map)
+
+    assert event == BecameLeader(term=3)
+
+
 def test_a_mapped_line_whose_field_is_no_number_is_malformed():
     """It is not dropped silently."""
     [unread] = found(b"leading term two", {"leader": r"leading term (?P<term>\w+)"})
@@ -167,6 +176,7 @@ def test_a_mapped_line_whose_field_is_no_number_is_malformed():
         ({"leader": r"(?P<trem>\d+)"}, "leader has no field 'trem'"),
         ({"leader": "("}, "is no regular expression"),
         ({"leader": {"term": 1}}, "a table that has one as `line`"),
+        ({"leader": {"line": "won", "term": "high"}}, "leader: term is wrong"),
         ({"term": "term is up"}, "term needs the field term"),
     ],
 )
