@@ -61,9 +61,14 @@ from reprise.harness.errors import UserMistake
     metavar="[NODE]",
     is_flag=False,
     flag_value="",
-    help="Stop the reference cluster in Python's debugger, at --until or else at the step that "
-    "first went wrong. Leave this node of a system stopped for gdb or py-spy, at --until or else "
-    "at the call of its last crash at a message or a step of the disk.",
+    help="Stop a node of a simulated run: in pdb if it runs Python, else for gdb. It stops at "
+    "--until, or else where the run first went wrong. A node of a system that you name stops at "
+    "its last crash at a message or a step of the disk, if it has one.",
+)
+@click.option(
+    "--no-pdb",
+    is_flag=True,
+    help="With --debug, leave a Python node of a system stopped for gdb or py-spy.",
 )
 @cause_option
 @copy_option
@@ -87,6 +92,8 @@ def command(
     """  # noqa: D301 - click needs the backspace itself
     from reprise.harness.records.crash_causes import cause_folder
 
+    if values["no_pdb"] and values["debugged"] is None:
+        raise UserMistake("--no-pdb needs --debug")
     if folder := cause_folder(run):
         from reprise.commands.cli.explore_program import replay_cause
 
@@ -104,7 +111,10 @@ def command(
     job = job_for(open_run(run), values, quiet=quiet)
     subject = subject_of_run(job.run)
     look = ReplayInspection(
-        until_s=values["until_s"], calls_of=values["calls_of"], debugged=values["debugged"]
+        until_s=values["until_s"],
+        calls_of=values["calls_of"],
+        debugged=values["debugged"],
+        no_pdb=values["no_pdb"],
     )
     if look != ReplayInspection():
         if world is not None or times is not None:

@@ -32,6 +32,7 @@ from reprise.commands.cli.output import (
     print_notice,
     print_reproduction,
 )
+from reprise.commands.cli.pdb_terminal import talk_to_pdb
 from reprise.commands.cli.progress import progress
 from reprise.harness.errors import HarnessError, RunFailed, UserMistake
 from reprise.harness.run_result import Reproduction
@@ -71,8 +72,13 @@ def carry_out(
         conclusion = _conclusion_of(job, work)
         code = conclude(conclusion, json=json, quiet=quiet, copy=job.copy)
     if conclusion.release is not None:
-        wait_for_user()
-        conclusion.release()
+        try:
+            if conclusion.pdb is None:
+                wait_for_user()
+            else:
+                talk_to_pdb(conclusion.pdb)
+        finally:
+            conclusion.release()
     return code
 
 

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Sequence
 from contextlib import AbstractContextManager
-from typing import Any, Literal, Protocol
+from typing import TYPE_CHECKING, Any, Literal, Protocol
 
 import msgspec
 
@@ -21,6 +21,9 @@ from reprise.harness.run_result import RunResult
 from reprise.harness.scenario import Known, Scenario
 from reprise.harness.store import RunFolder, open_run
 from reprise.reports.crash_lines import main_crash_lines
+
+if TYPE_CHECKING:
+    from reprise.cluster.worlds.hosts.simulator.simulator import PdbConnection
 
 
 class _Progress(Protocol):
@@ -54,6 +57,8 @@ class ReplayInspection(msgspec.Struct, frozen=True, kw_only=True):
     calls_of: str | None = None
     debugged: str | None = None
     """``""`` if the user has named no node."""
+    no_pdb: bool = False
+    """Whether a node that runs Python is left to gdb and py-spy, like any other."""
 
     def check(self, results: RunResult, others: Sequence[str]) -> None:
         """Raise UserMistake unless the run has this time, and these nodes or `others`."""
@@ -80,6 +85,8 @@ class Conclusion(msgspec.Struct, frozen=True, kw_only=True):
     write_pages: Callable[[], object] = lambda: None
     release: Callable[[], None] | None = None
     """Ends the processes that were left stopped for a debugger."""
+    pdb: PdbConnection | None = None
+    """Of a stopped node that runs Python."""
     results: RunResult | None = None
     """Those of the new run, whose verdict and findings are printed before `text`."""
     location_lines: Sequence[str] = ()

@@ -6,17 +6,24 @@ from __future__ import annotations
 
 import shutil
 from collections.abc import Sequence
-from typing import Any
+from pathlib import Path
+from typing import Any, NamedTuple
 
 import msgspec
+from msgspec.structs import replace
 
+from reprise.cluster.trace import Event
+from reprise.cluster.worlds.hosts.simulator.printed_event import PrintedEvent
 from reprise.cluster.worlds.hosts.simulator.server import SimulationEnd
+from reprise.cluster.worlds.hosts.simulator.simulator import PdbConnection
 from reprise.commands.campaign.project.moves import moves_since
+from reprise.commands.campaign.repeating.blamed_moment import BlamedMoment, blamed_moment
 from reprise.commands.campaign.repeating.debuggers import debugger_lines, stopped_processes
 from reprise.commands.campaign.repeating.exact_repeats import stored_scenario
 from reprise.commands.campaign.repeating.interface import Conclusion, RepeatJob, ReplayInspection
 from reprise.commands.campaign.systems.resolved_run import resolve
 from reprise.commands.campaign.systems.simulation import run_simulator
+from reprise.harness.checkers.finding_order import summary as summary_of
 from reprise.harness.errors import RunFailed, UserMistake
 from reprise.harness.records.armed_crashes import ArmedCrash, armed_crashes
 from reprise.harness.store import RunFolder
@@ -26,34 +33,28 @@ _BEFORE_END_NS = 4000
 """A replay stops only at a system call; the last before a node ends is within this time."""
 _AFTER_CRASH_NS = 1000
 """The time of a crash is rounded up to microseconds."""
+_PRINTED_WITHIN_NS = 50_000_000
+"""A long log keeps only rough times, which are too early; see `LogMarks`."""
+
+
+class _Stop(NamedTuple):
+    """Where the replay is to stop: at the time of `look`, unless at the call of one of these."""
+
+    look: ReplayInspection
+    crash: ArmedCrash | None = None
+    blamed: BlamedMoment | None = None
 
 
 def look_into(job: RepeatJob, look: ReplayInspection) -> Conclusion:
     """Replay the run as far as `look` says, and keep its files as they are then."""
-    crashes = [
-        crash for crash in armed_crashes(job.run.read_trace()) if crash.end.node == look.debugged
-    ]
-    crash = _crash_at(look.until_s, crashes)
-    if crash is not None:
-        look = msgspec.structs.replace(look, until_s=crash.end.at_ns / 1e9)
-    _check(job.run, look)
-    scenario, until_s = stored_scenario(job, job.run), look.until_s
+    trace = job.run.read_trace()
+    look.check(job.run.read_results(), others=["clients"])
+    stop = _chosen_stop(job, look, trace)
+    look, until_s = stop.look, stop.look.until_s
     folder = job.run.path / ("replayed" if until_s is None else f"until-{until_s:g}s")
-    shutil.rmtree(folder, ignore_errors=True)
-    folder.mkdir()
     calls = str(folder / f"calls-{look.calls_of}.txt") if look.calls_of else ""
     with job.progress("replaying", 0):
-        ending = run_simulator(
-            resolve(scenario),
-            job.run.read_tape(),
-            folder=str(folder),
-            moves=moves_since(job.run, job.copy),
-            calls=calls,
-            calls_of=look.calls_of or "",
-            until_ns=None if until_s is None else round(until_s * 1e9),
-            debugged=look.debugged or "",
-            armed_since_ns=crash.since_ns if crash else None,
-        )
+        ending = _replay(job, stop, folder, calls)
     if not ending.load_ns and until_s != 0 and not ending.obstacle:
         raise RunFailed(f"the nodes did not start this time; their logs are in {folder / 'nodes'}")
     history = RunFolder(folder).history
@@ -72,20 +73,84 @@ def look_into(job: RepeatJob, look: ReplayInspection) -> Conclusion:
     }
     if look.debugged is not None:
         if not ending.stopped:
-            raise UserMistake(
-                f"--debug: {_why_not_stopped(look.debugged, ending, [] if crash else crashes)}"
-            )
-        processes = stopped_processes(ending.stopped)
-        summary["processes"] = msgspec.to_builtins(processes)
-        where = f" {crash.end.message}" if crash else ""
-        lines += [f"{look.debugged} is stopped{where}. Look at it from another terminal:"]
-        lines += debugger_lines(processes)
+            crashes = [] if stop.crash else _crashes_of(look.debugged, trace)
+            raise UserMistake(f"--debug: {_why_not_stopped(look.debugged, ending, crashes)}")
+        processes = [] if ending.has_pdb else stopped_processes(ending.stopped)
+        summary |= {"node": look.debugged, "processes": msgspec.to_builtins(processes)}
+        lines += [*_stop_lines(stop, ending), *debugger_lines(processes)]
     return Conclusion(
         summary=summary,
         text="\n".join(lines),
         end="confirmed" if same else "unconfirmed",
         release=ending.release,
+        pdb=PdbConnection(ending.connection) if ending.connection and ending.has_pdb else None,
     )
+
+
+def _chosen_stop(job: RepeatJob, look: ReplayInspection, trace: Sequence[Event]) -> _Stop:
+    if look.debugged is None:
+        return _Stop(look)
+    if crash := _crash_at(look.until_s, _crashes_of(look.debugged, trace)):
+        return _Stop(replace(look, until_s=crash.end.at_ns / 1e9), crash=crash)
+    if look.until_s is None and (blamed := blamed_moment(job, trace, look.debugged)):
+        look = replace(look, until_s=blamed.time_ns / 1e9, debugged=blamed.node)
+        return _Stop(look, blamed=blamed)
+    results = job.run.read_results()
+    if not look.debugged:
+        also = ", and --until" if look.until_s is None else ""
+        raise UserMistake(f"--debug needs a node of the system ({', '.join(results.nodes)}){also}")
+    if look.until_s is None:
+        duration = f"{results.duration_ns / 1e9:.3f} s"
+        raise UserMistake(f"--debug needs --until, the time to stop at; the run lasts {duration}")
+    return _Stop(look)
+
+
+def _replay(job: RepeatJob, stop: _Stop, folder: Path, calls: str) -> SimulationEnd:
+    look, crash, blamed = stop
+    run = resolve(stored_scenario(job, job.run))
+
+    def replay(until_ns: int | None, printed: PrintedEvent | None = None) -> SimulationEnd:
+        shutil.rmtree(folder, ignore_errors=True)
+        folder.mkdir()
+        return run_simulator(
+            run,
+            job.run.read_tape(),
+            folder=str(folder),
+            moves=moves_since(job.run, job.copy),
+            calls=calls,
+            calls_of=look.calls_of or "",
+            until_ns=until_ns,
+            debugged=look.debugged or "",
+            armed_since_ns=crash.since_ns if crash else None,
+            printed=printed,
+            opens_pdb=not look.no_pdb,
+        )
+
+    # No single write has the event if it comes from a map of the log, or if its line is split.
+    for body in (blamed.printed, None) if blamed and blamed.printed else ():
+        assert blamed is not None
+        printed = PrintedEvent(node=blamed.node, time_ns=blamed.time_ns, body=body)
+        ending = replay(blamed.time_ns + _PRINTED_WITHIN_NS, printed)
+        if ending.is_at_call:
+            return ending
+        if ending.release is not None:
+            ending.release()
+    return replay(None if look.until_s is None else round(look.until_s * 1e9))
+
+
+def _stop_lines(stop: _Stop, ending: SimulationEnd) -> list[str]:
+    lines, where = [], f" {stop.crash.end.message}" if stop.crash else ""
+    if stop.blamed:
+        lines.append(f"{stop.blamed.found.checker}: {summary_of(stop.blamed.found)}")
+        where = " at the call that prints the event" if ending.is_at_call else " at that moment"
+    if ending.why_no_pdb:
+        lines.append(f"pdb cannot start, because {ending.why_no_pdb}")
+    advice = "" if ending.has_pdb else " Look at it from another terminal:"
+    return [*lines, f"{stop.look.debugged} is stopped{where}.{advice}"]
+
+
+def _crashes_of(node: str, trace: Sequence[Event]) -> list[ArmedCrash]:
+    return [crash for crash in armed_crashes(trace) if crash.end.node == node]
 
 
 def _crash_at(until_s: float | None, crashes: Sequence[ArmedCrash]) -> ArmedCrash | None:
@@ -94,16 +159,6 @@ def _crash_at(until_s: float | None, crashes: Sequence[ArmedCrash]) -> ArmedCras
         if until_s is None or 0 <= round(until_s * 1e9) - crash.end.at_ns <= _AFTER_CRASH_NS:
             return crash
     return None
-
-
-def _check(run: RunFolder, look: ReplayInspection) -> None:
-    results = run.read_results()
-    look.check(results, others=["clients"])
-    if look.debugged == "":
-        raise UserMistake(f"--debug needs a node of the system: {', '.join(results.nodes)}")
-    if look.debugged is not None and look.until_s is None:
-        duration = f"{results.duration_ns / 1e9:.3f} s"
-        raise UserMistake(f"--debug needs --until, the time to stop at; the run lasts {duration}")
 
 
 def _why_not_stopped(node: str, ending: SimulationEnd, crashes: Sequence[ArmedCrash]) -> str:

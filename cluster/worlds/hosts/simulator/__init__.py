@@ -54,6 +54,7 @@ Beside those in docs/simulation.md, these differences from Linux remain:
 `assertion_files` what guests write to their files of assertions
 `prepared`       the files that the commands of `prepare` leave, made once for many seeds
 `processor_time` where the processor time goes
-`debugging`      leaves a node stopped for a debugger
+`debugging`      leaves a node stopped for a debugger; `python_prompt` opens pdb in it
+`printed_event`  stops a replay where a node prints an event of Raft
 ===============  ===================================================================================
 """

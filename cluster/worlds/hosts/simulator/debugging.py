@@ -18,6 +18,7 @@ from reprise.cluster.worlds.hosts.simulator.guests import (
     CALL,
     POINTER,
     RESULT,
+    SYSCALL,
     GuestNode,
     Process,
     Thread,
@@ -26,8 +27,6 @@ from reprise.cluster.worlds.hosts.simulator.system_calls import NUMBERS, REAL_PA
 from reprise.cluster.worlds.hosts.simulator.tracer import Tracer
 from reprise.cluster.worlds.linux import abi
 from reprise.cluster.worlds.linux.abi import call, read_file
-
-_SYSCALL = b"\x0f\x05"
 
 
 def hand_over(node: GuestNode, tracer: Tracer, outside: str) -> list[int]:
@@ -51,10 +50,10 @@ def _detach_asleep(thread: Thread) -> None:
     # A signal would end the pause, and its handler would run.
     call("ptrace", abi.SET_SIGNAL_MASK, thread.tid, 8, ctypes.byref(ctypes.c_long(-1)))
     call("ptrace", abi.GET_REGISTERS, thread.tid, None, thread.pointer)
-    instruction = thread.registers[POINTER] - len(_SYSCALL)
-    if thread.peek(instruction, len(_SYSCALL)) != _SYSCALL:
-        instruction += len(_SYSCALL)  # it was set back to repeat its call
-    if thread.peek(instruction, len(_SYSCALL)) != _SYSCALL:
+    instruction = thread.registers[POINTER] - len(SYSCALL)
+    if thread.peek(instruction, len(SYSCALL)) != SYSCALL:
+        instruction += len(SYSCALL)  # it was set back to repeat its call
+    if thread.peek(instruction, len(SYSCALL)) != SYSCALL:
         raise WorldFailed(f"{thread} cannot be left to a debugger now; try another time")
     thread.set({CALL: -1, POINTER: instruction, RESULT: NUMBERS["pause"], ARGUMENTS[5]: REAL_PAUSE})
     call("ptrace", abi.DETACH, thread.tid, None, None)

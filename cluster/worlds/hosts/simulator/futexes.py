@@ -45,6 +45,13 @@ def thread_exited(scheduler: ThreadScheduler, thread: Thread) -> None:
                 scheduler.wake(waiter)
 
 
+def leave_queues(thread: Thread) -> None:
+    """Forget that a thread waits for a futex, if it does."""
+    for table in (thread.process.futexes, thread.node.futexes):
+        for key in [*table]:
+            _leave(thread, table, key)
+
+
 class Futexes:
     """The handler of futex(2). Where it does nothing, the kernel refuses the arguments."""
 

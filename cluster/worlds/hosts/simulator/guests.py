@@ -36,6 +36,8 @@ ARGUMENTS = (14, 13, 12, 7, 9, 8)
 """Indexes of the registers with the arguments of a system call."""
 AT_CALL, AT_RETURN, TRAPPED, INTERRUPTED = 0x7057F, 0x857F, 0x57F, 0x137F
 """The status of a thread that is stopped before a call, after one, by SIGTRAP and by SIGSTOP."""
+SYSCALL = b"\x0f\x05"
+"""The instruction."""
 Registers = ctypes.c_long * 27
 PAIR = Struct("qq")
 """A timespec, a timeval or an iovec."""

@@ -8,29 +8,13 @@ its function is replaced when the loader maps the library, like those of the vDS
 from __future__ import annotations
 
 import mmap
-from struct import Struct
 
 from reprise.cluster.worlds.hosts.simulator.clock_page import ClockPage
 from reprise.cluster.worlds.hosts.simulator.guests import Thread
 from reprise.cluster.worlds.hosts.simulator.system_calls import Handler, handles
+from reprise.cluster.worlds.linux.exports import find_export
 
 _LIBRARY, _FUNCTION = "libstdc++", b"_ZNSt13random_device9_M_getvalEv"
-_HEADER, _SECTION, _SYMBOL = Struct("40xQ12xH"), Struct("4xI8xQQQI20x"), Struct("I2xHQ8x")
-_DYNAMIC_SYMBOLS = 11
-
-
-def offset_of(library: mmap.mmap, function: bytes) -> int:
-    """Return where in its file a library has a function that it exports; 0: nowhere. See elf(5)."""
-    start, count = _HEADER.unpack_from(library)
-    sections = [*_SECTION.iter_unpack(library[start : start + count * _SECTION.size])]
-    for kind, _, start, size, link in sections:
-        symbols = library[start : start + size] if kind == _DYNAMIC_SYMBOLS else b""
-        for name, section, value in _SYMBOL.iter_unpack(symbols):
-            at = sections[link][2] + name
-            if section and library[at : at + len(function) + 1] == function + b"\0":
-                _, address, offset, *_ = sections[section]
-                return int(value - address + offset)
-    return 0
 
 
 class RandomDevice:
@@ -51,7 +35,8 @@ class RandomDevice:
             return
         if path not in self._offsets:
             with mmap.mmap(thread.borrow(descriptor), 0, prot=mmap.PROT_READ) as library:
-                self._offsets[path] = offset_of(library, _FUNCTION)
+                function = find_export(library, _FUNCTION)
+            self._offsets[path] = function.offset if function else 0
         function_offset = self._offsets[path]
 
         def mapped(address: int) -> None:

@@ -21,6 +21,7 @@ import subprocess
 import traceback
 from collections.abc import Callable
 from contextlib import closing, suppress
+from functools import partial
 from hashlib import blake2b
 from itertools import chain
 from pathlib import Path
@@ -33,11 +34,13 @@ from reprise.cluster.worlds.errors import WorldFailed, WorldMissing
 from reprise.cluster.worlds.hosts.namespaces.namespaces import BRIDGE_ADDRESS
 from reprise.cluster.worlds.hosts.simulator import programs
 from reprise.cluster.worlds.hosts.simulator.clocks import START_NS
-from reprise.cluster.worlds.hosts.simulator.debugging import hand_over
+from reprise.cluster.worlds.hosts.simulator.debugging import hand_over, real_id
 from reprise.cluster.worlds.hosts.simulator.devices import make_network
 from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN, FixedWorld
 from reprise.cluster.worlds.hosts.simulator.logs import GuestLogs
 from reprise.cluster.worlds.hosts.simulator.prepared import Kept
+from reprise.cluster.worlds.hosts.simulator.python_prompt.interpreter import NoPrompt
+from reprise.cluster.worlds.hosts.simulator.python_prompt.prompt import prompt_in
 from reprise.cluster.worlds.hosts.simulator.scheduler import NOW
 from reprise.cluster.worlds.hosts.simulator.supervisor import (
     RunnerEnded,
@@ -99,10 +102,18 @@ class SimulationEnd(msgspec.Struct, kw_only=True):
     """The most that the supervisor has used."""
     stopped: list[int] = []
     """The processes of `Simulation.debugged`, by their ids on the real machine."""
+    is_at_call: bool = False
+    """Whether an armed call or `Simulation.printed` has stopped it, and not the time."""
+    has_pdb: bool = False
+    """Whether pdb starts in one of them when the harness sends a byte; see `python_prompt`."""
+    why_no_pdb: str = ""
+    """Of a node that runs Python."""
     down_since_ns: int | None = None
-    """If it has none: when they ended, since the load began. None: before that, or never."""
+    """If it has no process: when they ended, since the load began. None: before that, or never."""
     release: Callable[[], None] | None = None
     """Ends the `stopped` processes."""
+    connection: socket.socket | None = None
+    """To their supervisor."""
 
     @property
     def cpu_s(self) -> float:
@@ -139,7 +150,7 @@ def serve(runner: Callable[[], None]) -> NoReturn:
 
 def _isolate(runner: Callable[[], None], *, logged: bool) -> NoReturn:
     """Make the namespaces, and fork the supervisor."""
-    as_root = os.geteuid() == 0
+    as_root, run_pdb = os.geteuid() == 0, None
     try:
         call("prctl", _SET_DEATH_SIGNAL, signal.SIGKILL, 0, 0, 0)
         outside = f"/proc/self/fd/{os.open('/', os.O_PATH)}"
@@ -168,14 +179,14 @@ def _isolate(runner: Callable[[], None], *, logged: bool) -> NoReturn:
         _choose_processor(claim, pid)
         with open(0, "rb", closefd=False) as requests:
             simulation = pickle.load(requests)  # noqa: S301 - from the harness
-        ending = _supervise(simulation, world, outside, pid, network)
+        ending, run_pdb = _supervise(simulation, world, outside, pid, network)
     except (WorldMissing, WorldFailed) as error:
         ending = SimulationEnd(error=error)
     except BaseException:  # noqa: BLE001 - this copy of the server must not go on
         ending = SimulationEnd(
             error=RuntimeError(f"the simulator has failed:\n{traceback.format_exc()}")
         )
-    _reply(ending)
+    _reply(ending, run_pdb)
 
 
 def _choose_processor(claim: socket.socket, runner: int) -> None:
@@ -210,11 +221,11 @@ def _be_runner(runner: Callable[[], None], *, logged: bool) -> NoReturn:
 
 def _supervise(
     simulation: Simulation, world: FixedWorld, outside: str, *runner: int
-) -> SimulationEnd:
+) -> tuple[SimulationEnd, Callable[[], None] | None]:
     """Run the simulation, end its guests and copy its files. `outside` leads to the real root
-    folder.
+    folder. Also return the function that runs pdb, if a node gets that.
     """
-    ending = SimulationEnd()
+    ending, run_pdb = SimulationEnd(), None
     logs = GuestLogs(simulation.nodes, outside, simulation.folder)
     with open(outside + (simulation.calls or os.devnull), "w", encoding="utf-8") as calls:
         supervisor = Supervisor(simulation, world, calls if simulation.calls else None, logs)
@@ -238,10 +249,7 @@ def _supervise(
     if ending.result is None:
         ending.trace = supervisor.assertions.trace(supervisor.began_ns)
     if simulation.debugged and ending.result is None and not ending.obstacle:
-        node = supervisor.node(simulation.debugged)
-        ending.stopped = hand_over(node, supervisor.tracer, outside)
-        if node.ended_ns > supervisor.began_ns:
-            ending.down_since_ns = node.ended_ns - supervisor.began_ns
+        run_pdb = _keep_stopped(simulation, supervisor, ending, outside)
     if not ending.stopped:
         supervisor.tracer.kill_all()
     tracer = supervisor.tracer
@@ -252,7 +260,7 @@ def _supervise(
     ending.fingerprint = digest.hexdigest()
     ending.executed = [*tracer.executed]
     ending.opened = [*supervisor.names.opened]
-    ending.load_ns = now_ns - supervisor.began_ns if supervisor.began_ns else 0
+    ending.load_ns = supervisor.load_ns()
     ending.simulated_ns = now_ns - START_NS
     ending.calls = tracer.calls
     ending.memory_bytes = resource.getrusage(resource.RUSAGE_SELF).ru_maxrss * 1024
@@ -270,15 +278,40 @@ def _supervise(
         with closing(supervisor.secrets):
             _copy_files(os.open(outside + simulation.folder, os.O_PATH))
             logs.fill_holes(outside + simulation.folder)
-    return ending
+    return ending, run_pdb
 
 
-def _check(supervisor: Supervisor) -> None:
-    # A harness that was killed can end nothing, but its socket closes.
+def _keep_stopped(
+    simulation: Simulation, supervisor: Supervisor, ending: SimulationEnd, outside: str
+) -> Callable[[], None] | None:
+    """Note the debugged node in `ending`. Hand it over, or return the function that runs pdb."""
+    node, prompt = supervisor.node(simulation.debugged), None
+    ending.is_at_call = supervisor.stopped_at is not None
+    if node.ended_ns > supervisor.began_ns:
+        ending.down_since_ns = node.ended_ns - supervisor.began_ns
+    try:
+        prompt = prompt_in(node, supervisor.stopped_at) if simulation.opens_pdb else None
+    except NoPrompt as reason:
+        ending.why_no_pdb = str(reason)
+    if prompt is None:
+        ending.stopped = hand_over(node, supervisor.tracer, outside)
+        return None
+    ending.has_pdb = True
+    ending.stopped = [real_id(process, outside) for process in node.processes.values()]
+    is_crashed = ending.is_at_call and simulation.printed is None
+    return partial(prompt.serve, supervisor.for_lone_thread, is_crashed=is_crashed)
+
+
+def _end_with_harness(*_: object) -> None:
+    """A harness that was killed can end nothing, but its socket closes."""
     hung_up = select.poll()
     hung_up.register(0, select.POLLRDHUP)
     if hung_up.poll(0):
         os._exit(1)
+
+
+def _check(supervisor: Supervisor) -> None:
+    _end_with_harness()
     now_ns = supervisor.clock[NOW]
     began_ns = supervisor.began_ns
     with suppress(OSError):
@@ -297,10 +330,13 @@ def _copy_files(folder: int) -> None:
         subprocess.run(command, pass_fds=[folder], check=True, capture_output=True)
 
 
-def _reply(ending: SimulationEnd) -> NoReturn:
+def _reply(ending: SimulationEnd, run_pdb: Callable[[], None] | None = None) -> NoReturn:
     with suppress(OSError), open(0, "wb") as replies:
         pickle.dump(ending, replies)
         replies.flush()
-        if ending.stopped:
-            os.read(0, 1)  # they end with this process, when the socket is closed
+        # The stopped processes end with this one, when the socket is closed.
+        if ending.stopped and os.read(0, 1) and run_pdb:
+            signal.signal(signal.SIGALRM, _end_with_harness)  # a command of pdb may never return
+            signal.setitimer(signal.ITIMER_REAL, _CHECK_S, _CHECK_S)
+            run_pdb()
     os._exit(0)

@@ -15,7 +15,7 @@ import socket
 import subprocess
 import sys
 import threading
-from collections.abc import Callable, Mapping
+from collections.abc import Callable, Iterator, Mapping
 from contextlib import suppress
 from typing import Any
 
@@ -24,6 +24,7 @@ from msgspec.structs import replace
 from reprise.cluster.python_path import IMPORT_FOLDER
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.hosts.simulator.armed_calls import ARMED_CALL, ArmedCall
+from reprise.cluster.worlds.hosts.simulator.python_prompt.prompt import PromptText
 from reprise.cluster.worlds.hosts.simulator.server import POSITION, SimulationEnd
 from reprise.cluster.worlds.hosts.simulator.supervisor import Simulation
 from reprise.cluster.worlds.hosts.simulator.system_calls import PERSONALITY
@@ -87,6 +88,29 @@ class _Server:
             self._process.wait()
 
 
+class PdbConnection:
+    """The harness's side of `python_prompt`."""
+
+    def __init__(self, supervisor: socket.socket) -> None:
+        self._supervisor = supervisor
+
+    def texts(self) -> Iterator[PromptText]:
+        """Start pdb, and yield what it says up to its last words. Raises WorldFailed."""
+        text = PromptText("prints")
+        try:
+            self._supervisor.sendall(b"\1")
+            with self._supervisor.makefile("rb") as messages:
+                while text.kind in ("prints", "asks"):
+                    yield (text := pickle.load(messages))  # noqa: S301 - from our server
+        except (OSError, EOFError, pickle.UnpicklingError) as error:
+            raise WorldFailed(f"the simulator has ended while pdb ran ({error})") from None
+
+    def send(self, line: str) -> None:
+        """Answer a text that asks."""
+        with suppress(OSError):  # `texts` tells
+            self._supervisor.sendall(os.fsencode(f"{line}\n"))
+
+
 def simulate(
     module: str,
     simulation: Simulation,
@@ -120,7 +144,7 @@ def simulate(
         server.close(at_once=True)
         raise
     if ending.stopped:
-        ending.release = server.close
+        ending.release, ending.connection = server.close, server.socket
     else:
         _own.server = server
     return ending

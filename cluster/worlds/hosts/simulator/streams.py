@@ -168,7 +168,7 @@ class Streams:
             flags = fcntl(copy, F_GETFL)
             if self._sockets.fails(thread, descriptor, found, reads=False):
                 return
-            read = partial(_gathered, thread, address, size)
+            read = partial(gathered, thread, address, size)
             if self._sockets.send_datagram(thread, descriptor, 0, read):
                 return
             # A poll promises room for some bytes only, and the kernel would wait for the rest.
@@ -179,9 +179,9 @@ class Streams:
         elif not self._files.on_disk(found):
             # It takes no time, so that a print which is added leaves the run as it was.
             self.writes_outside(thread, found)
-            self._assertions.writes(thread, copy, partial(_gathered, thread, address, size))
+            self._assertions.writes(thread, copy, partial(gathered, thread, address, size))
         elif (flags := fcntl(copy, F_GETFL)) & os.O_ACCMODE and self._step(thread):
-            self._write_file(thread, copy, flags, _gathered(thread, address, size))
+            self._write_file(thread, copy, flags, gathered(thread, address, size))
 
     def writes_outside(self, thread: Thread, found: os.stat_result) -> None:
         """Note that a guest is about to write to a file on no disk, which may be its log."""
@@ -224,7 +224,7 @@ class Streams:
         if thread.number == _SENDTO:
             target = more[2]
             header = 0
-            read = partial(_gathered, thread, address, more[0])
+            read = partial(gathered, thread, address, more[0])
         else:
             target = thread.integer(address)
             header = address
@@ -343,7 +343,8 @@ def _pieces(thread: Thread, address: int, size: int) -> list[tuple[int, int]]:
     return messages.vector(thread, address, size) if is_vector else [(address, size)]
 
 
-def _gathered(thread: Thread, address: int, size: int) -> bytes:
+def gathered(thread: Thread, address: int, size: int) -> bytes:
+    """Return the bytes that a thread is about to write."""
     if thread.number not in _VECTORED:
         return thread.peek(address, min(size, _BYTES_MAX))
     pieces = messages.vector(thread, address, size)

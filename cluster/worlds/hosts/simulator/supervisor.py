@@ -55,6 +55,7 @@ from reprise.cluster.worlds.hosts.simulator.network import GuestNetwork
 from reprise.cluster.worlds.hosts.simulator.path_calls import PathCalls
 from reprise.cluster.worlds.hosts.simulator.pending_signals import interrupt
 from reprise.cluster.worlds.hosts.simulator.prepared import Archive, Prepared
+from reprise.cluster.worlds.hosts.simulator.printed_event import PrintedEvent, PrintWatch
 from reprise.cluster.worlds.hosts.simulator.processor_time import ProcessorTime
 from reprise.cluster.worlds.hosts.simulator.random_device import RandomDevice
 from reprise.cluster.worlds.hosts.simulator.recording import ActivityRecorder
@@ -115,6 +116,10 @@ class Simulation(msgspec.Struct, frozen=True, kw_only=True):
     """The node that is left stopped at `until_ns`, until `SimulationEnd.release`."""
     armed_since_ns: int | None = None
     """Stop at the first armed call of `debugged` after this time of the load."""
+    printed: PrintedEvent | None = None
+    """Stop at the call that prints this."""
+    opens_pdb: bool = False
+    """Whether `debugged` gets pdb if it runs Python."""
     shows_armed_calls: bool = False
     shows_nodes: bool = False
     """See `armed_calls`."""
@@ -161,6 +166,9 @@ class Supervisor:
         self._scheduler = scheduler = ThreadScheduler(page.clock, self._draws("schedule"))
         self._log = SystemCallLog(calls, page.clock, simulation.calls_of) if calls else None
         self.tracer = Tracer(scheduler, page, self._log)
+        self.for_lone_thread = (self.tracer, scheduler, page)
+        self.stopped_at: Thread | None = None
+        """The thread whose armed call or print has stopped the simulation."""
         ips = addresses(simulation.nodes, simulation.containers)
         world.name_hosts(ips)
         self._nodes = {name: GuestNode(name, ip, simulation.seed) for name, ip in ips.items()}
@@ -248,6 +256,17 @@ class Supervisor:
         parts += [page, self._spins, AsynchronousIO(scheduler, waits, self.tracer.handler_of)]
         self.tracer.use([self, waits, files, sockets, Signals(scheduler, self.tracer), *parts])
         self._change_libraries(status)
+        if printed := self._simulation.printed:
+            write = self.tracer.handler_of("write")
+            self.tracer.use([PrintWatch(printed, write, self.load_ns, self._stop_at)])
+
+    def load_ns(self) -> int:
+        """Return the time since the load began; 0: it has not."""
+        return self.clock[NOW] - self.began_ns if self.began_ns else 0
+
+    def _stop_at(self, thread: Thread) -> None:
+        self.stopped_at = thread
+        raise SimulationStopped(None)
 
     def run(self, runner: int, network: int) -> None:
         """Run the stopped child `runner`, which is in `network`, and all that it orders.
@@ -301,7 +320,7 @@ class Supervisor:
         time_ns = self.clock[NOW] - self.began_ns
         is_due = wanted.armed_since_ns is not None and time_ns > wanted.armed_since_ns
         if is_due and thread.node.name == wanted.debugged:
-            raise SimulationStopped(None)
+            self._stop_at(thread)
         if wanted.shows_armed_calls:
             show_to_harness(thread, time_ns, self.secrets.known, self.logs.outside)
 

@@ -21,6 +21,7 @@ import os
 import signal
 from collections.abc import Iterable
 from contextlib import suppress
+from functools import partial
 from struct import Struct
 
 from reprise.cluster.worlds.hosts.simulator.call_log import SystemCallLog
@@ -92,6 +93,12 @@ class Tracer:
     def handler_of(self, name: str) -> Handler:
         """Return the handler of a call."""
         return self._handlers[NUMBERS[name]][0]
+
+    def divert(self, gate: Handler) -> None:
+        """From now on give each call to `gate`, with its handler before the thread, and log none."""
+        self._log = None
+        for number, (handler, _) in self._handlers.items():
+            self._handlers[number] = (partial(gate, handler), False)
 
     def adopt(self, pid: int, program: GuestProgram) -> Thread:
         """Take over a child that has asked to be traced and stops itself. Raises WorldMissing if it

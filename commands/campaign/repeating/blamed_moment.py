@@ -1,0 +1,56 @@
+"""Choose where ``replay --debug`` stops a system if the user gives no time: at the node and the
+moment of a finding.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from typing import NamedTuple
+
+from reprise.cluster.raft_lines import Found
+from reprise.cluster.trace import Event, Reported
+from reprise.commands.campaign.repeating.interface import RepeatJob
+from reprise.commands.campaign.run.replay import chosen_cause
+from reprise.harness.checkers.finding import Finding
+from reprise.harness.checkers.raft.violations import with_quotes
+from reprise.harness.records.failure_cause import findings_of
+from reprise.reports.finding_operations import compared_operations, named_operations
+
+
+class BlamedMoment(NamedTuple):
+    """A finding, with its node and its time of the load."""
+
+    found: Finding
+    node: str
+    time_ns: int
+    printed: Found | None
+    """The event of Raft that breaks a rule."""
+
+
+def blamed_moment(job: RepeatJob, trace: Sequence[Event], only: str) -> BlamedMoment | None:
+    """Return the earliest finding of the job's cause that names a node, or the node `only`."""
+    if (cause := chosen_cause(job.run, job.cause)) is None:
+        return None
+    results = job.run.read_results()
+    history = job.run.read_history().operations
+    moments = []
+    for found in findings_of(cause.signature, results):
+        node, time_ns = found.node, found.time_ns
+        if not node and (named := named_operations(found, history)):
+            wrong_answer = (compared_operations(found, named) or named)[-1].ended
+            node, time_ns = wrong_answer.node, wrong_answer.time_ns
+        if node in results.nodes and only in ("", node) and time_ns is not None:
+            moments.append(BlamedMoment(found, node, max(0, time_ns), _quoted(found, trace)))
+    return min(moments, key=lambda moment: moment.time_ns, default=None)
+
+
+def _quoted(found: Finding, trace: Sequence[Event]) -> Found | None:
+    """Many events may have the time of the finding. If it quotes two, the later breaks the rule."""
+    quoted = [
+        event.body
+        for event in trace
+        if isinstance(event, Reported)
+        and (event.node, event.at_ns) == (found.node, found.time_ns)
+        and with_quotes("", event) in found.what
+    ]
+    return quoted[-1] if quoted else None
