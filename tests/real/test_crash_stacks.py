@@ -174,7 +174,7 @@ def test_the_suggested_command_stops_at_the_armed_call(tmp_path, capsys, functio
     until_s = float(capsys.readouterr().out.split("--until ")[1].split("s --debug n1")[0])
 
     job = job_for(open_run(run), {}, quiet=True)
-    stopped = look_into(job, ReplayInspection(until_s=until_s, debugged="n1"))
+    stopped = look_into(job, ReplayInspection(until_s=until_s, debugged="n1", no_pdb=True))
     try:
         dump = subprocess.check_output(stopped.summary["processes"][0]["py_spy"].split(), text=True)
     finally:

@@ -100,8 +100,11 @@ class Session:
 
 
 @contextmanager
-def debugging(run: Path, until: str, *, prefix=(), stdin=subprocess.PIPE) -> Iterator[Session]:
+def debugging(
+    run: Path, until: str, *options: str, prefix=(), stdin=subprocess.PIPE
+) -> Iterator[Session]:
     words = [*prefix, *REPRISE, "replay", run, "--until", until, "--debug", "n1", "--json"]
+    words += options
     pipe = subprocess.PIPE
     with subprocess.Popen(words, stdin=stdin, stdout=pipe, stderr=pipe, text=True) as command:
         try:
@@ -142,7 +145,7 @@ def test_py_spy_shows_a_wrapped_python_node_before_the_call_of_a_time(python_run
     calls = Path(json.loads(capsys.readouterr().out)["calls"]).read_text()
     when = re.search(r"^([\d.]+) n1 \d+ write\(\d+<\./log>", calls, re.MULTILINE)[1]
 
-    with debugging(python_run, f"{when}s") as session:
+    with debugging(python_run, f"{when}s", "--no-pdb") as session:
         server, shell = session.processes
         stacks = printed(*shlex.split(server["py_spy"]))
         log = Path(f"/proc/{server['pid']}/cwd/log").read_bytes()
@@ -192,6 +195,8 @@ def test_a_node_that_is_down_is_refused_with_its_last_moment(redis_run, capsys) 
     ("words", "message"),
     [
         (["--debug", "n1"], "--debug needs --until"),
+        (["--debug"], "--debug needs a node of the system (n1), and --until"),
+        (["--no-pdb"], "--no-pdb needs --debug"),
         (["--debug", "n7", "--until", "0.1s"], "'n7' is no node of the run"),
         (["--debug", "n1", "--until", "0.1s", "--times", "2"], "neither --world nor --times"),
     ],

@@ -45,12 +45,13 @@ def blamed_moment(job: RepeatJob, trace: Sequence[Event], only: str) -> BlamedMo
 
 
 def _quoted(found: Finding, trace: Sequence[Event]) -> Found | None:
-    """Many events may have the time of the finding. If it quotes two, the later breaks the rule."""
-    quoted = [
-        event.body
+    """Many events may have the time of the finding. The one that it quotes last breaks the rule."""
+    events = [
+        event
         for event in trace
         if isinstance(event, Reported)
         and (event.node, event.at_ns) == (found.node, found.time_ns)
-        and with_quotes("", event) in found.what
+        and event.at_ns > 1  # all events before the load have this time
     ]
-    return quoted[-1] if quoted else None
+    last = max(events, key=lambda event: found.what.rfind(with_quotes("", event)), default=None)
+    return last.body if last and found.event == Reported.__struct_config__.tag else None

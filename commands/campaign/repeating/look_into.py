@@ -31,6 +31,8 @@ from reprise.reports.crash_lines import until_option
 
 _BEFORE_END_NS = 4000
 """A replay stops only at a system call; the last before a node ends is within this time."""
+_LAST_CALL_NS = 1000
+"""Less than a call takes: a stop so long before a node exits is at the call of that exit."""
 _AFTER_CRASH_NS = 1000
 """The time of a crash is rounded up to microseconds."""
 _PRINTED_WITHIN_NS = 50_000_000
@@ -126,23 +128,30 @@ def _replay(job: RepeatJob, stop: _Stop, folder: Path, calls: str) -> Simulation
             opens_pdb=not look.no_pdb,
         )
 
+    if blamed is None:
+        return replay(None if look.until_s is None else round(look.until_s * 1e9))
     # No single write has the event if it comes from a map of the log, or if its line is split.
-    for body in (blamed.printed, None) if blamed and blamed.printed else ():
-        assert blamed is not None
+    for body in (blamed.printed, None) if blamed.printed else ():
         printed = PrintedEvent(node=blamed.node, time_ns=blamed.time_ns, body=body)
         ending = replay(blamed.time_ns + _PRINTED_WITHIN_NS, printed)
         if ending.is_at_call:
             return ending
         if ending.release is not None:
             ending.release()
-    return replay(None if look.until_s is None else round(look.until_s * 1e9))
+    ending = replay(blamed.time_ns)
+    if ending.stopped or ending.down_since_ns is None:
+        return ending
+    return replay(max(0, ending.down_since_ns - _LAST_CALL_NS))
 
 
 def _stop_lines(stop: _Stop, ending: SimulationEnd) -> list[str]:
     lines, where = [], f" {stop.crash.end.message}" if stop.crash else ""
     if stop.blamed:
         lines.append(f"{stop.blamed.found.checker}: {summary_of(stop.blamed.found)}")
-        where = " at the call that prints the event" if ending.is_at_call else " at that moment"
+        where = " at the time of this finding"
+        if stop.blamed.time_ns - ending.load_ns >= _LAST_CALL_NS:
+            where = " just before it ends"
+        where = " at the call that prints the event" if ending.is_at_call else where
     if ending.why_no_pdb:
         lines.append(f"pdb cannot start, because {ending.why_no_pdb}")
     advice = "" if ending.has_pdb else " Look at it from another terminal:"

@@ -95,7 +95,7 @@ class Tracer:
         return self._handlers[NUMBERS[name]][0]
 
     def divert(self, gate: Handler) -> None:
-        """From now on give each call to `gate`, with its handler before the thread, and log none."""
+        """From now on log no call, and give each to `gate`, with its handler first."""
         self._log = None
         for number, (handler, _) in self._handlers.items():
             self._handlers[number] = (partial(gate, handler), False)

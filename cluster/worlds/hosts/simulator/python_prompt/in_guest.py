@@ -68,19 +68,13 @@ def _debugger(console: _Console, last_words: int) -> Any:
 
     class Debugger(pdb.Pdb):  # type: ignore[name-defined,misc]  # imported late
         def do_quit(self, _: str) -> None:
-            """q(uit)
-
-            End the replay.
-            """
+            """End the replay."""
             os.write(last_words, b"")  # BdbQuit would run the program's handlers
 
         do_q = do_exit = do_quit
 
         def do_stacks(self, number: str) -> None:
-            """stacks [number]
-
-            List the threads and the waiting tasks of asyncio, or look at one of them.
-            """
+            """List the threads and the waiting tasks of asyncio. With a number, look at one."""
             stacks = [(name, stack) for name, stack in (*_threads(), *_tasks()) if stack]
             if not number:
                 for at, (name, stack) in enumerate(stacks[:_STACKS_SHOWN]):

@@ -1,8 +1,8 @@
 """Runs one thread of a simulation that has stopped, and calls functions in it.
 
 Its system calls still go to their handlers, so it has its disk, its sockets and its clock. But no
-timer fires and nothing is drawn: the other nodes and the network stand still. So do the other
-threads of its process, except while it waits for a lock, which one of them may hold.
+timer fires: the other nodes and the network stand still. So do the other threads of its process,
+except while it waits for a lock, which one of them may hold.
 """
 
 from __future__ import annotations
@@ -43,7 +43,7 @@ _GET_FLOATS, _SET_FLOATS, _FLOATS_BYTES = 14, 15, 512
 """Requests of ptrace for the registers of floating point numbers, and their size."""
 _NOT_MADE = -38
 """The result of a call at which a thread has just arrived."""
-_FUTEX = NUMBERS["futex"]
+_FUTEX, _SPINS = NUMBERS["futex"], NUMBERS["preempted"]
 _IMMOVABLE = ("clone", "fork", "vfork", "exit", "preempted")
 """After these a thread is not between two steps of a function, or would never stop again."""
 
@@ -87,6 +87,7 @@ class LoneThread:
         self._floats = ctypes.create_string_buffer(_FLOATS_BYTES)
         self._stack = 0
         self._tracer.divert(self._gate)
+        thread.node.watcher = None  # an armed fault would wait for the runner
         page.write(ZEROS.start - len(_RETURN_CODE), _RETURN_CODE)
         clock[MONOTONIC], clock[WALL] = thread.node.clock.offsets(clock[NOW])
         clock[READINGS_LEFT] = NEVER - 1
@@ -141,16 +142,25 @@ class LoneThread:
     def _run(self) -> None:
         """Run the thread until it is held or has to wait, and then do what may end that wait."""
         thread = self._thread
-        if self._turn(thread) or not thread.again:
+        is_further = self._turn(thread)
+        if thread.suspended:
+            raise CannotGoOn("starts a process or ends a thread, and nothing else goes on")
+        if is_further or not thread.again:
             return
+        sleepers = [thread]
         if thread.number == _FUTEX:
-            others = sorted(thread.process.threads.values(), key=self._distance_from_lock)
-            if any(self._turn(it) for it in others if it is not thread and is_movable(it)):
+            others = [
+                other
+                for other in thread.process.threads.values()
+                if other is not thread and not other.suspended and other.number != _SPINS
+            ]
+            if any(map(self._turn, sorted(others, key=self._distance_from_lock))):
                 return
-        elif thread.timer is not None and thread.poller is None:  # it sleeps, or waits for its disk
-            self._clock[NOW] = max(self._clock[NOW], thread.timer[0])
-            return
-        raise CannotGoOn(f"waits in {NAMES[thread.number]}, and nothing else goes on")
+            # An extension may keep the global lock while it waits for the disk.
+            sleepers = others if self._is_at_own_lock(thread) else []
+        if not (ends_ns := [end_ns for each in sleepers if (end_ns := _end_of_sleep_ns(each))]):
+            raise CannotGoOn(f"waits in {NAMES[thread.number]}, and nothing else goes on")
+        self._clock[NOW] = max(self._clock[NOW], min(ends_ns))
 
     def _turn(self, thread: Thread) -> bool:
         """Let a thread try its call again; return whether it has got further."""
@@ -179,6 +189,13 @@ class LoneThread:
     def _distance_from_lock(self, thread: Thread) -> tuple[bool, bool]:
         """A thread that has nothing to do with the lock should stay where it is."""
         return not self._is_at_own_lock(thread), thread.number != _FUTEX
+
+
+def _end_of_sleep_ns(thread: Thread) -> int:
+    """Return 0 unless it waits for nothing but the time, as in a sleep or an fsync."""
+    if thread.timer is None or thread.poller is not None or thread.number == _FUTEX:
+        return 0
+    return int(thread.timer[0])
 
 
 def _is_before_call(thread: Thread) -> bool:
