@@ -64,13 +64,13 @@ def episode(*steps: str, time_s: float = 0.3) -> dict:
     return {"f": "episode", "when": {"kind": "at", "time_s": time_s}, "value": {"steps": [*steps]}}
 
 
-def run_of(folder: Path, server: str, python: str = sys.executable, **more) -> Path:
+def run_of(folder: Path, server: str, python: str = sys.executable, keys: str = "", **more) -> Path:
     """Run a server of the protocol of Redis, behind a shell."""
     (folder / "server.py").write_text(server)
     (folder / "cmd.py").write_text("")
     command = f"{python} -S {{here}}/server.py {{address}} {{port}}; exit"
     system = folder / "system.toml"
-    system.write_text(f'[system]\ncommand = ["sh", "-c", "{command}"]\nprotocol = "redis"\n')
+    system.write_text(f'[system]\ncommand = ["sh", "-c", "{command}"]\nprotocol = "redis"\n{keys}')
     result = reprise.run(
         "set",
         system=str(system),
@@ -189,10 +189,21 @@ def test_a_node_stops_in_the_call_of_its_crash_and_cannot_go_on(tmp_path) -> Non
 
 
 @pytest.mark.long("variants")
+def test_an_event_from_a_map_stops_at_the_first_print_of_its_moment(tmp_path) -> None:
+    """Only the runner knows the map."""
+    server = SERVER.replace("""{"raft":"voted","term":1,"candidate":"%s"}""", "term 1: for %s")
+    keys = "raft_events = { voted = 'term (?P<term>1): for (?P<candidate>.)' }"
+
+    code, printed = debugged(run_of(tmp_path, server, keys=keys), "p candidate, number")
+
+    assert (code, "(Pdb) ('a', 2)" in printed) == (0, True)
+
+
+@pytest.mark.long("variants")
 def test_a_node_that_has_exited_stops_just_before(tmp_path) -> None:
     """The finding has no event."""
     server = SERVER.replace("if number == 2:", "if number == 2 and os._exit(3):")
-    run = run_of(tmp_path, server)
+    run = run_of(tmp_path, server, f"exec {sys.executable}")
 
     code, printed = debugged(run, "p 'number', number", options=["--debug", "--cause", "ended"])
 

@@ -8,6 +8,7 @@ except while it waits for a lock, which one of them may hold.
 from __future__ import annotations
 
 import ctypes
+import errno
 from collections.abc import Callable
 from struct import pack
 
@@ -41,7 +42,7 @@ _RED_ZONE_BYTES = 128
 """Below its stack pointer a function may keep so much."""
 _GET_FLOATS, _SET_FLOATS, _FLOATS_BYTES = 14, 15, 512
 """Requests of ptrace for the registers of floating point numbers, and their size."""
-_NOT_MADE = -38
+_NOT_MADE = -errno.ENOSYS
 """The result of a call at which a thread has just arrived."""
 _FUTEX, _SPINS = NUMBERS["futex"], NUMBERS["preempted"]
 _IMMOVABLE = ("clone", "fork", "vfork", "exit", "preempted")

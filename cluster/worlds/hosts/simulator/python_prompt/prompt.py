@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import os
 import pickle
-from collections.abc import Callable
 from pathlib import Path
 from typing import Literal, NamedTuple, NoReturn
 
@@ -100,7 +99,6 @@ class _Console:
     def __init__(self, code: bytes) -> None:
         self.has_asked = False
         self._unread = code
-        self._lines: Callable[[], bytes] = open(0, "rb", closefd=False).readline  # noqa: SIM115 - until the exit
 
     def answer(self, thread: Thread) -> bool:
         descriptor, address, size, *_ = thread.arguments
@@ -122,7 +120,8 @@ class _Console:
         if not self._unread:
             self.has_asked = True
             _tell(PromptText("asks"))
-            self._unread = self._lines() or _end("ends", "")
+            with open(0, "rb", closefd=False) as harness:  # it sends no more than this line
+                self._unread = harness.readline() or _end("ends", "")
         data, self._unread = self._unread[:size], self._unread[size:]
         return data
 
