@@ -124,9 +124,7 @@ def _malformed(events: Sequence[Reported]) -> list[Reported]:
 
 def _is_meant_as_event(event: Reported) -> bool:
     """A program that knows nothing of events may well log ``"raft": "started"``."""
-    return type(event.body) not in (NodeStarted, SnapshotInstalled) or (
-        event.body != type(event.body)()
-    )
+    return event.body not in (NodeStarted(), SnapshotInstalled())
 
 
 def _unreadable(malformed: Sequence[Reported]) -> str:
