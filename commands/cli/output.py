@@ -16,6 +16,7 @@ import click
 import msgspec
 
 from reprise.cluster.command_name import CALLED, as_called
+from reprise.cluster.trace import Reported
 from reprise.cluster.worlds.hosts.simulator.departures import blame, listed
 from reprise.commands.cli.accepted_lines import (
     CAUSES_SHOWN,
@@ -188,6 +189,10 @@ def _loss_lines(summary: Summary, card: Card | None) -> list[str]:
     return lines
 
 
+def _quotes_an_event(evidence: Mapping[str, Any]) -> bool:
+    return Finding.of(evidence).event == Reported.__struct_config__.tag
+
+
 def _command_blocks(summary: Summary, card: Card | None) -> list[Block]:
     """Return the command that repeats a run, and what else can be done with that run."""
     if summary.valid is True:
@@ -198,6 +203,8 @@ def _command_blocks(summary: Summary, card: Card | None) -> list[Block]:
     where = "that crash"
     if card and any(line.place for line in card.lines):
         debug, where = "--debug", "the wrong step"
+    elif not debug and any(map(_quotes_an_event, summary.evidence[:1])):
+        debug, where = "--debug", "that event"
     lines: list[str] = [Verbatim(f"  reproduce: {command}")]
     lines += (
         [f"  debug:     add {debug} to stop the node at {where}"] if debug and is_replayable else []

@@ -247,3 +247,11 @@ def descendants(pid: int) -> list[int]:
     lists = Path(f"/proc/{pid}/task").glob("*/children")
     children = [int(word) for file in lists for word in file.read_text().split()]
     return [each for child in children for each in (child, *descendants(child))]
+
+
+def test_a_finding_that_quotes_an_event_suggests_the_debugger(two_votes, tmp_path) -> None:
+    """No crash has come before it, at which the hint would stop otherwise."""
+    words = ["run", "--scenario", two_votes / "scenario.toml", "--store", tmp_path]
+    done = subprocess.run([*REPLAY[:-1], *words], capture_output=True, text=True, check=False)
+
+    assert "add --debug to stop the node at that event" in done.stdout
