@@ -35,8 +35,9 @@ def row_hashes_of(tables: dict[str, dict[str, Any]]) -> dict[tuple[str, str], in
 
 
 def state_hash_in(snapshot: dict[str, Any]) -> int:
-    """Return the hash of the state that a machine would load from `snapshot`."""
-    return sum(row_hashes_of(snapshot["state"]).values()) + int(snapshot["ceiling"])
+    """Return the hash of the state that a node would load from `snapshot`."""
+    rows_hash = sum(row_hashes_of(snapshot["state"]).values())
+    return rows_hash + int(snapshot["ceiling"]) + hash_of(snapshot["members"])
 
 
 class Machine:

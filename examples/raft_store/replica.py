@@ -43,7 +43,7 @@ class Replica:
             f"started in epoch {self.epoch}: snapshot {self.snapshot_index}, "
             f"applied {self.applied}, log {self.last}"
         )
-        state = {"applied": self.applied, "state": self.machine.fresh_state_hash()}
+        state = {"applied": self.applied, "state": self.fresh_state_hash()}
         self.events.add("started", term=self.term, vote=self.vote, **self.log_end(), **state)
         self.events.flush()
 
@@ -168,8 +168,17 @@ class Replica:
         self.applied = index
         return answer
 
+    def fresh_state_hash(self) -> int:
+        """Hash the machine anew, and the members, which are replicated like its rows."""
+        _, members = self.members_at(self.applied)
+        self.members_hash = hash_of(members) if self.applied else 0
+        return self.machine.fresh_state_hash() + self.members_hash
+
     def report_applied(self) -> None:
-        index, state = self.applied, self.machine.state_hash()
+        index = self.applied
+        if (command := self.command_at(index))[0] == "members":
+            self.members_hash = hash_of(command[1])
+        state = self.machine.state_hash() + self.members_hash
         self.events.add(
             "applied", first=index, index=index, entry_term=self.term_at(index), state=state
         )
@@ -216,4 +225,4 @@ class Replica:
         self.folder.begin("store", [])
         self.load_snapshot(snapshot)
         self.find_members()
-        self.events.add("installed", index=self.applied, state=self.machine.fresh_state_hash())
+        self.events.add("installed", index=self.applied, state=self.fresh_state_hash())

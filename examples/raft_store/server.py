@@ -171,6 +171,8 @@ class Server(Raft):
 
     def take_lead(self) -> None:
         super().take_lead()
+        if not self.last:  # so a node that joins later learns the first members too
+            self.propose(["members", sorted(self.members)])
         self.tick_at = 0.0
         self.expires_at: dict[str, float] = {}
 
