@@ -6,10 +6,10 @@
 
 The store is examples/raft_store, and each defect is a subclass in raft_store/. The group ``known``
 was known while the search was built. The group ``further`` is retold from public reports, and its
-score is blind only as long as nobody tunes the search with it. Each defect gets one search in the
-world local, in which no fault is named. It has one job, except in two groups that get the default
-search: ``real`` has four crash-replay bugs of real stores, and ``operator`` eight reports that need
-an operator's work. Those were chosen without knowledge of the faults, and get ``--budget 5m``.
+score is blind only as long as nobody tunes the search with it. The group ``real`` has four
+crash-replay bugs of real stores, and ``operator`` eight reports that need an operator's work. Those
+were chosen without knowledge of the faults, and get ``--budget 5m``. Each defect gets one default
+search in the world local, in which no fault is named.
 
 `scoring.py` has the rule for the score. After an interruption the same command goes on. The store
 without a defect, ``none``, is searched last, once in each way in which the chosen defects were; the
@@ -57,8 +57,7 @@ def subject(defect: dict[str, Any]) -> tuple[object, ...]:
 
 def search_words(tested: tuple[object, ...], name: str) -> list[object]:
     """Return the words of the search of a `subject` with this defect."""
-    jobs = [] if name in GROUPS["real"] | GROUPS["operator"] else ["--jobs", 1]
-    return [*tested, *jobs, "-o", f"defect={name}"]
+    return [*tested, "-o", f"defect={name}"]
 
 
 def scenario(aimed: dict[str, Any]) -> str:
