@@ -161,7 +161,7 @@ class DiskCrash(msgspec.Struct, frozen=True):
     If it is `torn`, only writes to several sectors count, and the power loss cuts them short.
     If it `counts_opens`, an open that empties a file is a truncate, as it is in the ledger.
 
-    With an `event`, it comes at any operation on any file, once the program has printed that.
+    With an `event`, all operations on all files count, once the program has printed that.
     """
 
     operation: DiskOperation

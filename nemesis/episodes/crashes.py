@@ -13,6 +13,8 @@ from collections.abc import Callable, Sequence
 from fnmatch import fnmatchcase
 from typing import TYPE_CHECKING, Any, Final, cast
 
+from msgspec.structs import replace
+
 from reprise.cluster.raft_lines import without_events
 from reprise.cluster.worlds.disks.file_kinds import is_of_kind
 from reprise.cluster.worlds.event_watch import EventWatch
@@ -105,20 +107,22 @@ class Crashes:
         await self._arm(nodes, how, pattern)
         self._log_positions = {node: self._world.log_end(node) for node in nodes}
 
-    async def arm_event(self, nodes: Sequence[str], how: str, kind: str) -> None:
-        """Crash each of `nodes` after the next Raft event of this kind that it prints.
+    async def arm_event(self, nodes: Sequence[str], how: str, kind: str, steps: str = "0") -> None:
+        """Crash each of `nodes` after the next Raft event of this kind that it prints, and after so
+        many further `steps` on its disk.
 
-        Its disk does that before the next operation. `await_crash` does it if none comes first, or
-        if the disk is on another machine than the log.
+        The disk does that before the next operation. Without steps, `await_crash` does it if none
+        comes first. It always does if the disk is on another machine than the log.
         """
         await self._arm(nodes, how)
         world = cast("SystemWorld", self._world)
+        crash = DiskCrash("write", number=int(steps) + 1, power=how == "power", counts_opens=True)
         for node in nodes:
             event = world.slots[node].next_event(kind)
-            self._events[node] = EventWatch(event)
+            if not (int(steps) and self._learns):
+                self._events[node] = EventWatch(event)
             if self._learns:
-                crash = DiskCrash("write", power=how == "power", counts_opens=True, event=event)
-                await world.arm_disk(node, crash)
+                await world.arm_disk(node, replace(crash, event=event))
 
     async def _arm(self, nodes: Sequence[str], how: str, pattern: str = "") -> None:
         self.recovering = [node for node in nodes if not self._faults.world.running(node)]

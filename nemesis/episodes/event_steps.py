@@ -10,6 +10,7 @@ from typing import Final
 from reprise.harness.planned_fault_names import EventSite
 from reprise.nemesis.episodes.planned_fault_steps import (
     BACKLOG,
+    CATCH_UP_MS,
     MISSED_OPERATIONS,
     SITE_MS,
     PlannedFaultAuthor,
@@ -21,6 +22,10 @@ UNDER_LOAD_MS: Final = 3000
 AFTER_OUTAGE_MS: Final = 15_000
 """How long an event may take that comes with the load, and one that needs a start or an election.
 """
+STEPS_AFTER_START: Final = (1, 3, 5, 8, 12, 18)
+"""Replacing a file takes about five operations on the disk. A node that returns does that for its
+term, then for the snapshot, and then for its log.
+"""
 
 
 def crash_after_event(author: PlannedFaultAuthor, how: str) -> Steps:
@@ -30,6 +35,19 @@ def crash_after_event(author: PlannedFaultAuthor, how: str) -> Steps:
     site = author.planned.site
     assert isinstance(site, EventSite)
     return _WITH_A_CAUSE.get(site.kind, _under_load)(author, how, site.kind)
+
+
+def interrupted_installs(author: PlannedFaultAuthor) -> Steps:
+    """A node that needs a snapshot is started again and again, and gets further each time. What it
+    has left behind must not spoil its next install either.
+    """
+    node, how = author.victim, author.stop() if author.is_repeat else "kill"
+    shift = author.pick(0, 1, 2) if author.is_repeat else 0
+    steps = author.needing_snapshot("kill")
+    for count in STEPS_AFTER_START:
+        steps += [f"arm-event {node} {how} started {count + shift}", f"restore {node}"]
+        steps += [f"await-ready {node}", f"await-crash {CATCH_UP_MS}", f"kill {node}"]
+    return [*steps, "await-calm", *author.needing_snapshot("kill")]
 
 
 def _under_load(author: PlannedFaultAuthor, how: str, kind: str) -> Steps:

@@ -14,6 +14,7 @@ from collections.abc import Sequence
 from dataclasses import replace
 from typing import Final
 
+from reprise.cluster.raft_events import KINDS
 from reprise.harness.checkers.run.episode_effects import (
     ExpectedEffect,
     counted,
@@ -42,13 +43,22 @@ from reprise.harness.planned_fault_names import (
     target_and_fault,
 )
 from reprise.nemesis.episodes import operator_steps
-from reprise.nemesis.episodes.event_steps import crash_after_event
+from reprise.nemesis.episodes.event_steps import (
+    STEPS_AFTER_START,
+    crash_after_event,
+    interrupted_installs,
+)
 from reprise.nemesis.episodes.planned_fault_steps import (
     AT_MESSAGE,
     PlannedFaultAuthor,
     maintenance_steps,
 )
-from reprise.nemesis.episodes.planned_faults import TRANSFER_S, FaultTarget, FaultTemplate
+from reprise.nemesis.episodes.planned_faults import (
+    ABSENCE_S,
+    TRANSFER_S,
+    FaultTarget,
+    FaultTemplate,
+)
 from reprise.nemesis.episodes.steps import FIRST_POWER, RESTORE_BACKUP
 
 ListedFault = FaultTemplate[PlannedFaultAuthor]
@@ -57,6 +67,8 @@ OUTAGE_MIN_S: Final = 3.0
 """A pause or a partition is at least longer than the usual timeout of clients."""
 LARGE_BYTES: Final = 1 << 20
 """A state of this size is larger than the chunks of most libraries."""
+_EVENTS_FIRST: Final = ("applied", "acknowledged", "voted", "snapshot")
+"""Each of these events is a promise that the disk must keep, or the reason for a replay."""
 
 
 def _is_tested(target: FaultTarget) -> bool:
@@ -258,7 +270,7 @@ MEMBER_IS_OUT: Final[ListedFault] = FaultTemplate(
     needs=("remove",),
     steps=PlannedFaultAuthor.members_out,
     effect=ExpectedEffect("remove", needs_each_step=True),
-    cost_s=10,
+    cost_s=12,
     roles="none",
 )
 MINORITY_IS_DOWN: Final[ListedFault] = FaultTemplate(
@@ -377,7 +389,7 @@ POWER_LOSS_AT_EVENTS: Final[ListedFault] = FaultTemplate(
     effect=ExpectedEffect("power", crashed_at_its_site),
     cost_s=2.5,
     roles="none",
-    at_events=True,
+    at_events=(*dict.fromkeys([*_EVENTS_FIRST, *KINDS]),),
 )
 KILL_AT_EVENTS: Final = replace(
     POWER_LOSS_AT_EVENTS,
@@ -386,6 +398,18 @@ KILL_AT_EVENTS: Final = replace(
     needs=("kill",),
     steps=lambda author: crash_after_event(author, "kill"),
     effect=ExpectedEffect("kill", crashed_at_its_site),
+)
+INTERRUPTED_INSTALLS: Final[ListedFault] = FaultTemplate(
+    name="interrupted installs",
+    applies=lambda target: (
+        target.is_cluster and target.scope.fails_over and target.scope.starts_in_parts
+    ),
+    needs=("kill", "arm", "hold-writes"),
+    steps=interrupted_installs,
+    effect=ExpectedEffect("kill", crashed_at_its_site),
+    cost_s=2 * TRANSFER_S + ABSENCE_S * len(STEPS_AFTER_START),
+    roles="none",
+    at_events=("started",),
 )
 FULL_DISK: Final[ListedFault] = FaultTemplate(
     name="full disk",
@@ -487,6 +511,7 @@ FAULTS: Final = (
     KILL_OF_CHILD,
     POWER_LOSS_AT_EVENTS,
     KILL_AT_EVENTS,
+    INTERRUPTED_INSTALLS,
 )
 
 
@@ -497,7 +522,7 @@ def fault_of(planned_name: str) -> ListedFault | None:
     found = (
         fault
         for fault in FAULTS
-        if (fault.name, bool(fault.at_files), fault.at_children, fault.at_events) == wanted
+        if (fault.name, bool(fault.at_files), fault.at_children, bool(fault.at_events)) == wanted
     )
     return next(found, None)
 
@@ -510,11 +535,11 @@ def effect_of(name: str) -> ExpectedEffect | None:
 def needs_transfer(name: str) -> bool:
     """Return whether the planned fault with this name has no effect without snapshots."""
     site = fault_and_site(target_and_fault(name)[1])[1]
-    if isinstance(site, EventSite):
-        return site.kind in ("snapshot", "installed")
-    return fault_of(name) is SNAPSHOT_TRANSFER or is_in_install(site)
+    if fault_of(name) in (SNAPSHOT_TRANSFER, INTERRUPTED_INSTALLS):
+        return True
+    return site in (EventSite("snapshot"), EventSite("installed")) or is_in_install(site)
 
 
 def is_at_event(name: str) -> bool:
-    """Return whether the planned fault with this name is a crash after a Raft event."""
-    return isinstance(fault_and_site(target_and_fault(name)[1])[1], EventSite)
+    """Return whether the planned fault with this name is a crash just after a Raft event."""
+    return fault_of(name) in (POWER_LOSS_AT_EVENTS, KILL_AT_EVENTS)

@@ -13,7 +13,6 @@ from collections import Counter
 from collections.abc import Collection, Iterator, Sequence
 from typing import Any, Final
 
-from reprise.cluster.raft_events import KINDS
 from reprise.harness.planned_fault_names import (
     BUSY,
     IDLE,
@@ -48,8 +47,13 @@ frequent one comes so many times as often.
 """
 _CHANGES_FIRST: Final = ("rename", "truncate", "unlink", "link", "create", "write")
 """Of equally rare operations, those come first that replace or destroy something."""
-_EVENTS_FIRST: Final = ("applied", "acknowledged", "voted", "snapshot")
-"""Each of these events is a promise that the disk must keep, or the reason for a replay."""
+_FIRST_WITH_EVENTS: Final = (
+    listed.POWER_LOSS_AT_EVENTS,
+    listed.KILL_AT_EVENTS,
+    listed.INTERRUPTED_INSTALLS,
+    listed.MEMBER_IS_OUT,
+)
+"""Events show a mistake at the first restart or install, and these have the most of both."""
 _FIRST: Final = (
     listed.OLD_DISK,
     listed.SNAPSHOT_TRANSFER,
@@ -98,7 +102,7 @@ def _sites_of(
     if fault.at_maintenance:
         return [*map(MaintenanceSite, target.scope.maintenance)]
     if fault.at_events:
-        events = map(EventSite, dict.fromkeys([*_EVENTS_FIRST, *KINDS]))
+        events = map(EventSite, fault.at_events)
         return [site for site in events if str(site) in seen.get(target.name, {})]
     if not (fault.at_files or fault.at_children):
         return [None]
@@ -163,12 +167,13 @@ def cheapest_first(planned_faults: Collection[PlannedFault]) -> list[PlannedFaul
     with_files = {
         planned.target.name for planned in planned_faults if isinstance(planned.site, FileSite)
     }
+    has_events = any(planned.fault.at_events for planned in planned_faults)
     turns: Counter[tuple[str, FaultTemplate[Any], bool, bool]] = Counter()
 
     def weight(planned: PlannedFault) -> float:
         target, fault = planned.target, planned.fault
-        if fault.at_events:  # the store's own events show a mistake at the first restart
-            return -1
+        if has_events and fault in _FIRST_WITH_EVENTS:
+            return _FIRST_WITH_EVENTS.index(fault) - len(_FIRST_WITH_EVENTS)
         if fault == listed.FIRST_POWER_LOSS and target.scope.among_services:  # most keep no files
             return listed.POWER_LOSS.cost_s * LATER
         if fault in _FIRST and (target.role != "leader" or fault.roles == "leader"):

@@ -201,10 +201,16 @@ class PlannedFaultAuthor(ProgramAuthor):
         return ["kill minority", "await-majority", *restart]
 
     def members_out(self) -> Steps:
-        """Each node is replaced in turn, so in the end none has the members of its first start."""
-        restart = ["await-writes 5", "kill others", "restore latest", "await-writes 5"]
-        turns = [[f"remove {node}", *self.failover(), *restart] for node in self.scope.nodes]
-        return [step for turn in turns for step in (*turn, "await-calm")][:-1]
+        """First one leader sees a member leave and return. Then each node is replaced in turn, so
+        in the end none has the members of its first start. The last is out during a snapshot.
+        """
+        steps = ["remove follower", "await-writes 5"]
+        for node in self.scope.nodes:
+            steps += ["await-calm", f"remove {node}", *self.failover(), "await-writes 5"]
+            if node == self.scope.nodes[-1]:
+                steps += maintenance_steps("others", self.scope.maintenance)
+            steps += ["kill others", "restore latest", "await-writes 5"]
+        return steps
 
     def _absence(self, site: FileSite, how: str) -> Steps:
         """Take the node out, so that it comes to `site` on its way back. It is ``touched``

@@ -96,7 +96,8 @@ class FaultTemplate(Generic[Author]):
     """
     at_children: bool = False
     at_maintenance: bool = False
-    at_events: bool = False
+    at_events: Sequence[str] = ()
+    """It has a planned fault for each of these kinds that was seen."""
     outage_s: float = 0.0
     """Its outages last so long, or longer than the system's leases."""
     turns: int = 1

@@ -112,7 +112,7 @@ VERBS: Final = {
     "arm-disk": Verb(("ROLE", "HOW", "WHEN", "OPERATION", "NAME", "NUMBER"), "disk-crashes"),
     "arm-error": Verb(("ROLE", "ERROR", "NAME", "NUMBER"), "disk-ledger"),
     "arm-log": Verb(("ROLE", "HOW", "PATTERN"), "logs"),
-    "arm-event": Verb(("ROLE", "HOW", "EVENT"), "logs"),
+    "arm-event": Verb(("ROLE", "HOW", "EVENT", "NUMBER"), "logs", optional=1),
     "arm-point": Verb(("ROLE", "HOW", "POINT", "NUMBER"), "crash-points"),
     "watch-messages": Verb(("ROLE",), "message-crashes"),
     "await-messages": Verb(("ROLE",), "message-crashes"),

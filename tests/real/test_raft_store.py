@@ -16,19 +16,28 @@ EXAMPLE = ROOT / "examples/raft_store"
 DEFECTIVE = ROOT / "benchmarks/raft_store/system.py"
 REFUSING = DEFECTIVE.with_name("refusing_system.py")
 RECEIVING = "at create of snapshot.new while installing a snapshot"
+INTERRUPTED = "system: interrupted installs after the event started"
 ENTRIES = {
     "old_disk": "system follower: old disk",
     "snapshot_pending": f"system follower: power loss {RECEIVING}",
     "equal_epoch": "system follower: replay",
     "ceiling_skipped": "system: restart after a clock was ahead",
     "members_forgotten": "system: restart while a member is out",
+    "install_keeps_members": "system: restart while a member is out",
+    "match_never_falls": "system: restart while a member is out",
+    "log_behind_snapshot": INTERRUPTED,
+    "download_not_truncated": INTERRUPTED,
 }
 RULES = {
     "old_disk": "rollbacks",
     "snapshot_pending": "nodes",
     "equal_epoch": "errors",
     "ceiling_skipped": "linearizable",
-    "members_forgotten": "rejoin",
+    "members_forgotten": "raft states",
+    "install_keeps_members": "raft states",
+    "match_never_falls": "nodes",
+    "log_behind_snapshot": "errors",
+    "download_not_truncated": "nodes",
 }
 
 
@@ -42,7 +51,7 @@ def run(store, *entries, system=REFUSING, workload="register", **options):
         drawn={"kind": "everyday faults", "entries": [*entries], "writes_max": 20},
         rate=20.0,
         concurrency=3,
-        time_limit_s=60.0,
+        time_limit_s=120.0,
         seed=1,
         store=store,
     )
@@ -59,7 +68,7 @@ def subclass(folder, *lines):
     return file
 
 
-@pytest.mark.long("bugs", gate=["equal_epoch"])
+@pytest.mark.long("bugs", gate=["equal_epoch", "log_behind_snapshot"])
 @pytest.mark.parametrize("defect", ENTRIES)
 def test_its_entry_shows_a_planted_defect(tmp_path, defect):
     """The failure replays exactly."""
@@ -95,7 +104,7 @@ def test_the_correct_store_refuses_an_old_disk_and_installs_a_snapshot(tmp_path)
 @pytest.mark.long("variants")
 def test_the_correct_store_passes_the_other_entries(tmp_path):
     """Each has its effect."""
-    entries = [*ENTRIES.values(), f"system follower: partition {RECEIVING}"]
+    entries = [*dict.fromkeys(ENTRIES.values()), f"system follower: partition {RECEIVING}"]
 
     result = run(tmp_path, *entries)
 

@@ -92,7 +92,7 @@ class Checklist:
     are left.
 
     Crashes after Raft events do not wait for a turn of the list: the next seeds take them as soon
-    as their kinds were seen, on up to half of the cores.
+    as their kinds were seen, on up to half of the cores. The rest of the list then begins too.
     """
 
     def __init__(
@@ -119,6 +119,8 @@ class Checklist:
         self._numbers: list[int] = []
         self.failed: list[str] = []
         """The planned faults of the runs that were invalid. A fix must meet them again."""
+        self._turns_taken = 0
+        """How many seeds have had a turn of the list."""
         self._is_hurried = False
         self._next_number = first
         self._has_planned_faults = bool(list_with({}))
@@ -133,7 +135,9 @@ class Checklist:
         if self._has_planned_faults and (at_events := self._new_at_events()):
             self.is_repeating = False
             return at_events
-        if not self._has_planned_faults or (number < self._next_number and not is_urgent):
+        is_early = EVENTS_SEEN in self._progress and not self._turns_taken
+        has_turn = number >= self._next_number or is_early
+        if not self._has_planned_faults or not (has_turn or is_urgent):
             return {}
         if not self._take_results(self._numbers[: int(_KNOWN_SHARE * len(self._numbers))]):
             return None
@@ -169,8 +173,9 @@ class Checklist:
         self._numbers.append(number)
         if planned_faults and not self.is_repeating and all(map(is_at_event, planned_faults)):
             return {}  # the rest of the list keeps its turn
+        self._turns_taken += 1
         # The first seed shows crash sites, so the one that crashes there does not wait long.
-        step = min(self._every, 1 + len(self._numbers))
+        step = min(self._every, 1 + self._turns_taken)
         self._next_number = number + step * (REPEATS_RARER if self.is_repeating else 1)
         tried = self._progress.get(MESSAGES_TRIED, {})
         whole = [] if self.is_repeating else filter(self._fills_a_seed, planned_faults)

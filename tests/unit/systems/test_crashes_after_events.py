@@ -116,6 +116,17 @@ def test_the_disk_crashes_at_the_first_operation_after_the_event(log):
     assert gate.meet("fsync", "wal") is None
 
 
+def test_the_disk_counts_only_the_operations_after_the_event(log):
+    """Any operation on any file is a step."""
+    gate, crash = CrashGate(), DiskCrash("write", number=3, event=awaited(log))
+    gate.arm(crash)
+    assert [gate.meet("write", "wal") for _ in range(3)] == [None] * 3
+
+    append(log, APPLIED)
+    steps = [gate.meet(operation, "snapshot") for operation in ("create", "fsync", "rename")]
+    assert steps == [None, None, crash]
+
+
 def test_a_run_tells_which_kinds_its_nodes_have_printed():
     """A store declares nothing, and one without events adds no crash site."""
     bodies = [NodeStarted(), EntriesApplied(index=1), EntriesApplied(index=2), UnreadLine(line="")]
@@ -169,6 +180,17 @@ def test_crashes_after_events_leave_a_core_to_the_rest():
 
     finish(search, first, {PLANNED_DONE: dict.fromkeys(first.scenario.drawn.entries, 1)})
     assert is_at_event(search.next_attempt().scenario.drawn.entries[0])
+
+
+def test_with_events_the_list_begins_at_once_with_installs_and_members():
+    """Each has a seed of its own, since a node that is stuck takes a whole timeout to show."""
+    search = planner()
+    finish(search, search.next_attempt(), seen("started"))
+    taken = [search.next_attempt().scenario.drawn.entries for _ in range(4)]
+
+    assert "system: interrupted installs after the event started" in taken[1]
+    assert not taken[2], "random episodes keep their turn"
+    assert "system: restart while a member is out" in taken[3]
 
 
 def test_a_simulated_search_does_not_depend_on_when_other_seeds_end():
