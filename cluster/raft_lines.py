@@ -18,6 +18,10 @@ from reprise.cluster.masking.active_masks import masked_head
 from reprise.cluster.raft_events import KINDS, NodeStarted, RaftEvent, UnreadLine
 from reprise.cluster.raft_maps import LogMap
 
+NO_OBJECT: Final = "it is no JSON object; check its quotes and braces, and print it in one write"
+OF_A_MAP: Final = "raft_events: "
+"""How the error of a line begins that a map has matched."""
+
 _KEY: Final = b'"raft"'
 _KIND: Final = re.compile(rb'"raft" ?: ?"')
 _NAMED_KIND: Final = re.compile(r'"raft" ?: ?"(\w+)"')
@@ -96,7 +100,7 @@ def _mapped_events(line: bytes, log_map: LogMap) -> list[Found]:
     try:
         return [*log_map.events_of(masked_head(line, _MAPPED_MAX).decode(errors="replace"))]
     except msgspec.ValidationError as error:
-        return [_unread(line, f"raft_events: {error}")]
+        return [_unread(line, f"{OF_A_MAP}{error}")]
 
 
 def _is_json(text: bytes) -> bool:

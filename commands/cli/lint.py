@@ -119,7 +119,8 @@ def _lines(found: list[MethodLint], unchecked: list[str]) -> list[str]:
 
 def _event_lines(events: EventLint) -> list[str]:
     if not (events.seen or events.problems):
-        return ["    no Raft events: with them, Raft's own rules are checked (docs/raft-events.md)"]
+        why = events.advice[0] if events.advice else "with them, Raft's own rules are checked"
+        return [f"    no Raft events: {why} (docs/raft-events.md)"]
     seen = ", ".join(f"{count:,} {kind}" for kind, count in events.seen.items())
     lines = [f"    Raft events (docs/raft-events.md): {seen or 'none that can be read'}"]
     for problem in events.problems:

@@ -2,10 +2,11 @@
 run.
 
 A *cause* is the findings with one signature (checker, rule and message), which are taken for one
-bug. Wrong or lost data comes first. Then each failing checker gets one cause before any gets a
-second, by the gravity of what it checks (`harness.checkers.traits.PromiseKind`). Among equals the
-earliest finding leads, because it is nearest to the bug. Causes that the user has accepted, and
-mere consequences of another, follow all others.
+bug. Wrong or lost data comes first, and so does a wrong event that a store has printed. Then each
+failing checker gets one cause before any gets a second, by the gravity of what it checks
+(`harness.checkers.traits.PromiseKind`). Among equals the earliest finding leads, because it is
+nearest to the bug. Causes that the user has accepted, and mere consequences of another, follow all
+others.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
@@ -13,6 +14,7 @@ from typing import Any, Final
 
 import msgspec
 
+from reprise.cluster.trace import Reported
 from reprise.harness.checkers.checker_result import CheckerResult
 from reprise.harness.checkers.finding import STIMULUS, Finding
 from reprise.harness.checkers.invariant_names import named_finding
@@ -21,6 +23,7 @@ from reprise.harness.checkers.stored_traits import stored_traits
 from reprise.harness.checkers.traits import PROMISES, Traits
 
 _LATER: Final = 2**63
+_PRINTED: Final = Reported.__struct_config__.tag
 
 _DECISIONS: Final = ("one vote per term", "election by quorum", "commit by quorum")
 """Rules of Raft for single decisions: of two findings at one moment theirs is nearer to
@@ -46,12 +49,13 @@ def finding_kinds(checkers: Mapping[str, CheckerResult]) -> list[FindingKind]:
         valid, traits = checker.valid, stored_traits(name, checker)
         severity = 0 if valid is False else 1 if valid == "unknown" else 2
         evidence = in_order(name, checker.evidence, traits)
-        gravity = PROMISES.index(traits.promise)
         for number, kind in enumerate(alike(evidence)):
+            promise = "data" if kind.first.event == _PRINTED else traits.promise
+            gravity = PROMISES.index(promise)
             is_minor = not (is_cause(kind.first) if valid is False else traits.explains_unknown)
             # In a run that is unknown beside accepted causes, the reason for that comes first.
             is_excused = has_accepted and (kind.first.is_accepted or kind.first.is_consequence)
-            rank = (is_excused, severity, is_minor, traits.promise != "data", number > 0, gravity)
+            rank = (is_excused, severity, is_minor, promise != "data", number > 0, gravity)
             ordered.append(((*rank, moment(kind.first)), kind))
     return [kind for _, kind in sorted(ordered, key=lambda pair: pair[0])]
 

@@ -151,7 +151,7 @@ def test_replicas_are_compared_under_a_promise(tmp_path):
         store=tmp_path,
     )
 
-    assert [finding["checker"] for finding in result.data["evidence"]] == ["nodes", "raft states"]
+    assert [finding["checker"] for finding in result.data["evidence"]] == ["raft states", "nodes"]
 
 
 def test_lint_calls_the_client_with_the_long_values_of_a_search(tmp_path, capsys):

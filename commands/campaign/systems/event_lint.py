@@ -28,6 +28,7 @@ _FLUSH_S: Final = 2
 """How long an event may take to come after a write, or after the signal to stop."""
 _OF_EACH_WRITE: Final = ("appended", "acknowledged", "committed", "applied")
 _AT_EXIT: Final = "events arrive only when a node exits, so a kill loses them; flush each line"
+_UNMATCHED: Final = "no line of this short run has matched the map in raft_events"
 _LATE: Final = (
     f"no event came within {_FLUSH_S} s of a write; if the output is buffered, flush each line, "
     "or crashes cannot be aimed at events"
@@ -55,7 +56,7 @@ async def lint_events(world: SystemWorld, write: Write) -> EventLint | None:
     found = _judge(slots)
     if found.seen or found.problems:
         return replace(found, problems=[EventProblem(_AT_EXIT), *found.problems])
-    return found
+    return replace(found, advice=[_UNMATCHED]) if world.system.raft_events else found
 
 
 def _judge(slots: Sequence[NodeSlot]) -> EventLint:

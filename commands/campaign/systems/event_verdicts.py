@@ -15,7 +15,7 @@ import msgspec
 
 from reprise.cluster.masking.active_masks import masked
 from reprise.cluster.raft_events import KINDS, RaftEvent, UnreadLine, kind_of
-from reprise.cluster.raft_lines import Found, named_kind
+from reprise.cluster.raft_lines import NO_OBJECT, OF_A_MAP, Found, named_kind
 from reprise.commands.campaign.systems.event_uses import ITSELF, RARE_KINDS, RULES, rules_of
 
 _ANY_KIND: Final = "|".join(KINDS).encode()
@@ -27,7 +27,6 @@ _DISGUISES: Final = {
     re.compile(rb"'raft' ?: ?'(%b)'" % _ANY_KIND): "has single quotes; print it as JSON",
 }
 """Events in which the reader sees none."""
-_NO_OBJECT: Final = "it is no JSON object; print each event in one line, and in one write"
 _CLOSE: Final = 0.75
 """How similar a misspelt name is to the real one. `time` and `term` are not."""
 _SHOWN_MAX: Final = 300
@@ -63,7 +62,10 @@ def judge_events(logs: Iterable[tuple[bytes, Iterable[tuple[int, Found]]]]) -> E
                 events.append((event, _line_at(log, end - 1)))
     counts = Counter(kind_of(event) for event, _ in events)
     # Other programs may have a field ``raft`` in their logs too.
-    if not (events or disguised or any(_closest(named_kind(line), KINDS) for line in unread)):
+    is_meant = any(
+        _closest(named_kind(line), KINDS) or line.error.startswith(OF_A_MAP) for line in unread
+    )
+    if not (events or disguised or is_meant):
         return EventLint()
     wrong = [
         *((_why_unread(line), line.line) for line in unread if line.error or named_kind(line)),
@@ -100,7 +102,7 @@ def _why_unread(line: UnreadLine) -> str:
     if kind and kind not in KINDS:
         meant = _closest(kind, KINDS)
         return f"`{kind}` is no kind of event" + (f"; did you mean `{meant}`?" if meant else "")
-    return f"{f'`{kind}`' if kind else 'an event'} cannot be read: {line.error or _NO_OBJECT}"
+    return f"{f'`{kind}`' if kind else 'an event'} cannot be read: {line.error or NO_OBJECT}"
 
 
 def _fields_in(line: bytes) -> tuple[str, ...]:

@@ -9,7 +9,8 @@ from collections import Counter
 from collections.abc import Sequence
 from typing import Final
 
-from reprise.cluster.raft_events import NodeStarted, SnapshotInstalled, UnreadLine
+from reprise.cluster.raft_events import KINDS, NodeStarted, SnapshotInstalled, UnreadLine, kind_of
+from reprise.cluster.raft_lines import NO_OBJECT, OF_A_MAP, named_kind
 from reprise.cluster.trace import Event, Reported
 from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.evidence import finding, obstructed
@@ -75,7 +76,8 @@ class LoggedRules:
             "raft_events": len(printed),
             "malformed_events": len(malformed),
         }
-        if not found and malformed and any(map(_is_meant_as_event, printed)):
+        is_meant = any(map(_is_meant_as_event, printed)) or any(map(_is_of_a_map, malformed))
+        if not found and malformed and is_meant:
             return obstructed(self.name, facts, _unreadable(malformed))
         return Verdict(valid=not found, facts=facts, evidence=one_of_each_signature(found))
 
@@ -119,7 +121,21 @@ def _is_further_from_mistake(found: Finding, cause: Finding) -> bool:
 
 
 def _malformed(events: Sequence[Reported]) -> list[Reported]:
-    return [event for event in events if type(event.body) is UnreadLine and event.body.error]
+    """A line that is no JSON may have been cut by a kill, or mixed with other output. That explains
+    one for each process, or a minority of the lines of a kind.
+    """
+    unread = [(event, event.body) for event in events if type(event.body) is UnreadLine]
+    if not unread:
+        return []
+    broken = Counter(named_kind(line) for _, line in unread if not line.error)
+    whole = Counter(kind_of(event.body) for event in events)
+    processes = len({(event.node, event.incarnation) for event in events})
+    wrong = [kind for kind in KINDS if broken[kind] > max(whole[kind], processes)]
+    return [event for event, line in unread if line.error or named_kind(line) in wrong]
+
+
+def _is_of_a_map(event: Reported) -> bool:
+    return type(event.body) is UnreadLine and event.body.error.startswith(OF_A_MAP)
 
 
 def _is_meant_as_event(event: Reported) -> bool:
@@ -132,5 +148,5 @@ def _unreadable(malformed: Sequence[Reported]) -> str:
     assert isinstance(first, UnreadLine)
     return (
         f"{node} has printed a malformed event, so Raft's rules could not see all that it did: "
-        f"{first.error}. Mend it; `reprise lint` lists all such lines\n{first.line}"
+        f"{first.error or NO_OBJECT}. Mend it\n{first.line}"
     )

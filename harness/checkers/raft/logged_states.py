@@ -5,7 +5,7 @@ of each replica is reported. One bug may strike several replicas, so the earlies
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
-from typing import Final
+from typing import Final, cast
 
 from reprise.cluster.raft_events import (
     EntriesApplied,
@@ -36,7 +36,8 @@ _CASES: Final[dict[type, tuple[str, str]]] = {
     ),
 }
 """Event -> the message that tells its cause from others, and the text of its finding."""
-_REPLAY: Final = (_AFTER_RESTART, "has another state after the replay of entry {index}")
+_REPLAY: Final = "applied entry {index} again after its restart, and has another state"
+_TWICE: Final = "started with entry {index} in its state, and applied it a second time"
 
 
 class LoggedStates:
@@ -88,18 +89,31 @@ class LoggedStates:
         assert isinstance(event, Reported)
         message, text = _CASES[type(event.body)]
         if isinstance(event.body, EntriesApplied) and wrong.report in replays:
-            message, text = _REPLAY
-        what = f"{event.node} {text.format(index=index)} than {wrong.others}"
+            message, text = _AFTER_RESTART, _REPLAY
+        what = f"{text.format(index=index)} than {wrong.others}"
+        right = min(wrong.right, key=lambda report: report.event.node == event.node).event
+        if isinstance(event.body, EntriesApplied) and (start := _own_start(wrong)):
+            what, right = _TWICE.format(index=event.body.index), start
         found = finding(
             self.name,
             "replicas-agree",
-            with_quotes(in_group(period, what), event, wrong.right[0].event),
+            with_quotes(in_group(period, f"{event.node} {what}"), event, right),
             event,
             index=index,
             message=message,
             guarantee=REPLAYS if message == _AFTER_RESTART else AGREED,
         )
         return Finding.of(found)
+
+
+def _own_start(wrong: WrongState) -> Reported | None:
+    """Return the start of the same process, if that had the right state at this index."""
+    process = wrong.report.event.node, wrong.report.event.incarnation
+    for event in (report.event for report in wrong.right):
+        is_start = isinstance(event, Reported) and isinstance(event.body, NodeStarted)
+        if is_start and (event.node, event.incarnation) == process:
+            return cast("Reported", event)
+    return None
 
 
 def _first_of_each_replica(wrong: Sequence[WrongState]) -> Iterator[WrongState]:

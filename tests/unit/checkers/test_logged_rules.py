@@ -8,13 +8,17 @@ import msgspec
 import pytest
 
 from reprise.cluster.raft_lines import events_in
+from reprise.cluster.raft_maps import LogMap
 from reprise.cluster.trace import Fault, Repaired, Reported, RestoreBegun
 from reprise.cluster.worlds.system.node import started
 from reprise.harness.checkers.acceptance import Acceptance
 from reprise.harness.checkers.checker import Run
+from reprise.harness.checkers.checker_result import CheckerResult
+from reprise.harness.checkers.finding_order import finding_kinds
 from reprise.harness.checkers.raft.logged_rules import LoggedRules
 from reprise.harness.checkers.raft.logged_states import LoggedStates
 from reprise.harness.checkers.raft.periods import Periods
+from reprise.harness.checkers.stored_traits import as_stored
 from reprise.harness.verdict import judge
 
 NODES = ("n1", "n2", "n3")
@@ -410,3 +414,59 @@ def test_a_state_that_never_changes_earns_no_tick():
     )
 
     assert not any(LoggedStates(Periods(CLUSTERS)).check(run_of(script)).facts.values())
+
+
+def with_lines(script, *lines, log_map=None):
+    """Return the verdict of the rules on a script, after which n1 prints these lines."""
+    run = run_of(script)
+    bodies = [body for _, body in events_in("\n".join(lines).encode(), log_map)]
+    more = [Reported(at_ns=99, node="n1", incarnation=1, body=body) for body in bodies]
+    run = msgspec.structs.replace(run, raft_events=[*run.raft_events, *more])
+    return LoggedRules(Periods(CLUSTERS)).check(run)
+
+
+@pytest.mark.parametrize(
+    ("whole", "broken", "valid"), [(0, 1, True), (0, 2, "unknown"), (5, 5, True), (5, 6, "unknown")]
+)
+def test_lines_that_are_no_json_are_malformed_unless_kills_or_other_output_explain_them(
+    whole, broken, valid
+):
+    """One process has printed them."""
+    good = [f'{{"raft":"applied","index":{index}}}' for index in range(1, whole + 1)]
+    bad = ['{"raft":"applied","index":9,"state":x0b59}'] * broken
+
+    assert with_lines("n1 started applied=0", *good, *bad).valid == valid
+
+
+def test_a_map_that_captures_the_wrong_text_forbids_a_pass():
+    """Its user has asked for events, although none could be read."""
+    log_map = LogMap({"snapshot": r"up to: (?P<index>\S+)"})
+
+    verdict = with_lines("", "snapshot complete up to: index=51", log_map=log_map)
+
+    assert verdict.valid == "unknown"
+    assert "raft_events: Expected `int`" in verdict.evidence[0]["what"]
+
+
+def test_an_entry_that_a_start_had_and_applies_again_is_named_so():
+    """The finding quotes that start, and no other node."""
+    again = "n1 restart; n1 started applied=2 state=8; n1 applied index=2 state=9"
+
+    [found] = findings(THREE_APPLIED + again)
+
+    headline, first, _ = found["what"].splitlines()
+    assert headline == "n1 started with entry 2 in its state, and applied it a second time"
+    assert '"raft":"started"' in first
+
+
+def test_a_wrong_event_leads_the_findings_that_show_its_harm_later():
+    """It is nearest to the bug."""
+    printed = findings(THREE_APPLIED + "n1 restart; n1 started applied=2 state=9")
+    traits = as_stored(LoggedStates.traits)
+    counted = {"checker": "counter", "invariant": "sums", "what": "too high", "time_ns": 99}
+    checkers = {
+        "counter": CheckerResult(valid=False, evidence=[counted]),
+        "raft states": CheckerResult(valid=False, evidence=printed, traits=traits),
+    }
+
+    assert [kind.first["checker"] for kind in finding_kinds(checkers)] == ["raft states", "counter"]
