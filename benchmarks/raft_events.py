@@ -89,7 +89,7 @@ def correct_lines() -> Iterator[tuple[str, str]]:
             end = f'"last_index":{index - 1},"last_term":{previous}'
             yield leader, f'{{"raft":"leader","term":{term},{end}}}'
         for node in NODES:
-            yield node, f'{{"raft":"appended",{entry},"previous_term":{previous}}}'
+            yield node, f'{{"raft":"appended",{entry},"first":{index},"previous_term":{previous}}}'
             yield node, f'{{"raft":"acknowledged",{entry}}}'
         yield leader, f'{{"raft":"committed",{entry},"by":[1,2],"voters":[1,2,3]}}'
         for node in NODES:

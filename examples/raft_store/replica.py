@@ -117,7 +117,7 @@ class Replica:
     def append(self, entries: list[Entry]) -> None:
         previous_term = self.term_at(self.last)
         for index, (term, command) in enumerate(entries, self.last + 1):
-            entry = {"index": index, "entry_term": term, "hash": hash_of(command)}
+            entry = {"first": index, "index": index, "entry_term": term, "hash": hash_of(command)}
             self.events.add("appended", **entry, previous_term=previous_term, term=self.term)
             previous_term = term
         self.log += entries

@@ -45,7 +45,7 @@ RULES: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     "appended": {
         ITSELF: (_PERSISTENCE,),
         "term": (_APPEND_ONLY,),
-        **dict.fromkeys(("previous_term", "hash"), (_MATCHING,)),
+        **dict.fromkeys(("first", "previous_term", "hash"), (_MATCHING,)),
     },
     "acknowledged": {ITSELF: (_PERSISTENCE,)},
     "committed": {

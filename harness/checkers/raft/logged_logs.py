@@ -73,7 +73,10 @@ class LogRules:
 
     def _collect_entries(self, event: Reported, body: EntriesAppended) -> None:
         first, term = body.index if body.first is None else body.first, body.entry_term
-        previous = UNKNOWN if body.previous_term is None else body.previous_term
+        # Without `first`, nothing tells whether the event stands for one entry or for a batch.
+        previous = (
+            UNKNOWN if body.first is None or body.previous_term is None else body.previous_term
+        )
         self._checks["log matching"] += (body.index, term) in self._tree.entries
         for index in range(first, body.index + 1):
             digest = body.hash if index == body.index else None

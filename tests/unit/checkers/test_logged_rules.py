@@ -110,7 +110,7 @@ MISTAKES = [
         "log matching",
         (
             "n1 appended first=1 index=2 entry_term=2; n2 appended index=2 entry_term=2 "
-            "previous_term=1"
+            "first=2 previous_term=1"
         ),
     ),
     ("state machine safety", "n1 applied index=4 hash=1; n2 applied index=4 hash=2"),
@@ -122,8 +122,8 @@ MISTAKES = [
     (
         "state machine safety",
         (
-            "n1 applied index=4 entry_term=1; n2 appended index=5 entry_term=3 previous_term=2;"
-            "n2 committed index=5 entry_term=3"
+            "n1 applied index=4 entry_term=1; n2 appended first=5 index=5 entry_term=3 "
+            "previous_term=2; n2 committed index=5 entry_term=3"
         ),
     ),
     ("stale read", "n1 read index=4 read_index=5"),
@@ -211,6 +211,10 @@ CORRECT = {
     ),
     "batches, and entries that the state machine does not see": (
         "n1 started applied=0; n1 applied first=1 index=4; n1 applied index=9; n2 installed"
+    ),
+    "a batch that does not say where it begins": (
+        "n1 appended first=2 index=3 entry_term=2 previous_term=1;"
+        "n2 appended index=3 entry_term=2 previous_term=1"
     ),
     "an install that is not printed": "n1 started applied=0; n1 applied first=50 index=50",
     "an install of an older snapshot": (
