@@ -19,7 +19,7 @@ from pathlib import Path
 ROOT = Path(__file__).resolve().parent.parent
 sys.path.insert(0, str(ROOT))
 
-from benchmarks.scoring import add_options, score  # noqa: E402 - needs the path
+from benchmarks.scoring import add_options, score, score_schedules  # noqa: E402 - needs the path
 from reprise.cluster.worlds.tape import Stream  # noqa: E402 - needs the path
 
 NOTICEABLE = [
@@ -76,6 +76,7 @@ NOTICEABLE = [
 isolation, counter, total-queue, availability or errors. Left out: R-E1 and R-E2 need a change of
 members, R-A7, R-F1 and R-B8 a disk that fails, and R-D2 a setting of the nodes.
 """
+WORKLOADS = "append+counter+queue+register+set"
 SPLIT_SEED = 24
 SCORED = 20
 
@@ -95,7 +96,9 @@ def main() -> None:
     given = parser.parse_args()
     bugs = given.only.split(",") if given.only else split()[given.tuning]
     system = ROOT / "benchmarks/black_box_cluster.py"
-    score({bug: ["--system", system, "-o", f"bug={bug}"] for bug in bugs}, given)
+    words = {bug: ["--system", system, "-o", f"bug={bug}"] for bug in bugs}
+    score(words, given)
+    score_schedules({bug: [WORKLOADS, *words[bug]] for bug in bugs}, given)
 
 
 if __name__ == "__main__":

@@ -25,11 +25,12 @@ from typing import Any
 ROOT = Path(__file__).parents[1]
 sys.path.insert(0, str(ROOT))
 
-from benchmarks.scoring import add_options, score, searched  # noqa: E402 - needs the path
+from benchmarks.scoring import add_options, score, score_schedules, searched  # noqa: E402 - needs the path
 
 SOURCE = ROOT / "benchmarks" / "file_store"
 BUGS = tomllib.loads((SOURCE / "bugs.toml").read_text())
 SYSTEM = ["--system", SOURCE / "system.py", "--world", "sim"]
+WORKLOADS = "counter+register+set"
 VERDICTS = {0: "VALID", 1: "INVALID", 2: "UNKNOWN"}
 
 
@@ -90,6 +91,8 @@ def main() -> int:
     system = [*SYSTEM, "--jobs", 1]
     if mistakes:
         score({name: [*system, "-o", f"bug={name}"] for name in mistakes}, given)
+        runs = {name: [WORKLOADS, *SYSTEM, "-o", f"bug={name}"] for name in mistakes}
+        score_schedules(runs, given, faults="kill,power,pause,wrong-clock")  # it has one node
     if "none" not in names:
         return 0
     control = searched("none", [*system, "-o", "bug=none"], given, 0, given.budget)

@@ -24,10 +24,11 @@ from pathlib import Path
 ROOT = Path(__file__).parents[1]
 sys.path.insert(0, str(ROOT))
 
-from benchmarks.scoring import add_options, score, searched  # noqa: E402 - needs the path
+from benchmarks.scoring import add_options, score, score_schedules, searched  # noqa: E402 - needs the path
 
 SOURCE = ROOT / "benchmarks" / "backup_store"
 BUGS = tomllib.loads((SOURCE / "bugs.toml").read_text())
+WORKLOADS = "append+counter+register+set"
 _DEALT = sorted(BUGS, key=lambda name: (BUGS[name]["kind"], sha256(name.encode()).hexdigest()))
 HALVES = {"tuning": _DEALT[0::2], "scored": _DEALT[1::2]}
 
@@ -52,6 +53,7 @@ def main() -> int:
     system = ["--system", SOURCE / "system.py", "-o", f"program={built(given.store.resolve())}"]
     if bugs := {name: [*system, "-o", f"bug={name}"] for name in names if name != "none"}:
         score(bugs, given)
+        score_schedules({name: [WORKLOADS, *words] for name, words in bugs.items()}, given)
     if "none" not in names:
         return 0
     control = searched("none", [*system, "-o", "bug=none"], given, 0, given.budget)

@@ -33,7 +33,7 @@ from typing import Any
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from benchmarks.scoring import add_options, score, searched  # noqa: E402 - needs the path
+from benchmarks.scoring import add_options, score, score_schedules, searched  # noqa: E402 - needs the path
 
 EXAMPLE = ROOT / "examples" / "raft_store"
 SOURCE = ROOT / "benchmarks" / "raft_store"
@@ -58,6 +58,12 @@ def subject(defect: dict[str, Any]) -> tuple[object, ...]:
 def search_words(tested: tuple[object, ...], name: str) -> list[object]:
     """Return the words of the search of a `subject` with this defect."""
     return [*tested, "-o", f"defect={name}"]
+
+
+def run_words(name: str) -> list[object]:
+    """Return the words of a single run with this defect, which must name its workloads."""
+    workloads = [] if "promise" in DEFECTS[name] else ["append+register+set"]
+    return [*workloads, *search_words(subject(DEFECTS[name]), name)]
 
 
 def scenario(aimed: dict[str, Any]) -> str:
@@ -149,6 +155,7 @@ def main() -> int:
         if names:
             print(f"The {group} defects:", flush=True)
             score({name: search_words(subject(DEFECTS[name]), name) for name in names}, given)
+            score_schedules({name: run_words(name) for name in names}, given)
     if "none" not in asked:
         return 0
     defects = [name for names in chosen.values() for name in names]

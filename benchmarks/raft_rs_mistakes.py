@@ -31,7 +31,7 @@ from typing import Any
 ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
-from benchmarks.scoring import add_options, searched  # noqa: E402 - needs the path
+from benchmarks.scoring import add_options, score_schedules, searched  # noqa: E402 - needs the path
 
 EXAMPLE = ROOT / "examples" / "raft_rs"
 MISTAKES = tomllib.loads((ROOT / "benchmarks" / "raft_rs" / "mistakes.toml").read_text())
@@ -114,12 +114,17 @@ def outcome(result: Mapping[str, Any], name: str) -> str:
     return reason if name == "none" else f"missed; {reason}"
 
 
+def subject(name: str, way: str, store: Path) -> list[object]:
+    """Return the words that say what is tested."""
+    program = f"binary={binary(name, way, store)}"
+    return ["--system", EXAMPLE / "system.py", "--world", "local", "-o", program]
+
+
 def search_both(name: str, given: argparse.Namespace) -> dict[str, dict[str, Any]]:
     """Search both binaries of a mistake, print its row, and return the result of each way."""
     results = {}
     for way in WAYS:
-        words = ["--system", EXAMPLE / "system.py", "--world", "local"]
-        words += ["-o", f"binary={binary(name, way, given.store)}"]
+        words = subject(name, way, given.store)
         results[way] = searched(f"{name}/{way}", words, given, 0, given.budget)
     cells = [f"{way}: {outcome(result, name)}" for way, result in results.items()]
     print(f"{name:37}{' | '.join(cells)}", flush=True)
@@ -160,6 +165,13 @@ def main() -> int:
         budget_s = float(budget[1]) * UNITS_S[budget[2]]
         for way in WAYS:
             print(f"{way}: {total([row[way] for row in rows], budget_s)}")
+    runs = {
+        f"{name}/{way}": ["append+register+set", *subject(name, way, given.store)]
+        for name in MISTAKES
+        if name in asked
+        for way in WAYS
+    }
+    score_schedules(runs, given)
     return 0 if all(result["valid"] is True for result in twin.values()) else 1
 
 

@@ -3,20 +3,30 @@
 Every bug gets the same seeds. A search without a verdict is a miss. A bug that no search finds gets
 one long search, which its row shows and the score leaves out. The interval says how much the score
 of these bugs depends on the seeds; it says nothing about other bugs.
+
+With ``--jepsen 1,6``, each bug also gets a usual Jepsen schedule for as long as a search, once and
+then six at a time. That is one run with a random fault about every five seconds, on Reprise's own
+disks and checkers, and with the workloads that the search joins. Six load two cores about as a
+search does, and find a bug if any of them does.
 """
 
 from __future__ import annotations
 
 import argparse
 from collections.abc import Mapping, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from math import sqrt
 from pathlib import Path
 from statistics import NormalDist, median
 from typing import Any
 
 from benchmarks.recorded_searches import ROOT, recorded_search
+from reprise.cluster.durations import seconds_in
 
 SEED_STEP = 1009
+ENDING_S = 5
+"""So much of the budget is left for the start and the last reads of a schedule."""
+JEPSEN_FAULTS = "kill,power,pause,partition,wrong-clock"
 
 
 def add_options(parser: argparse.ArgumentParser, *, budget: str, store: str) -> None:
@@ -29,6 +39,12 @@ def add_options(parser: argparse.ArgumentParser, *, budget: str, store: str) -> 
     parser.add_argument(
         "--reprise", type=Path, default=ROOT / "reprise", help="of another checkout"
     )
+    parser.add_argument(
+        "--jepsen",
+        type=lambda counts: [*map(int, counts.split(","))],
+        default=[],
+        help="also run so many Jepsen schedules at once, such as 1,6",
+    )
     parser.add_argument("search", nargs="*", help="more options of the search")
 
 
@@ -38,6 +54,42 @@ def searched(
     """Return the result of the search with this `number`."""
     options = ["--seed", given.seed + SEED_STEP * number, "--budget", budget, *given.search]
     return recorded_search(given.store / bug, [*words, *options], given.reprise)
+
+
+def scheduled(
+    bug: str, words: Sequence[object], given: argparse.Namespace, number: int, at_once: int
+) -> dict[str, Any]:
+    """Run schedules at once, and return the result of the first to fail, or else of any."""
+
+    def run(lane: int) -> dict[str, Any]:
+        folder = given.store / bug / f"jepsen-{at_once}-{lane}"
+        seed = ["--seed", given.seed + SEED_STEP * number + lane]
+        return recorded_search(folder, [*words, *seed, *given.search], given.reprise, "run")
+
+    with ThreadPoolExecutor(at_once) as lanes:
+        results = [*lanes.map(run, range(at_once))]
+    return min(results, key=lambda result: (result["valid"] is not False, result["took_s"]))
+
+
+def score_schedules(
+    bugs: Mapping[str, Sequence[object]], given: argparse.Namespace, faults: str = JEPSEN_FAULTS
+) -> None:
+    """Print the rows and the total of each number of schedules that was asked for. The words of a
+    bug begin with its workload.
+    """
+    schedule = ["--nemesis", faults, "-o", "interval_s=5", "--rate", 200]
+    schedule += ["--time-limit", seconds_in(given.budget) - ENDING_S]
+    for at_once in given.jepsen:
+        found = 0
+        for bug, words in bugs.items():
+            run = [*words, *schedule]
+            results = [
+                scheduled(bug, run, given, number, at_once) for number in range(given.searches)
+            ]
+            found += sum(result["valid"] is False for result in results)
+            print(f"{bug:35}Jepsen, {at_once} at once: {_row(results)}", flush=True)
+        tries = len(bugs) * given.searches
+        print(f"Jepsen, {at_once} at once: {found} of {tries} tries find their bug", flush=True)
 
 
 def score(bugs: Mapping[str, Sequence[object]], given: argparse.Namespace) -> None:
