@@ -38,6 +38,8 @@ _NOUNS: Final = {
     "disk-short": ("disk with short reads", "disks with short reads"),
     "disk-misdirect": ("misdirected write", ""),
     "hold": ("held message", ""),
+    "hold-connection": ("late request", ""),
+    "slice-messages": ("node with sliced messages", "nodes with sliced messages"),
     "stall": ("stalled thread", ""),
     "limit": ("limit of resources", "limits of resources"),
     "limit-files": ("limit of open files", "limits of open files"),

@@ -99,6 +99,8 @@ _FAULTS: Final = {
     "remove": "the removal of the member",
     "add": "the addition of the member",
     "hold": "a held message of",
+    "hold-connection": "a held connection to",
+    "slice-messages": "sliced messages to",
     "stall": "a stalled thread of",
 }
 
@@ -454,6 +456,8 @@ def fault_phrase(fault: Fault) -> str:
     """Return a fault as a noun: ``the partition n1 | n2 n3``."""
     plain = f"the fault {fault_name(fault.action)}"
     name = _FAULTS.get(fault.action, f"{plain} of")
+    if fault.action == "hold-connection":  # of its links, one connection is held
+        return f"{name} {fault.target.rpartition('>')[2]}"
     return f"{name} {links_phrase(fault.target)}" if fault.target else plain
 
 

@@ -28,6 +28,7 @@ __all__ = [
     "ClientFaults",
     "ClockFaults",
     "Connection",
+    "ConnectionFaults",
     "CrashOrder",
     "DiskCrash",
     "DiskCrashes",
@@ -272,6 +273,18 @@ class ClientFaults(Protocol):
 
         `World.heal` undoes it.
         """
+
+
+class ConnectionFaults(Protocol):
+    """The faults of single TCP connections of a system. `World.heal` undoes them."""
+
+    async def hold_connection(self, node: str, senders: Sequence[str], least_bytes: int) -> None:
+        """Hold the first connection on which one of the `senders` has a packet of this size for
+        `node`. Without `senders`, it is one of a client. Raises WorldFailed.
+        """
+
+    async def slice_messages(self, nodes: Sequence[str]) -> None:
+        """Let each packet arrive at `nodes` in two parts. It needs the capability ``moments``."""
 
 
 class World(Timeline, LinkFaults, ClientFaults, Protocol):

@@ -14,8 +14,10 @@ from typing import Any, Final, Literal, cast
 
 from reprise.cluster.node_names import first_service, service_of
 from reprise.cluster.worlds.errors import WorldFailed
+from reprise.cluster.worlds.message_points import CLIENTS
 from reprise.cluster.worlds.world import (
     ClockFaults,
+    ConnectionFaults,
     DiskFault,
     DiskFaults,
     LinkFault,
@@ -73,7 +75,7 @@ class Faults:
         self._drifting: list[str] = []
         self._latest: list[str] = []
         self._slow_disks: list[str] = []
-        self._in_slow_motion = False
+        self._in_slow_motion = self._has_bad_connections = False
         self.why_no_delay = (
             "" if "link-faults" in world.capabilities else "this world has no delays"
         )
@@ -234,7 +236,8 @@ class Faults:
     async def set_links(self, more: Sequence[tuple[str, str]] = ()) -> None:
         """Cut the links of all nodes that are cut off, and `more`; heal the others."""
         links = [*dict.fromkeys([*self._cuts.links(), *more])]
-        await (self.world.cut(links) if links or self._in_slow_motion else self.world.heal())
+        keeps_faults = links or self._in_slow_motion or self._has_bad_connections
+        await (self.world.cut(links) if keeps_faults else self.world.heal())
 
     async def slow_links(self, nodes: Sequence[str], delay_ms: str) -> None:
         """Delay everything from and to `nodes`."""
@@ -313,6 +316,23 @@ class Faults:
         self.note(nodes)
         cast("Moments", self.world).hold_message(nodes)
 
+    async def hold_connection(self, nodes: Sequence[str], senders: str, size: str = "1") -> None:
+        """Hold one connection to each of `nodes`. Raises WorldFailed."""
+        self.note(nodes)
+        for node in nodes:
+            peers = [name for name in (*self.members, *self.elsewhere) if name != node]
+            if peers or senders == CLIENTS:
+                sources = [] if senders == CLIENTS else peers
+                await self._connections().hold_connection(node, sources, max(1, int(size)))
+
+    async def slice_messages(self, nodes: Sequence[str]) -> None:
+        self.note(nodes)
+        await self._connections().slice_messages(nodes)
+
+    def _connections(self) -> ConnectionFaults:
+        self._has_bad_connections = True
+        return cast("ConnectionFaults", cast("Any", self.world).network)
+
     async def hold_writes(self) -> None:
         cast("Programs", self.world).hold_writes(held=True)
 
@@ -326,7 +346,11 @@ class Faults:
         cast("Any", self.world).reads_go.set()
 
     async def release(self) -> None:
-        """Let held writes and messages go."""
+        """Let held writes, messages and connections go."""
+        if self._has_bad_connections:
+            self._has_bad_connections = False
+            await self.world.heal()
+            await self.set_links()
         if "hold-writes" in self.world.capabilities:
             cast("Programs", self.world).hold_writes(held=False)
         if "moments" in self.world.capabilities:

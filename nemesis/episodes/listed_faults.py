@@ -42,7 +42,7 @@ from reprise.harness.planned_fault_names import (
     is_in_install,
     target_and_fault,
 )
-from reprise.nemesis.episodes import operator_steps
+from reprise.nemesis.episodes import lasting_faults, late_requests, operator_steps
 from reprise.nemesis.episodes.event_steps import (
     STEPS_AFTER_START,
     crash_after_event,
@@ -50,21 +50,20 @@ from reprise.nemesis.episodes.event_steps import (
 )
 from reprise.nemesis.episodes.planned_fault_steps import (
     AT_MESSAGE,
+    ListedFault,
     PlannedFaultAuthor,
     maintenance_steps,
 )
 from reprise.nemesis.episodes.planned_faults import (
     ABSENCE_S,
+    LONG_OUTAGE_S,
+    OUTAGE_MIN_S,
     TRANSFER_S,
     FaultTarget,
     FaultTemplate,
 )
 from reprise.nemesis.episodes.steps import FIRST_POWER, RESTORE_BACKUP
 
-ListedFault = FaultTemplate[PlannedFaultAuthor]
-
-OUTAGE_MIN_S: Final = 3.0
-"""A pause or a partition is at least longer than the usual timeout of clients."""
 LARGE_BYTES: Final = 1 << 20
 """A state of this size is larger than the chunks of most libraries."""
 _EVENTS_FIRST: Final = ("applied", "acknowledged", "voted", "snapshot")
@@ -216,7 +215,7 @@ LONG_OUTAGE: Final = replace(
     name="long outage",
     applies=lambda target: _is_tested(target) and target.is_in_application,
     cost_s=3,
-    outage_s=10.0,
+    outage_s=LONG_OUTAGE_S,
     turns=2,
 )
 """Work that a kill has left half done is taken up when others may have forgotten it."""
@@ -502,6 +501,12 @@ FAULTS: Final = (
     RESTORE_OF_A_FOLLOWER,
     UPGRADE,
     DOWNGRADE,
+    late_requests.SLICED_MESSAGES,
+    late_requests.LATE_REQUEST,
+    late_requests.LATE_SNAPSHOT,
+    late_requests.LATE_REQUEST_OF_A_CLIENT,
+    lasting_faults.HUNG_DISK,
+    lasting_faults.MIXED_VERSIONS,
     KILL_AT_FILES,
     POWER_LOSS_AT_FILES,
     FULL_DISK,
@@ -535,7 +540,7 @@ def effect_of(name: str) -> ExpectedEffect | None:
 def needs_transfer(name: str) -> bool:
     """Return whether the planned fault with this name has no effect without snapshots."""
     site = fault_and_site(target_and_fault(name)[1])[1]
-    if fault_of(name) in (SNAPSHOT_TRANSFER, INTERRUPTED_INSTALLS):
+    if fault_of(name) in (SNAPSHOT_TRANSFER, INTERRUPTED_INSTALLS, late_requests.LATE_SNAPSHOT):
         return True
     return site in (EventSite("snapshot"), EventSite("installed")) or is_in_install(site)
 

@@ -28,6 +28,7 @@ from reprise.harness.planned_fault_names import (
     MaintenanceSite,
     site_from,
 )
+from reprise.nemesis.episodes import lasting_faults, late_requests
 from reprise.nemesis.episodes import listed_faults as listed
 from reprise.nemesis.episodes.planned_faults import (
     FaultTarget,
@@ -66,6 +67,9 @@ _FIRST: Final = (
     listed.RESTORE,
     listed.WIPE,
     listed.UPGRADE,
+    late_requests.LATE_REQUEST,
+    late_requests.LATE_SNAPSHOT,
+    lasting_faults.HUNG_DISK,
     listed.SILENCE_AFTER_NEW_MEMBERS,
     listed.SLOW_JOINER,
     listed.LIFE_OF_A_NEW_MEMBER,
@@ -73,6 +77,7 @@ _FIRST: Final = (
     listed.KILL_OF_A_JOINER,
     listed.REMOVAL_IN_A_FAILOVER,
     listed.DOWNGRADE,
+    lasting_faults.MIXED_VERSIONS,
 )
 """What a replicated store must survive, and a random episode hardly ever brings about."""
 
@@ -176,7 +181,9 @@ def cheapest_first(planned_faults: Collection[PlannedFault]) -> list[PlannedFaul
             return _FIRST_WITH_EVENTS.index(fault) - len(_FIRST_WITH_EVENTS)
         if fault == listed.FIRST_POWER_LOSS and target.scope.among_services:  # most keep no files
             return listed.POWER_LOSS.cost_s * LATER
-        if fault in _FIRST and (target.role != "leader" or fault.roles == "leader"):
+        # A follower's disk may hang unnoticed, but a leader must be replaced then.
+        first_role = "leader" if fault is lasting_faults.HUNG_DISK else "follower"
+        if fault in _FIRST and (target.role in ("", first_role) or fault.roles != "each"):
             return _FIRST.index(fault) / len(_FIRST)
         if planned.site:
             kind = (target.name, fault, planned.needs_absence, planned.is_in_install)

@@ -35,7 +35,7 @@ from reprise.harness.planned_fault_names import (
     FileSite,
 )
 from reprise.nemesis.episodes.message_turns import KINDS_MAX
-from reprise.nemesis.episodes.planned_faults import PlannedFault
+from reprise.nemesis.episodes.planned_faults import FaultTemplate, PlannedFault
 from reprise.nemesis.episodes.program_schedule import (
     LINK_DELAY_MS,
     MAINTENANCE_MAX,
@@ -99,6 +99,10 @@ class PlannedFaultAuthor(ProgramAuthor):
     def _site(self) -> FileSite:
         assert isinstance(self.planned.site, FileSite)
         return self.planned.site
+
+    def outage(self) -> str:
+        """Return the step that waits for as long as the fault is to last."""
+        return f"sleep {round(1000 * self.planned.outage_s)}"
 
     def at_messages(self) -> Steps:
         """Each crash is at a further kind of message."""
@@ -185,7 +189,7 @@ class PlannedFaultAuthor(ProgramAuthor):
         steps = [*self.needing_snapshot(), f"slow-motion {LINK_DELAY_MS}"]
         steps += [f"slow-disk touched {SYNC_DELAY_MS}"] if "slow-disk" in self.scope.verbs else []
         steps += ["restore touched", f"await-file touched {_pattern(self._site)}", "cut touched"]
-        return [*steps, f"sleep {round(1000 * self.planned.outage_s)}", "await-work"]
+        return [*steps, self.outage(), "await-work"]
 
     def clock_was_ahead(self) -> Steps:
         """Few writes get the wrong time, right after a snapshot. So only the log knows of it."""
@@ -285,6 +289,9 @@ class PlannedFaultAuthor(ProgramAuthor):
 
     def _shown(self) -> Steps:
         return self.shown() if self._has_majorities else []
+
+
+ListedFault = FaultTemplate[PlannedFaultAuthor]
 
 
 def maintenance_steps(role: str, names: Sequence[str]) -> Steps:

@@ -38,6 +38,10 @@ ABSENCE_S, FAILOVER_S = 1.5, 1.5
 """What a crash site costs more if its node must first be away, and if that is one of a cluster."""
 TRANSFER_S: Final = 7.0
 """What it costs to make a node need a snapshot."""
+OUTAGE_MIN_S: Final = 3.0
+"""A pause or a partition is at least longer than the usual timeout of clients."""
+LONG_OUTAGE_S: Final = 10.0
+"""Few timeouts of a program are longer."""
 
 Author = TypeVar("Author")
 """What writes the steps of a planned fault:

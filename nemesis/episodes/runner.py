@@ -17,6 +17,7 @@ import msgspec
 from reprise.cluster.node_names import service_of
 from reprise.cluster.worlds import time_spent
 from reprise.cluster.worlds.damage import DamageImpossible
+from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.look import Looks
 from reprise.cluster.worlds.run_settings import settings_of
 from reprise.cluster.worlds.run_signals import outage, signals_of
@@ -276,6 +277,12 @@ class _Runner:
         await self._faults.slow_motion(delay_ms)
         if error := self._faults.why_no_delay:
             self._episode.step.cannot_work(error)
+
+    async def hold_connection(self, nodes: list[str], *words: str) -> None:
+        try:
+            await self._faults.hold_connection(nodes, *words)
+        except WorldFailed as failure:  # a single node needs nft for nothing else
+            self._episode.step.cannot_work(str(failure))
 
     async def heal_disk(self, nodes: list[str]) -> None:
         """Let the nodes go on with good disks, if they do; restoring them still restarts them."""

@@ -15,6 +15,7 @@ import msgspec
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.linux.programs import LocalRunner, missing_programs
 from reprise.cluster.worlds.linux.repair_journal import ChangeLog, HostChange
+from reprise.cluster.worlds.network.held_connection import HeldConnection, WantedConnection
 from reprise.cluster.worlds.network.link_plan import Equipment, LinkPlan
 from reprise.cluster.worlds.network.links import Drops, Link
 from reprise.cluster.worlds.network.links_rates import has_netem, queue_drops, shape
@@ -61,7 +62,7 @@ class HostNetwork:
     ) -> None:
         """`label` (at most 20 letters and digits) makes the names of the run's rules unique."""
         self._nodes = dict(nodes)
-        self._changes = changes
+        self._label, self._changes = label, changes
         self._namespace = namespace
         self._tables = NodeTables(f"reprise_{label}", changes)
         self._queues = NodeQueues(label, changes, seed=seed)
@@ -71,6 +72,7 @@ class HostNetwork:
         self._shut: tuple[str, ...] = ()
         self._faults: dict[Link, LinkFault] = {}
         self._shaped: dict[str, HostChange] = {}
+        self._held: dict[str, HeldConnection] = {}
         self._reported: dict[str, int] = {}
         """Packets that `swallowed` has already returned."""
         self._queue_drops: dict[str, int] = {}
@@ -96,6 +98,30 @@ class HostNetwork:
         self._apply_queues()
         self._apply_rates()
 
+    def hold_connection(self, node: str, senders: Sequence[str], least_bytes: int) -> None:
+        """See `ConnectionFaults`."""
+        interface = self._nodes[node]
+        run = LocalRunner(interface.namespace)
+        if not run.is_elsewhere():
+            raise WorldFailed(f"{node} has no network of its own")
+        wanted = WantedConnection(
+            address=interface.address,
+            nodes=[self._nodes[sender].address for sender in senders or self._nodes],
+            is_of_a_client=not senders,
+            least_bytes=least_bytes,
+        )
+        held = HeldConnection(self._label, run, interface.namespace, self._changes)
+        held.hold(wanted)
+        self._held[node] = held
+
+    def with_held_connections(self) -> list[str]:
+        """Return the nodes from which a packet was kept back."""
+        return [
+            node
+            for node, held in self._held.items()
+            if LocalRunner(self._nodes[node].namespace).exists() and held.has_held()
+        ]
+
     def silence_of(self, node: str) -> NodeSilence:
         """Return what keeps `node` silent while it has no power; there must be other nodes."""
         peers = [interface for name, interface in self._nodes.items() if name != node]
@@ -107,6 +133,8 @@ class HostNetwork:
     def move(self, node: str, interface: NodeInterface) -> None:
         """Give a node another interface, and apply its faults there."""
         self._nodes[node] = interface
+        if held := self._held.pop(node, None):
+            held.release()
         self._apply_tables()
         self._shaped.pop(node, None)
         if self._faults:
@@ -116,6 +144,8 @@ class HostNetwork:
     def heal(self) -> None:
         """Undo all faults; counts are kept."""
         self._cut, self._shut, self._faults = (), (), {}
+        while self._held:
+            self._held.popitem()[1].release()
         self._apply_tables()
         self._apply_queues()
         self._apply_rates()
@@ -166,6 +196,8 @@ class HostNetwork:
         with ExitStack() as each:
             for node in [*self._shaped]:
                 each.callback(self._changes.undo, self._shaped.pop(node))
+            while self._held:
+                each.callback(self._held.popitem()[1].release)
             each.callback(self._queues.close)
             each.callback(self._tables.apply, {})
 

@@ -13,6 +13,7 @@ _ABILITIES = {
     "disk-ledger",
     "file-faults",
     "first-power",
+    "held-connections",
     "hold-writes",
     "kill",
     "limit-disk",

@@ -13,6 +13,8 @@ from reprise.cluster.systems.compose.shared_networks import SharedNetworks
 from reprise.cluster.systems.dependency import Dependency
 from reprise.cluster.systems.shipped import Shipped
 from reprise.cluster.systems.system import System
+from reprise.cluster.trace import Fault
+from reprise.cluster.worlds.system.effect_watch import EffectWatch
 from reprise.cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
 from reprise.cluster.worlds.system.leadership import Leadership
 from reprise.cluster.worlds.system.node_slots import NodeSlots
@@ -30,7 +32,12 @@ class NodeNetwork:
         hosts: SystemHosts,
         trace: TraceRecorder,
         leaderships: Mapping[str, Leadership],
+        *,
+        effects: EffectWatch,
     ) -> None:
+        self._effects = effects
+        self._holds: dict[str, Fault] = {}
+        """Node -> the fault that holds a connection to it."""
         self._slots = slots
         self._hosts = hosts
         self._trace = trace
@@ -81,15 +88,41 @@ class NodeNetwork:
         with self._trace.fault_times.applying("degrade", _links(links)):
             await self._change("degrade", self._shared.between_owners(links), fault)
 
+    async def hold_connection(self, node: str, senders: Sequence[str], least_bytes: int) -> None:
+        """See `ConnectionFaults`. It counts as without effect until a packet was seen to wait."""
+        owner = self._shared.owner(node)
+        links = self._shared.links_hit([(sender, node) for sender in senders])
+        sources = [source for source, _ in self._shared.between_owners(links)]
+        if senders and not sources:
+            return
+        await self._note_held()
+        with self._trace.fault_times.applying("hold-connection", _links(links) or node) as fault:
+            self._effects.of[owner].unmet.append(fault)
+            await self._change("hold_connection", owner, sources, least_bytes)
+            self._holds[owner] = fault
+
+    async def slice_messages(self, nodes: Sequence[str]) -> None:
+        """See `ConnectionFaults`."""
+        for node in nodes:
+            self._trace.record_fault("slice-messages", node)
+        await self._change("slice_messages", nodes)
+
     async def heal(self) -> None:
         """See `World`."""
+        await self._note_held()
+        self._holds.clear()
         with self._trace.fault_times.undoing("heal", ""):
             await self._change("heal")
             self.is_cut = False
 
-    async def _change(self, change: str, *arguments: Any) -> None:
+    async def _note_held(self) -> None:
+        for node in await self._change("with_held_connections") if self._holds else ():
+            if fault := self._holds.pop(node, None):
+                self._effects.of[node].unmet.remove(fault)
+
+    async def _change(self, change: str, *arguments: Any) -> Any:
         async with self._turn:
-            await asyncio.to_thread(getattr(self._hosts.network, change), *arguments)
+            return await asyncio.to_thread(getattr(self._hosts.network, change), *arguments)
 
 
 def _links(links: Sequence[tuple[str, str]]) -> str:

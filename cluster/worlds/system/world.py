@@ -154,9 +154,10 @@ class SystemWorld:
         self._leaderships: dict[str, Leadership] = {}
         """Of each service, once the nodes are made."""
         leaderships = self._leaderships
-        self.effects = self._watch_effects()
+        self.effects = effects = self._watch_effects()
         self._clients = NodeClients(system, slots, timeline)
-        self.network = network = NodeNetwork(system, slots, hosts, trace, leaderships)
+        network = NodeNetwork(system, slots, hosts, trace, leaderships, effects=effects)
+        self.network = network
         self.power_losses = losses = PowerLosses(trace, self.effects)
         self._processes = processes = NodeProcesses(system, slots, trace, losses)
         self._messages = CrashesAtMessages(slots, hosts, timeline, processes)

@@ -42,6 +42,7 @@ from reprise.harness.scenario import (
     workloads_in,
 )
 from reprise.nemesis.catalogue import nemeses_in
+from reprise.nemesis.episodes.lasting_faults import MIXED_VERSIONS
 from reprise.nemesis.episodes.listed_faults import (
     FIRST_POWER_LOSS,
     LARGE_STATE,
@@ -338,7 +339,7 @@ def _faults_that_fit(due: Mapping[str, float], seconds: float) -> tuple[str, ...
     """Return the first planned fault that is `due`, and each further one that still fits into
     `seconds`.
 
-    None follows the upgrade, since the old version is to get the faults. A restore comes early,
+    None follows an upgrade, since the old version is to get the faults. A restore comes early,
     since it may take back the evidence of what earlier planned faults have lost.
     """
     taken: list[str] = []
@@ -346,7 +347,7 @@ def _faults_that_fit(due: Mapping[str, float], seconds: float) -> tuple[str, ...
         if cost_s <= seconds or not taken:
             taken.append(planned)
             seconds -= cost_s
-            if fault_of(planned) is UPGRADE:
+            if fault_of(planned) in (UPGRADE, MIXED_VERSIONS):
                 break
     first = (FIRST_POWER_LOSS, RESTORE)
     return tuple(

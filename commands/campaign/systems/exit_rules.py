@@ -76,7 +76,8 @@ class RulesOfRun:
         return any(
             node in re.split("[ >]", fault.target)
             for fault in paired_faults.faults_in_force(trace)
-            if paired_faults.kind_of(fault.action) != "clock" and fault.action != "cut-clients"
+            if paired_faults.kind_of(fault.action) != "clock"
+            and fault.action not in ("cut-clients", "slice-messages")
         )
 
     def may_excuse(

@@ -40,7 +40,7 @@ STEPS_INSTEAD: Final = {
 ACTIONS: Final = frozenset(
     {"cut", "cut-clients", "degrade", "heal", "hold", "stall", "pause", "resume"}
     | {"kill-process", "clean-stop", "remove", "add-learner", "add", "limit", LIMIT_LIFTED}
-    | {"clock-set", "clock-right", "clock-rate"}
+    | {"clock-set", "clock-right", "clock-rate", "hold-connection", "slice-messages"}
     | {f"disk-{kind}" for kind in ("eio", "full", "slow", "small", "old", "empty", "heal")}
     | {f"disk-{kind}" for kind in ("flip", "truncate", "stale", "wipe", "swap")}
 )

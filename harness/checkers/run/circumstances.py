@@ -39,6 +39,8 @@ _CRASHES = {"kill": "a kill", "power": POWER_LOSS}
 _LASTING = {
     "cut": ("a partition", "heal"),
     "degrade": ("bad links", "heal"),
+    "hold-connection": ("a late request", "heal"),
+    "slice-messages": ("sliced messages", "heal"),
     "pause": ("a pause", "resume"),
     "clock-set": ("a wrong clock", "clock-right"),
 }

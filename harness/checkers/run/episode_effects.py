@@ -35,10 +35,13 @@ FiredName = Literal[
     "pause",
     "cut",
     "degrade",
+    "hold-connection",
+    "slice-messages",
     "clock-set",
     "remove",
     "disk-old",
     "disk-empty",
+    "disk-slow",
     "disk-full",
     "disk-eio",
 ]

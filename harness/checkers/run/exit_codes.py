@@ -31,6 +31,7 @@ _NO_FAULTS: Final = (
     "disk-heal",
     "clock-right",
     "dropped",
+    "slice-messages",
     "cut-clients",
     LIMIT_LIFTED,
 )

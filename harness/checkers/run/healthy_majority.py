@@ -16,7 +16,7 @@ from reprise.harness.checkers.disk_faults import DISK_HEALED, is_file_damage
 from reprise.harness.checkers.run.paired_faults import is_fault
 
 _UNDOES: Final = {
-    "heal": ("degrade", "cut-clients"),
+    "heal": ("degrade", "cut-clients", "hold-connection", "slice-messages"),
     DISK_HEALED: ("disk-",),
     "clock-right": ("clock-set",),
     DRIFT_ENDED: ("clock-rate",),
@@ -110,7 +110,8 @@ class _InForce:
     def forget_brief_faults(self) -> set[str]:
         """Forget those that no event ends. Return the nodes on which they have left a mark."""
         marked = {node for node, name in self._others if name in _LASTING_MARKS}
-        self._undo("", (*_LASTING_MARKS, "hold", "disk-keep"))
+        brief = (*_LASTING_MARKS, "hold", "disk-keep")
+        self._others = [(node, name) for node, name in self._others if name not in brief]
         return marked
 
     def ailing(self) -> tuple[str, ...]:

@@ -64,6 +64,7 @@ _OF_STEPS: Final[Mapping[str, Sequence[str]]] = {
     "remove": ("remove",),
     "change": (MEMBERSHIP_CHANGE,),
     "hold-message": ("hold",),
+    "hold-connection": ("hold-connection",),
 }
 """The same for the steps of an episode."""
 

@@ -21,6 +21,8 @@ _KIND_OF_WORD: Final = {
     "stop": "processes",
     "cut": "network",
     "partition": "network",
+    "connection": "network",
+    "slice": "network",
     "loss": "network",
     "lose": "network",
     "delay": "network",

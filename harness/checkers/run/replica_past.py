@@ -24,6 +24,8 @@ _STOPS: Final = {
 _FAULTS: Final = {
     "cut": "a partition",
     "degrade": "bad links",
+    "hold-connection": "a late request",
+    "slice-messages": "sliced messages",
     "pause": "a pause",
     "clock-set": "a wrong clock",
     "kill-process": "a kill of one process",

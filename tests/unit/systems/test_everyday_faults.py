@@ -133,7 +133,8 @@ def test_a_cluster_has_entries_for_each_role(monkeypatch):
     """What hits all nodes, or any, is the service's."""
     monkeypatch.setattr("reprise.cluster.systems.etcd.Etcd.lacks_for_backups", lambda *_: "")
     of_roles = {*OF_OWN, "power loss", "partition"} - {"crashes at messages"}
-    of_roles |= {"wiped disk", "backup and restore"}
+    of_roles |= {"wiped disk", "backup and restore", "late request", "hung disk"}
+    of_followers = {"missed writes", "snapshot transfer", "late snapshot"}
     operations = ("compact", "defragment", "hand_over")
 
     assert faults_by_service(system="etcd", workload="set", nodes=3) == {
@@ -145,6 +146,7 @@ def test_a_cluster_has_entries_for_each_role(monkeypatch):
             "kill of a joiner",
             "removal in a failover",
             "life of a new member",
+            "late request of a client",
             "burst",
             "maintenance",
             "crashes at messages",
@@ -155,7 +157,7 @@ def test_a_cluster_has_entries_for_each_role(monkeypatch):
             "restart while a member is out",
             AFTER_FIRST_START,
         },
-        "system follower": {*of_roles, "missed writes", "replay", "snapshot transfer"},
+        "system follower": {*of_roles, *of_followers, "replay"},
         "system leader": {*of_roles, "replay"},
     }
 

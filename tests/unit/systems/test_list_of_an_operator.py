@@ -83,6 +83,7 @@ def test_several_versions_keep_the_list_and_add_to_it():
     assert found.keys() - entries().keys() == {
         "system: upgrade after a whole life",
         "system: downgrade",
+        "system: faults with mixed versions",
     }
     assert found.keys() >= entries().keys()
     assert "system: downgrade" not in entries(versions, may_downgrade=False)

@@ -27,6 +27,7 @@ Beside those in docs/simulation.md, these differences from Linux remain:
 `clocks`         pure: the clocks of a node
 `scheduler`      pure: which thread runs next, and when timers fire
 `links`          pure: how long packets travel, and the faults of links
+`holds`          pure: which connections are held, so that their bytes arrive late
 `guests`         nodes, processes and threads; their registers, memory and descriptors
 `tracer`         runs one thread to its next stop; forks, executions and exits
 `programs`       starts programs; `image_roots` has the containers of a compose file

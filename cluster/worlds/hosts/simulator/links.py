@@ -10,6 +10,7 @@ from collections.abc import Callable, Sequence
 
 from reprise.cluster.worlds import message_points
 from reprise.cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS, SECOND_NS
+from reprise.cluster.worlds.hosts.simulator.holds import HeldConnections
 from reprise.cluster.worlds.network.links import Link
 from reprise.cluster.worlds.world import LinkFault
 
@@ -50,6 +51,8 @@ class SimLinks:
         self._shut: Sequence[Link] = ()
         self._faults: dict[Link, LinkFault] = {}
         self._busy_until_ns: dict[Link, int] = {}
+        self.connections = HeldConnections()
+        self._sliced: Sequence[str] = ()
 
     def cut(self, links: Sequence[Link]) -> None:
         """Drop all packets from first to second node of each link; replaces earlier cuts."""
@@ -78,8 +81,28 @@ class SimLinks:
         """Apply `fault` to these links; other bad links stay as they are."""
         self._faults |= dict.fromkeys([(source, target) for source, target in links], fault)
 
+    def hold_connection(self, node: str, senders: Sequence[str], least_bytes: int) -> None:
+        """See `ConnectionFaults`."""
+        self.connections.want(node, senders or [CLIENTS], least_bytes)
+
+    def with_held_connections(self) -> list[str]:
+        """Return the nodes from which a packet was kept back."""
+        return [*self.connections.held]
+
+    def slice_messages(self, nodes: Sequence[str]) -> None:
+        """See `ConnectionFaults`."""
+        self._sliced = [*self._sliced, *nodes]
+
+    def first_part(self, link: Link, size: int) -> int:
+        """Return how many bytes of a packet arrive before the rest."""
+        if link[1] not in self._sliced or size < 2:
+            return size
+        # The square makes a cut within a short header as likely as it should be.
+        return 1 + int(self._draw() ** 2 * (size - 1))
+
     def heal(self) -> None:
         """Undo all faults."""
+        self.connections, self._sliced = HeldConnections(), ()
         self._cut, self._shut, self._faults, self._busy_until_ns = (), (), {}, {}
 
     def peers(self) -> dict[str, list[str]]:

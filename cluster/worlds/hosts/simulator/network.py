@@ -23,6 +23,7 @@ from reprise.cluster.worlds.hosts.simulator import socket_options as options
 from reprise.cluster.worlds.hosts.simulator.clocks import MILLISECOND_NS, SECOND_NS
 from reprise.cluster.worlds.hosts.simulator.connection_end import UNDER_WAY_MAX, ConnectionEnd
 from reprise.cluster.worlds.hosts.simulator.guests import GuestNode
+from reprise.cluster.worlds.hosts.simulator.holds import HeldMessages
 from reprise.cluster.worlds.hosts.simulator.links import CLIENTS, SimLinks, retry_ns
 from reprise.cluster.worlds.hosts.simulator.recording import ActivityRecorder
 from reprise.cluster.worlds.hosts.simulator.scheduler import NOW, ThreadScheduler
@@ -45,8 +46,6 @@ _OPEN, _OPENED, _CLOSE, _RESET = range(4)
 """Packets without bytes: SYN, its acknowledgement, FIN and RST."""
 _PACKET_MAX = 1 << 18
 _FULL_NS = 5 * MILLISECOND_NS
-_DIGITS = 4
-"""Messages of one kind differ by so many bytes."""
 _FILLER = bytes(1 << 15)
 _EVERYTHING, _HANG_UP, _NOTHING = select.EPOLLIN | select.EPOLLRDHUP, select.EPOLLHUP, 0
 """What is watched at the supervisor's side of a socket."""
@@ -75,8 +74,7 @@ class GuestNetwork:
         self.ends: dict[int, ConnectionEnd] = {}
         self._serial = 0
         self._buffer = memoryview(bytearray(_PACKET_MAX))
-        self._holding: dict[str, dict[Link, int]] = {}
-        """Node whose message is to be held -> the size of the last one on each link."""
+        self._messages = HeldMessages()
         self._inside: GuestNode | None = None
         self._between_nodes = 0
 
@@ -196,7 +194,7 @@ class GuestNetwork:
 
     def hold_message(self, names: Sequence[str]) -> list[str]:
         """See `cluster.worlds.world.Moments`. Return the sender of each message that is let go."""
-        self._holding = {name: {} for name in names}
+        self._messages = HeldMessages(names)
         released = [end for end in self.ends.values() if end.held and not names]
         for end in released:
             end.held = False
@@ -295,14 +293,12 @@ class GuestNetwork:
             return
         end.under_way += len(data)
         end.sent_ns = self._scheduler.clock[NOW]
-        if end.node.name in self._holding and self.is_peer(host, end.node):
-            sizes = self._holding[end.node.name]
-            if len(data) > sizes.get(end.link, UNDER_WAY_MAX) + _DIGITS:
-                del self._holding[end.node.name]
-                end.held = True
-                # Its sender must connect again, or newer messages would wait behind this one.
-                end.socket.shutdown(socket.SHUT_RDWR)
-            sizes[end.link] = len(data)
+        is_awaited = self._messages.awaits(end.node.name) and self.is_peer(host, end.node)
+        if is_awaited and self._messages.takes(end.link, len(data)):
+            end.held = True
+            # Its sender must connect again, or newer messages would wait behind this one.
+            end.socket.shutdown(socket.SHUT_RDWR)
+        self._links.connections.see(end.link, end.serial, len(data))
         if self.recording:
             self.recording.sent(end.serial, end.link, port, data)
         self._send(end, data)
@@ -331,7 +327,7 @@ class GuestNetwork:
         now_ns = self._scheduler.clock[NOW]
         while end.packets:
             due_ns, packet = end.packets[0]
-            if end.held:
+            if end.held or end.serial in self._links.connections.held.values():
                 due_ns = now_ns + _FULL_NS
             elif due_ns <= now_ns and self._links.loses(end.link):
                 due_ns = self._retry(end, retry_ns(end.losses))
@@ -376,8 +372,10 @@ class GuestNetwork:
         receiver = end.other
         if receiver.socket is None:
             return self._refuse(end)
+        is_rest = not end.packets[0][0]
+        size = len(data) if is_rest else self._links.first_part(end.link, len(data))
         try:
-            count = receiver.socket.send(data, socket.MSG_NOSIGNAL)
+            count = receiver.socket.send(data[:size], socket.MSG_NOSIGNAL)
         except BlockingIOError:
             return False
         except OSError:

@@ -20,6 +20,7 @@ from reprise.cluster.worlds.hosts.ssh.link_rules import (
 )
 from reprise.cluster.worlds.linux.programs import LocalRunner, missing_programs
 from reprise.cluster.worlds.linux.repair_journal import ChangeLog, HostChange
+from reprise.cluster.worlds.network.held_connection import HeldConnection
 from reprise.cluster.worlds.network.link_plan import Equipment, LinkPlan
 from reprise.cluster.worlds.network.links import Link, Matrix
 from reprise.cluster.worlds.network.links_rates import has_netem, queue_drops, shape
@@ -50,6 +51,7 @@ class LocalLinks:
         self._queue = PacketQueue(label, "", changes, seed=seed, hook="PREROUTING")
         self._shut = HostChange("nft-table", f"ip reprise_{label}_clients")
         self._senders = HostChange("nft-table", f"ip reprise_{label}_senders")
+        self.held = HeldConnection(label, self._run, "", changes)
         self._counts_senders = False
         self._old_queue_drops = 0
         self._shaped: dict[str, HostChange] = {}
@@ -121,6 +123,7 @@ class LocalLinks:
             steps.callback(self._changes.undo, self._table.change())
             steps.callback(self._changes.undo, self._senders)
             steps.callback(self.let_in)
+            steps.callback(self.held.release)
 
     def _apply_sent(self, sent: Mapping[str, LinkFault], *, netem: bool) -> None:
         shaped: dict[str, dict[str, LinkFault]] = {device: {} for device in self._shaped}

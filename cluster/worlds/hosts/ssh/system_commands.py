@@ -33,6 +33,7 @@ from reprise.cluster.worlds.hosts.ssh.node_commands import (
 )
 from reprise.cluster.worlds.linux.guard import Guard
 from reprise.cluster.worlds.linux.repair_journal import ChangeLog, HostChange
+from reprise.cluster.worlds.network.held_connection import WantedConnection
 from reprise.cluster.worlds.real_time.event_loop import ending_nodes
 from reprise.cluster.worlds.system.programs import missing_program, search_path, version_of, which
 from reprise.cluster.worlds.world import ARMED_CRASH_TIMEOUT_S, DiskCrash, DiskFault, Limits
@@ -55,6 +56,7 @@ class SystemCommands(NodeCommands):
         *("keep_copies", "put_disk_back", "put_folder_back"),
         *("arm", "disk_fault", "end_first_start", "limit"),
         *("count_senders", "disk_counts", "senders"),
+        *("has_held", "hold_connection", "release_connection"),
     )
 
     def __init__(self, send: Send) -> None:
@@ -205,6 +207,19 @@ class SystemCommands(NodeCommands):
 
     async def count_senders(self, addresses: dict[str, str]) -> None:
         await asyncio.to_thread(opened(self._links).count_senders, addresses)
+
+    async def hold_connection(self, wanted: dict[str, Any]) -> None:
+        """Hold the `WantedConnection`."""
+        connection = msgspec.convert(wanted | {"port": self._port}, prepared(WantedConnection))
+        await asyncio.to_thread(opened(self._links).held.hold, connection)
+
+    async def has_held(self) -> bool:
+        """See `HeldConnection`."""
+        return await asyncio.to_thread(opened(self._links).held.has_held)
+
+    async def release_connection(self) -> None:
+        """See `HeldConnection`."""
+        await asyncio.to_thread(opened(self._links).held.release)
 
     async def senders(self) -> list[str] | None:
         return await asyncio.to_thread(opened(self._links).senders)

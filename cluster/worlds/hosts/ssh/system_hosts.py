@@ -40,6 +40,7 @@ from reprise.cluster.worlds.hosts.ssh.agent_messages import (
 from reprise.cluster.worlds.hosts.ssh.agent_pool import Listener, check_reach, on_each, open_agents
 from reprise.cluster.worlds.hosts.ssh.clock_alignment import HostClock
 from reprise.cluster.worlds.hosts.ssh.node_commands import DISK
+from reprise.cluster.worlds.network.held_connection import WantedConnection
 from reprise.cluster.worlds.network.packet_queue import report_gap
 from reprise.cluster.worlds.real_time.event_loop import is_set_within
 from reprise.cluster.worlds.system.programs import portable
@@ -389,6 +390,7 @@ class RemoteNetwork:
         self._cut: tuple[tuple[str, str], ...] = ()
         self._faults: dict[tuple[str, str], LinkFault] = {}
         self._shut: tuple[str, ...] = ()
+        self._holding: dict[str, RemoteHost] = {}
         self._equipment: dict[str, Any] = {}
 
     def cut(self, links: Sequence[tuple[str, str]]) -> None:
@@ -410,7 +412,25 @@ class RemoteNetwork:
         self._faults |= dict.fromkeys(links, fault)
         self._apply()
 
+    def hold_connection(self, node: str, senders: Sequence[str], least_bytes: int) -> None:
+        """See `ConnectionFaults`."""
+        host = self._hosts[node]
+        wanted = WantedConnection(
+            address=host.address,
+            nodes=[self._hosts[sender].address for sender in senders or self._hosts],
+            is_of_a_client=not senders,
+            least_bytes=least_bytes,
+        )
+        host.agent.call("system_hold_connection", wanted=msgspec.to_builtins(wanted))
+        self._holding[node] = host
+
+    def with_held_connections(self) -> list[str]:
+        """Return the nodes from which a packet was kept back."""
+        return [node for node, host in self._holding.items() if host.agent.call("system_has_held")]
+
     def heal(self) -> None:
+        while self._holding:
+            self._holding.popitem()[1].agent.call("system_release_connection")
         self._cut, self._faults = (), {}
         self._apply()
         if self._shut:
