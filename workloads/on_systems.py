@@ -7,20 +7,16 @@ methods that each workload needs. The system's *promise* is the guarantee that i
 cluster are left out.
 """
 
-from collections.abc import Callable, Collection, Mapping
+from collections.abc import Collection, Mapping
 from functools import partial
-from typing import Any
 
-import msgspec
 from msgspec.structs import replace
 
 from reprise.cluster.systems.system import System
 from reprise.harness.check.run_checker import LinearizableObject
 from reprise.harness.checkers.checker import Checker
-from reprise.harness.checkers.objects.fenced_lock import FencedLock
 from reprise.harness.checkers.objects.last_values import LastValues
 from reprise.harness.checkers.objects.revisions import Revisions
-from reprise.harness.checkers.objects.seen_appends import SeenAppends
 from reprise.harness.checkers.run.answer_counts import AnswerCounts, WorksAgain
 from reprise.harness.checkers.run.assertions import Assertions
 from reprise.harness.checkers.run.availability import Availability
@@ -38,11 +34,9 @@ from reprise.harness.checkers.run.stats import Stats
 from reprise.harness.checkers.run.stuck_keys import StuckKeys
 from reprise.harness.checkers.run.unexpected_exits import UnexpectedExits
 from reprise.harness.checkers.run.wrong_answers import WrongAnswers
-from reprise.harness.errors import UserMistake
 from reprise.harness.generator import (
     NOTHING,
     Generatorish,
-    each_thread,
     generator,
     on_threads,
 )
@@ -53,22 +47,14 @@ from reprise.harness.history.operation import (
 )
 from reprise.harness.runner.test import Workload
 from reprise.harness.runner.timeouts import ClientTimeouts, RecoveryLimits, recovery_limits
-from reprise.workloads import bank, jobs, watch
+from reprise.workloads import jobs, watch
 from reprise.workloads.acknowledged import Acknowledged
 from reprise.workloads.client_calls import (
-    carry_append,
-    carry_bank,
-    carry_counter,
-    carry_lock,
-    carry_queue,
     carry_register,
-    carry_set,
-    carry_set_of_keys,
     carry_with_comparison,
     carry_with_hooks,
 )
 from reprise.workloads.declared_kinds import kinds_of_promise, kinds_of_shipped
-from reprise.workloads.drain import drain
 from reprise.workloads.ending import (
     LAST_READS_NS,
     ReadLimits,
@@ -81,7 +67,6 @@ from reprise.workloads.ending import (
 )
 from reprise.workloads.further_kinds import FurtherKinds
 from reprise.workloads.joint import FIRST_LIST
-from reprise.workloads.lock import load_with_old_tokens, load_without_writes
 from reprise.workloads.old_tokens import LastOldToken
 from reprise.workloads.promise.checker import PromiseChecker, definition_in
 from reprise.workloads.promise.definition import Definition
@@ -89,26 +74,21 @@ from reprise.workloads.promise.ending import PromiseEnding, wait_limit_ns, watch
 from reprise.workloads.promise.load import PromiseLoad
 from reprise.workloads.recognisable import BASE_OF_PROMISES, with_large_values
 from reprise.workloads.stuck_keys import KeyWrites, LastWrite
-from reprise.workloads.system_client import Carry, RunClients, SystemClient
+from reprise.workloads.system_client import RunClients, SystemClient
 from reprise.workloads.system_loads import (
     RetiringRegisters,
-    counter_load,
     readers,
-    set_load,
     with_spares,
 )
 from reprise.workloads.system_promises import (
     MAY_BE_STALE,
-    PROMISES,
-    isolation,
-    one_of,
     with_further_rules,
 )
 from reprise.workloads.user_operations import (
     answering_operations,
     with_answers_of,
-    with_argument_for_none,
 )
+from reprise.workloads.variants import ANY_METHODS, ON_SYSTEMS, OnSystem, can_run, variant_for
 
 __all__ = [
     "ANY_METHODS",
@@ -127,185 +107,6 @@ _MAY_BE_REFUSED = ("cas", "release", "compact", SPARE_DELETE)
 
 _REPLACED = (Availability, CrashFacts, Stats, UnexpectedExits, WrongAnswers)
 """Every run of a system has its own form of these, also if a user's workload lists them."""
-
-
-class OnSystem(msgspec.Struct, frozen=True, kw_only=True):
-    """How a workload runs on systems whose client has certain methods.
-
-    `promise` is what it checks if the system does not say what it promises. `checker` returns the
-    checker of a promise, and raises UserMistake for an unknown one; it takes the place of the
-    workload's checkers (None: the workload keeps its own).
-
-    `fixed` are options that take the place of drawn ones, `least` the smallest values to
-    draw. `final` returns final operations that end within a time, in place of the workload's;
-    otherwise those only read. `load` takes the place of the workload's load. With
-    `writes_keys` the run ends with `workloads.stuck_keys`. One thread runs the `epilogue` after
-    the final operations.
-    """
-
-    methods: tuple[str, ...]
-    carry: Carry
-    promise: str = ""
-    checker: Callable[[str], Checker] | None = None
-    stimuli: Mapping[str, int] = {}
-    fixed: Mapping[str, Any] = {}
-    least: Mapping[str, int] = {}
-    may_fail: tuple[str, ...] = ()
-    final: Callable[[int], Generatorish] | None = None
-    load: Callable[[Mapping[str, Any]], Generatorish] | None = None
-    writes_keys: bool = False
-    epilogue: Generatorish = None
-    reads: tuple[str, ...] = ()
-    """The operations that a user's workload declares as reads."""
-
-
-ANY_METHODS = OnSystem(methods=(), carry=with_argument_for_none)
-"""How a user's workload runs: each operation is the method with its name."""
-
-_REGISTER = OnSystem(
-    methods=("read", "write", "cas"),
-    carry=carry_register,
-    **one_of(PROMISES["register"]),
-    stimuli={"operations_judged": 1},
-    may_fail=("cas",),
-    least={"cas_percent": 10},
-    writes_keys=True,
-)
-
-_SET = OnSystem(
-    methods=("add", "elements"),
-    carry=carry_set,
-    **one_of(PROMISES["set"]),
-    stimuli={"elements_stable": 1},
-    load=set_load,
-)
-
-
-_LOCK = OnSystem(
-    methods=("acquire", "release", "fenced_write"),
-    carry=carry_lock,
-    **one_of(PROMISES["lock"]),
-    stimuli={"lock_grants": 2},
-    fixed={"break_percent": 0},
-    may_fail=("write", "release"),
-    final=lambda _: each_thread({"f": "acquire"}),
-    load=load_with_old_tokens,
-    epilogue=LastOldToken(),
-)
-
-_WATCH = OnSystem(
-    methods=("write", "delete", "watch", "compact"),
-    carry=watch.carry,
-    **one_of(PROMISES["watch"]),
-    may_fail=("compact",),
-)
-
-ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
-    "append": (
-        OnSystem(
-            methods=("txn",),
-            carry=carry_append,
-            promise="strict-serializable",
-            checker=lambda promise: SeenAppends(isolation(promise)),
-            stimuli={"isolation_transactions_judged": 1},
-            writes_keys=True,
-        ),
-    ),
-    "counter": (
-        OnSystem(
-            methods=("increment", "count"),
-            carry=carry_counter,
-            **one_of(PROMISES["counter"]),
-            stimuli={"counter_reads": 1},
-            load=counter_load,
-        ),
-    ),
-    "queue": (
-        OnSystem(
-            methods=("enqueue", "dequeue"),
-            carry=carry_queue,
-            **one_of(PROMISES["queue"]),
-            stimuli={"queue_delivered": 1},
-            final=drain,
-        ),
-    ),
-    "register": (
-        _REGISTER,
-        replace(_REGISTER, methods=("read", "write"), fixed={"cas_percent": 0}, least={}),
-    ),
-    "set": (
-        _SET,
-        replace(
-            _SET,
-            methods=("read", "write"),
-            carry=carry_set_of_keys,
-            fixed={"read_percent": 0},
-        ),
-    ),
-    "bank": (
-        OnSystem(
-            methods=("transfer", "balances"),
-            carry=carry_bank,
-            **one_of(PROMISES["bank"]),
-            load=partial(bank.load, first_only_pays=True),
-            stimuli={"bank_reads": 1, "bank_transfers": 1},
-        ),
-    ),
-    "lock": (
-        _LOCK,
-        replace(
-            _LOCK,
-            methods=("acquire", "release"),
-            load=load_without_writes,
-            epilogue=None,
-            **one_of({"fencing-tokens": FencedLock}),
-        ),
-    ),
-    "watch": (
-        _WATCH,
-        *(
-            replace(
-                _WATCH,
-                methods=tuple(method for method in _WATCH.methods if method not in lacking),
-                fixed={f"{method}_percent": 0 for method in lacking},
-            )
-            for lacking in (["compact"], ["delete"], ["compact", "delete"])
-        ),
-    ),
-    "jobs": (replace(ANY_METHODS, methods=("submit", "effects"), **one_of(PROMISES["jobs"])),),
-}
-"""Workload -> its variants, the best first."""
-
-
-def variant_for(workload: str, methods: Collection[str]) -> OnSystem:
-    """Return how `workload` runs with a client that has `methods`. Raises UserMistake with the
-    methods that are missing.
-    """
-    if workload not in ON_SYSTEMS:
-        raise UserMistake(
-            f"the workload {workload!r} runs on the reference cluster only; on other systems run: "
-            f"{', '.join(ON_SYSTEMS)}"
-        )
-    for variant in ON_SYSTEMS[workload]:
-        if all(method in methods for method in variant.methods):
-            return variant
-    lacking = [
-        ", ".join(method for method in variant.methods if method not in methods)
-        for variant in reversed(ON_SYSTEMS[workload])
-        # One that only adds optional methods is no other way.
-        if not any({*other.methods} < {*variant.methods} for other in ON_SYSTEMS[workload])
-    ]
-    missing = " or ".join(dict.fromkeys(lacking))
-    can = [name for name in ON_SYSTEMS if can_run(name, methods)]
-    raise UserMistake(
-        f"the workload {workload!r} needs more methods of the client: {missing}; "
-        f"the client supports: {', '.join(can) or 'none'}"
-    )
-
-
-def can_run(workload: str, methods: Collection[str]) -> bool:
-    """Return whether a client with `methods` supports `workload`."""
-    return any({*variant.methods} <= {*methods} for variant in ON_SYSTEMS.get(workload, ()))
 
 
 def on_system(
