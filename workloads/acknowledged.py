@@ -17,9 +17,11 @@ from typing import Any
 
 from msgspec.structs import replace
 
+from reprise.harness.checkers.objects.fenced_lock import RUNS_OUT
 from reprise.harness.checkers.objects.last_values import WriteOrDelete, possible_values
 from reprise.harness.history.operation import READ_BACK, SPARE_DELETE, SPARE_WRITE, Operation
 from reprise.harness.history.paired import NEVER
+from reprise.harness.history.request_ids import REPEAT, first_of, id_of
 from reprise.workloads.system_client import Carry, NodeCaller, Unsuccessful
 
 _CHANGES = ("write", "cas", "delete", SPARE_WRITE, SPARE_DELETE)
@@ -43,6 +45,10 @@ class Acknowledged:
         """The keys that the workload has tried to write."""
         self.further_keys: dict[str, None] = {}
         """The keys that were written or deleted, but which the workload itself never reads."""
+        self.requests: dict[int, bool] = {}
+        """The elements that ``repeat`` may have added -> whether their first copy was answered."""
+        self.has_read_back = False
+        """Whether a final read of that workload has succeeded."""
         self.grant: tuple[int, int] | None = None
         """The process that got the lock under load and has not given it back, and its token."""
 
@@ -58,6 +64,8 @@ class Acknowledged:
         except Unsuccessful as outcome:
             if outcome.kind == "info":
                 self._note_change(operation, called, NEVER)
+                if (self._workload, operation.f) == (REPEAT, "add"):
+                    self.requests.setdefault(operation.value, False)
             raise
         self._note_change(operation, called, next(self._steps))
         self._note_success(operation, result, is_final=caller.is_final)
@@ -79,6 +87,11 @@ class Acknowledged:
                 self._elements.add(value)
             case "set", "read":  # an element that was seen must stay, acknowledged or not
                 self._elements.update(result)
+            case "repeat", "add" | "repeat":
+                self._elements.add(value)
+                self.requests.setdefault(value, True)
+            case "repeat", "read":
+                self.has_read_back |= is_final
             case "queue", "dequeue" if isinstance(result, int):
                 self._delivered.add(result)
             case "bank", "transfer":
@@ -88,7 +101,7 @@ class Acknowledged:
                 for _, key, element in (step for step in value if step[0] != "r"):
                     self.lists.setdefault(key, set()).add(element)
             case "lock", "acquire" if not is_final:
-                self.grant = (operation.process, result)
+                self.grant = None if value == RUNS_OUT else (operation.process, result)
             case "lock", "release" if self.grant and self.grant[1] == value:
                 self.grant = None
         if operation.f in ("add", "enqueue", "transfer"):
@@ -119,7 +132,7 @@ class Acknowledged:
             case "register":
                 # Where several values are possible, the nodes must also agree on one.
                 return [read.value[1]] == possible_values(self._changes[read.value[0]])
-            case "set":
+            case "set" | "repeat":
                 return self._elements <= {*read.value}
             case "append":
                 lists = self.lists
@@ -132,9 +145,11 @@ class Acknowledged:
 
     def further_write(self) -> Operation | None:
         """Return a write like one that has succeeded under load; None if none has."""
-        if self._last_write is None or self._workload not in ("set", "queue"):
+        if self._last_write is None or self._workload not in ("set", "queue", REPEAT):
             return self._last_write
         self._highest += 1  # a store may refuse an element that it has
+        if self._workload == REPEAT:
+            self._highest = first_of(id_of(self._highest)[0] + 1)
         return replace(self._last_write, value=self._highest)
 
     @property

@@ -17,7 +17,18 @@ import msgspec
 
 from reprise.cluster.worlds.tape import Stream
 from reprise.harness.runner.test import Workload
-from reprise.workloads import antithesis, append, bank, counter, jobs, lock, queue, register, watch
+from reprise.workloads import (
+    antithesis,
+    append,
+    bank,
+    counter,
+    jobs,
+    lock,
+    queue,
+    register,
+    repeat,
+    watch,
+)
 from reprise.workloads import set as growing_set
 
 _Make = Callable[[Mapping[str, Any]], Workload]
@@ -172,6 +183,7 @@ WORKLOADS = _Catalogue(
         "queue": _shared(queue, one_group=_ONE_KEY),
         "register": _shared(register),
         "registry": _ReferenceOnly("registry", over_many=_REPLAYED),
+        "repeat": entry_of(repeat, systems_only=True),
         "session": _ReferenceOnly(
             "session", one_group="reads at single nodes have no common order between groups"
         ),

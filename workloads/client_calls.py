@@ -10,6 +10,7 @@ from typing import Any
 
 from reprise.cluster.requests import LOCK_IS_HELD, MISMATCH, NO_CLIENT, TOKEN_REFUSED
 from reprise.harness.checkers.objects.bank import balances_of
+from reprise.harness.checkers.objects.fenced_lock import RUNS_OUT
 from reprise.harness.checkers.run.read_back import ALL_NODES_DID, READS_WORKED
 from reprise.harness.history.operation import (
     COMPARE,
@@ -19,7 +20,10 @@ from reprise.harness.history.operation import (
     SPARE_WRITE,
     Operation,
 )
+from reprise.harness.history.request_ids import ANSWER, ELEMENT, id_of
+from reprise.harness.history.shown import brief
 from reprise.harness.runner.client import WrongAnswer
+from reprise.workloads.expiring_leases import STOP_RENEWING
 from reprise.workloads.old_tokens import KEEP
 from reprise.workloads.system_client import Carry, NodeCaller, Unsuccessful
 
@@ -115,6 +119,29 @@ async def _read_a_sample(caller: NodeCaller) -> None:
             tried.sampled[node] = True
 
 
+async def carry_repeat(caller: NodeCaller, operation: Operation) -> Any:
+    """Send a copy of a request with an id, or read what such requests have added."""
+    if operation.f == "read":
+        found = await caller.ask("added_once", reads=True) or []
+        if not isinstance(found, list | tuple) or not {int}.issuperset(map(type, found)):
+            # A set or a dict would hide every second effect.
+            raise TypeError(
+                f"the client's added_once must return a list of ints, not {brief(found)}"
+            )
+        return [*found]
+    answer = await caller.ask("add_once", *id_of(operation.value), operation.value)
+    if problem := problem_with_answer(answer):
+        raise TypeError(f"the client's add_once {problem}")
+    return {ELEMENT: operation.value, ANSWER: answer}
+
+
+def problem_with_answer(answer: object) -> str:
+    """Return why ``add_once`` may not return this, or ``""``. A flag would differ in a repeat."""
+    if answer is None or type(answer) in (int, str):
+        return ""
+    return f"returned {brief(answer)}; it must return an int, a str or None"
+
+
 async def carry_append(caller: NodeCaller, operation: Operation) -> Any:
     """Carry out an operation on lists."""
     reads = all(f == "r" for f, _, _ in operation.value)
@@ -162,7 +189,12 @@ async def carry_lock(caller: NodeCaller, operation: Operation) -> Any:
         raise Unsuccessful("fail", LOCK_IS_HELD)
     if type(token) is not int:
         raise TypeError(f"the client's method acquire returned {token!r}, not a token, an int")
-    if caller.is_final and operation.value != KEEP:  # the clients of the other nodes wait for it
+    if operation.value == RUNS_OUT:
+        try:
+            await caller.ask(STOP_RENEWING, token)
+        except Unsuccessful as outcome:  # it has the lock, so the acquire has not failed
+            raise Unsuccessful("info", f"{outcome}, in {STOP_RENEWING}") from None
+    elif caller.is_final and operation.value != KEEP:  # the clients of the other nodes wait for it
         with suppress(Unsuccessful):
             await caller.ask("release", token)
     return token

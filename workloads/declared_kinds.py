@@ -25,6 +25,8 @@ def kinds_of_shipped(
             return [OperationKind("txn", may_lag=may_lag)]
         case "queue":
             return [OperationKind("enqueue"), OperationKind("dequeue")]
+        case "repeat":
+            return [OperationKind("add"), OperationKind("repeat"), read]
         case "lock":
             names = ["release", "write"] if "fenced_write" in methods else ["release"]
             with_token = [OperationKind(f, is_tried_again=True) for f in names]

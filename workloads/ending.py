@@ -3,7 +3,8 @@ healed.
 
 1. The client that still holds the lock gives it back.
 2. One thread at each node reads all that was acknowledged. It repeats a read that fails for the
-   recovery timeout, and one that may only be stale for ``settle_s``.
+   recovery timeout, and one that may only be stale for ``settle_s``. The workload ``repeat`` then
+   sends some requests again, and reads once more.
 3. A write must succeed at some node (`workloads.stuck_keys`).
 
 The reads are ordinary operations of the history. The workload's checker judges their answers, and
@@ -38,8 +39,10 @@ from reprise.harness.generator import (
 )
 from reprise.harness.history.operation import READ_BACK, Operation
 from reprise.harness.history.paired import NEVER
+from reprise.harness.history.request_ids import REPEAT
 from reprise.harness.runner.timeouts import ClientTimeouts
 from reprise.workloads.acknowledged import Acknowledged
+from reprise.workloads.repeat import last_repeats
 
 RETRY_NS: Final = SECOND_NS // 5
 """Time between two attempts of a final read."""
@@ -86,6 +89,21 @@ def ending(
 
     reads = at_each_node([final, when_due(further_keys)], known, threads, read_limits)
     return phases(limit(_RELEASES_MAX, _Release(known)), reads)
+
+
+def repeats_and_reads(known: Acknowledged, threads: range, read_limits: ReadLimits) -> Generator:
+    """Return what follows the final reads of the workload ``repeat``: each of `threads` repeats
+    some requests, and then reads again. A store may refuse them for good, so none is tried twice.
+    """
+
+    def steps() -> Generatorish:
+        if not known.has_read_back or read_limits.timeouts.is_hopeless:
+            return None
+        repeats = [{"f": REPEAT, "value": element} for element in last_repeats(known.requests)]
+        at_each = on_threads(threads, each_thread(time_limit(read_limits.recovery_ns, repeats)))
+        return phases(at_each, at_each_node({"f": "read"}, known, threads, read_limits))
+
+    return when_due(steps)
 
 
 def at_each_node(

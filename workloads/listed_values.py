@@ -52,6 +52,7 @@ _TYPES: Final[dict[str, Mapping[str, Any]]] = {
     "mvcc": {"write": tuple[list[_KEYED], int], "read-past": int},
     "register": _REGISTER,
     "registry": _REGISTRY,
+    "repeat": {"add": int, "repeat": int},
     "session": _REGISTER,
     "set": {"add": int},
     "wr": _TRANSACTIONS,

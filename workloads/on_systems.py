@@ -1,8 +1,8 @@
 """Assemble a workload for a *system*, any program under test other than Reprise's own reference
 cluster: its load, its final operations and its checkers.
 
-A system has one client, whose methods `workloads.client_calls` calls; `ON_SYSTEMS` lists the
-methods that each workload needs. The system's *promise* is the guarantee that it claims, such as
+A system has one client, whose methods `workloads.client_calls` calls; `workloads.variants`
+lists those of each workload. The system's *promise* is the guarantee that it claims, such as
 ``linearizable``, and selects the checker. Checkers that need the internal trace of the reference
 cluster are left out.
 """
@@ -39,6 +39,7 @@ from reprise.harness.generator import (
     Generatorish,
     generator,
     on_threads,
+    phases,
 )
 from reprise.harness.history.operation import (
     BESIDE_THE_LOAD,
@@ -63,8 +64,10 @@ from reprise.workloads.ending import (
     ending,
     once_at_each_node,
     plain_ending,
+    repeats_and_reads,
     when_due,
 )
+from reprise.workloads.expiring_leases import STOP_RENEWING, WithExpiringLeases
 from reprise.workloads.further_kinds import FurtherKinds
 from reprise.workloads.joint import FIRST_LIST
 from reprise.workloads.old_tokens import LastOldToken
@@ -305,6 +308,8 @@ def _with_ending(
     checkers += [WorksAgain(kinds, limit_ns), AnswerCounts(workload.name, kinds)]
     variant = _trying_again(variant, kinds, limit_ns)
     last_reads = ending(final, known, threads, read_limits, reads_keys=reads_keys)
+    if workload.name == "repeat" and not clients.is_control:  # there they would bring data back
+        last_reads = phases(last_reads, repeats_and_reads(known, threads, read_limits))
     # In a joint run, its steps must not wait for the threads of the other workloads.
     own_threads = range(clients.first, max(threads.stop, clients.first + clients.threads))
     ended = replace(
@@ -371,6 +376,8 @@ def _with_hooks(
     load = workload.generator if variant.load is None else variant.load(workload.options)
     if variant.checker is not None:
         load = with_large_values(load, workload.name, is_joint=clients.is_joint)
+    if workload.name == "lock" and variant.checker and STOP_RENEWING in clients.methods:
+        load = WithExpiringLeases(generator(load))
     methods = frozenset() if clients.first else clients.methods
     compares = "local_state" in methods and nodes > 1
     checkers: list[Checker] = [NodeAgreement(clients.nodes, workload.name)] if compares else []

@@ -32,6 +32,7 @@ from reprise.harness.generator import (
     until_ok,
 )
 from reprise.harness.history.operation import NEMESIS, SPARE_DELETE, SPARE_WRITE, Operation
+from reprise.harness.history.request_ids import first_of
 from reprise.harness.runner.test import Test
 from reprise.harness.runner.timeouts import ClientTimeouts
 from reprise.workloads.system_client import SystemClient
@@ -46,6 +47,7 @@ _NEW_WRITES: Final[dict[str, Callable[[int], Generatorish]]] = {
         "value": [["append", 99_999 - number % _KEYS, _UNUSED + number]],
     },
     "counter": lambda _: {"f": "add", "value": 1},
+    "repeat": lambda number: {"f": "add", "value": first_of(_UNUSED // 10 + number)},
     "set": lambda number: {"f": "add", "value": _UNUSED + number},
     "queue": lambda number: {"f": "enqueue", "value": _UNUSED + number},
     "register": lambda number: {

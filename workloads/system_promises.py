@@ -25,6 +25,7 @@ from reprise.harness.checkers.objects.further_rules import (
 )
 from reprise.harness.checkers.objects.last_balances import LastBalances
 from reprise.harness.checkers.objects.late_writes import LATE_WRITES
+from reprise.harness.checkers.objects.repeated_requests import RepeatedRequests
 from reprise.harness.checkers.objects.set_full import SetFull
 from reprise.harness.checkers.objects.watch import Watch
 from reprise.harness.errors import UserMistake, allowed_names
@@ -49,6 +50,7 @@ PROMISES: Final[Mapping[str, Promises]] = {
         "at-least-once": AcknowledgedQueue,
     },
     "register": {"linearizable": partial(Linearizability, "register"), "durable": DurableRegisters},
+    "repeat": {"durable": RepeatedRequests},
     "set": {
         "linearizable": partial(SetFull, linearizable=True),
         "durable": partial(SetFull, linearizable=False, only_acknowledged=True),

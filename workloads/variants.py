@@ -25,6 +25,7 @@ from reprise.workloads.client_calls import (
     carry_lock,
     carry_queue,
     carry_register,
+    carry_repeat,
     carry_set,
     carry_set_of_keys,
 )
@@ -149,6 +150,15 @@ ON_SYSTEMS: dict[str, tuple[OnSystem, ...]] = {
     "register": (
         _REGISTER,
         replace(_REGISTER, methods=("read", "write"), fixed={"cas_percent": 0}, least={}),
+    ),
+    "repeat": (
+        OnSystem(
+            methods=("add_once", "added_once"),
+            carry=carry_repeat,
+            **one_of(PROMISES["repeat"]),
+            stimuli={"repeats_tested": 1},
+            may_fail=("repeat",),
+        ),
     ),
     "set": (
         _SET,

@@ -362,6 +362,9 @@ class EtcdClient:
             [{"request_delete_range": {"key": self._key("lock")}}], self._held_with(token)
         )
 
+    async def stop_renewing(self, token: int) -> None:
+        """Let the lease of `token` run out. There is nothing to stop: `acquire` renews none."""
+
     async def fenced_write(self, token: int, value: int) -> None:
         """Write what the lock protects, if it is still held with `token`."""
         await self._commit([self._put("resource", value)], self._held_with(token))

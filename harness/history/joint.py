@@ -13,7 +13,18 @@ from msgspec.structs import replace
 from reprise.harness.errors import UserMistake
 from reprise.harness.history.operation import NEMESIS, Operation
 
-JOINABLE: Final = ("append", "bank", "counter", "jobs", "lock", "queue", "register", "set", "watch")
+JOINABLE: Final = (
+    "append",
+    "bank",
+    "counter",
+    "jobs",
+    "lock",
+    "queue",
+    "register",
+    "repeat",
+    "set",
+    "watch",
+)
 """The shipped workloads that can be part of a joint run."""
 
 OF_CONVENTION: Final = {

@@ -126,7 +126,7 @@ def _value(operation: Paired, key: Any, value: Any) -> Hashable:
 def _written(operation: Paired) -> Iterator[Hashable]:
     """Yield the values that `operation` stores. The amounts of a counter are never `_seen`."""
     match plain_name(operation.f), operation.argument:
-        case (("add" | "enqueue"), element):
+        case (("add" | "enqueue" | "repeat"), element):
             yield _value(operation, None, element)
         case "cas", [key, [_, value]]:
             yield _value(operation, key, value)

@@ -51,8 +51,8 @@ def is_request(operation: NamedOperation, value: Scalar) -> bool:
     ended = operation.ended
     if is_call(ended.value):
         return not is_read(ended.value) and value in _values_of_call(ended)
-    if plain_name(ended.f) in ("add", "dequeue"):
-        return bool(ended.value == value)
+    if plain_name(ended.f) in ("add", "repeat", "dequeue"):
+        return value in (operation.invoked.value, ended.value)
     return any(
         access.is_write and (value in access.values or value == str(access.key))
         for access in accesses(operation.invoked)

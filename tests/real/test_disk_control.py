@@ -18,6 +18,7 @@ WRITES = {
     "jobs": "submit",
     "queue": "enqueue,dequeue",
     "register": "write",
+    "repeat": "add_once",
     "set": "add",
     "watch": "write",
 }

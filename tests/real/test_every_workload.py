@@ -22,6 +22,7 @@ METHODS = {
     "lock": ("acquire", "release"),
     "queue": ("enqueue", "dequeue"),
     "register": ("read", "write"),
+    "repeat": ("add_once", "added_once"),
     "set": ("add", "elements"),
     "watch": ("write", "watch"),
 }

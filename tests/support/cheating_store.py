@@ -56,7 +56,7 @@ LOAD_S = 1.5
 DOWN_NS, UP_NS = 700 * MS, 750 * MS
 LEASE_NS, LAG_NS = 100 * MS, 150 * MS
 INVENTED = 987_654_321
-READS = ("read", "elements", "effects", "count", "balances", "watch")
+READS = ("read", "elements", "added_once", "effects", "count", "balances", "watch")
 LOOKS = (*READS, "txn", "dequeue", "acquire")
 """The methods whose answer tells what the store holds."""
 
@@ -82,7 +82,7 @@ class Data:
 
     def __init__(self) -> None:
         self.values, self.lists, self.accounts = {}, defaultdict(list), Counter()
-        self.queue, self.events = deque(), []
+        self.queue, self.events, self.sessions = deque(), [], {}
         self.now_ns = self.sum = self.compacted = self.token = self.fence = self.held_until_ns = 0
 
     def read(self, key):
@@ -112,6 +112,15 @@ class Data:
 
     def elements(self):
         return [*self.lists["set"]]
+
+    def add_once(self, session, number, element):
+        if number > self.sessions.get(session, (0, None))[0]:
+            self.lists["once"].append(element)
+            self.sessions[session] = (number, len(self.lists["once"]))
+        return self.sessions[session][1]
+
+    def added_once(self):
+        return [*self.lists["once"]]
 
     def submit(self, job):
         self.lists["jobs"].append(job)
@@ -154,6 +163,9 @@ class Data:
     def release(self, token):
         if token == self.token:
             self.held_until_ns = 0
+
+    def stop_renewing(self, _token):
+        pass
 
     def fenced_write(self, token, _value):
         self.fence = max(self.fence, token)
@@ -225,7 +237,7 @@ def apply(data: Data, now_ns: int, method: str, arguments: Any) -> Any:
 def with_value(method: str, result: Any, value: Any) -> Any:
     """The `result` of `method`, with `value` where a stored one belongs."""
     match method:
-        case "elements" | "effects":
+        case "elements" | "effects" | "added_once":
             return [*result, value]
         case "balances":
             return {**result, "a0": value}

@@ -145,6 +145,7 @@ class LyingStore(Store):
         done = [call for call in self.calls if call.outcome == "ok" and call.result is not False]
         keys = {key for call in done for key in keys_of(call.method, call.arguments, written=True)}
         reads = [("elements", ()), ("effects", ()), ("count", ()), ("balances", ())]
+        reads += [("added_once", ())]
         reads += [("watch", ("watched", data.compacted))]
         reads += [("read", (key,)) for key in sorted(keys)]
         reads += [("txn", ([["r", key, None]],)) for key in sorted(keys)]

@@ -40,6 +40,8 @@ def could_be_correct(store: LyingStore, workload: str, promise: str, until_ns: f
         return _lists(calls, fresh, promise)
     if workload == "jobs":
         return _all_done(calls, fresh, promise) and _stays_done(calls, final)
+    if workload == "repeat":
+        return _each_once(calls, [*fresh, *_before_last_repeats(calls, final, store.ended_ns)])
     if promise == "at-least-once":
         return _all_delivered(calls)
     if workload == "watch" and not _one_log(calls, store.held, promise):
@@ -192,6 +194,38 @@ def _all_done(calls: list[Call], fresh: list[Call], promise: str) -> bool:
         if is_repeated or not done <= sent or (read in fresh and not due <= done):
             return False
     return True
+
+
+def _before_last_repeats(calls: list[Call], final: list[Call], ended_ns: int) -> list[Call]:
+    """The last read at each node before requests are sent again in the end."""
+    again = [call for call in calls if call.method == "add_once" and call.called_ns > ended_ns]
+    until_ns = again[0].called_ns if again else inf
+    return [*{read.node: read for read in final if read.called_ns < until_ns}.values()]
+
+
+def _each_once(calls: list[Call], fresh: list[Call]) -> bool:
+    """Whether each request has one answer while it is the newest of its session, and each read
+    has it at most once; the last reads, if it was answered.
+    """
+    sent = [call for call in calls if call.method == "add_once"]
+    answered = [
+        call
+        for call in sent
+        if call.outcome == "ok"
+        and not any(
+            other.arguments[0] == call.arguments[0]
+            and other.arguments[1] > call.arguments[1]
+            and other.called_ns < call.returned_ns
+            for other in sent
+        )
+    ]
+    for read in filter(_reads, calls):
+        may = {call.arguments[2] for call in sent if call.called_ns < read.returned_ns}
+        due = {call.arguments[2] for call in answered if call.returned_ns < read.called_ns}
+        if not Counter(due if read in fresh else ()) <= Counter(read.result) <= Counter(may):
+            return False
+    answers = {(call.arguments[2], call.result) for call in answered}
+    return len(answers) == len(dict(answers))
 
 
 def _stays_done(calls: list[Call], final: list[Call]) -> bool:

@@ -38,11 +38,13 @@ from reprise.commands.campaign.systems.lint_verdicts import (
     LostReply,
     MethodLint,
     problem_of,
+    problem_of_repeat,
 )
 from reprise.commands.campaign.systems.options import VALUE_BYTES
 from reprise.commands.campaign.systems.promise_lint import PromiseLint
 from reprise.commands.campaign.systems.services import naming_the_port
 from reprise.harness.user_files import describe_error, mistake_in_file
+from reprise.workloads.client_calls import problem_with_answer
 from reprise.workloads.promise.definition import Definition
 
 _SETTLE_S = 0.05
@@ -76,6 +78,8 @@ class _Probe(msgspec.Struct, frozen=True):
     """Change the value, so that a second effect can be seen."""
     is_deferred: bool = False
     """Whether its effect may come after its reply."""
+    takes_id: bool = False
+    """Whether a second call with the same arguments must change nothing."""
 
 
 class _Caller:
@@ -128,6 +132,17 @@ async def _prepare_add(_caller: _Caller, number: int) -> list[Any]:
 
 async def _added(caller: _Caller, number: int) -> int:
     return [*(await caller.ask("elements") or ())].count(number)
+
+
+async def _prepare_add_once(_caller: _Caller, number: int) -> list[Any]:
+    return [number, 1, number]
+
+
+async def _added_once(caller: _Caller, number: int) -> int:
+    found = await caller.ask("added_once") or []
+    if not isinstance(found, list | tuple):
+        raise ClientFails("the client's added_once must return a list, which can show duplicates")
+    return found.count(number)
 
 
 async def _effects(caller: _Caller, number: int) -> int:
@@ -195,6 +210,7 @@ METHODS: Mapping[str, _Probe] = {
     "write": _Probe(("read",), _prepare_write, _written, _write_old),
     "cas": _Probe(("read", "write"), _prepare_cas, _written, _write_old),
     "add": _Probe(("elements",), _prepare_add, _added),
+    "add_once": _Probe(("added_once",), _prepare_add_once, _added_once, takes_id=True),
     "increment": _Probe(("count",), _prepare_increment, _incremented),
     "txn": _Probe((), _prepare_append, _appended),
     "enqueue": _Probe(("dequeue",), _prepare_add, _queued),
@@ -359,7 +375,22 @@ class _Method:
         if not confirmed:
             await self._require_effect()
         problem = problem_of(lost) or await self._problem_with_drawn_values()
+        if self._probe.takes_id and not problem:
+            problem = await self._problem_with_repeat()
         return MethodLint(self._method, len(lost), confirmed, problem)
+
+    async def _problem_with_repeat(self) -> str:
+        """Send a request twice, the second time from a new client."""
+        key = next(_KEY)
+        arguments = await self._probe.prepare(self._caller, key)
+        first = await self._caller.ask(self._method, *arguments)
+        self._caller.reconnect()
+        try:
+            second = await self._caller.ask(self._method, *arguments)
+        except ClientFails as failure:
+            return f"must return its first answer again for a repeat, but then {failure}"
+        effects = await self._count(key)
+        return problem_with_answer(first) or problem_of_repeat(first, second, effects)
 
     async def _problem_with_drawn_values(self) -> str:
         """Call the method with each kind of value that a search uses, in a new client."""
@@ -446,6 +477,7 @@ class _Method:
         reads = {
             "txn": ("txn", [["r", 0, None]]),
             "add": ("elements",),
+            "add_once": ("added_once",),
             "submit": ("effects",),
             "increment": ("count",),
             "enqueue": ("dequeue",),

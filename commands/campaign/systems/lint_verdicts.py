@@ -60,3 +60,18 @@ def problem_of(lost: Sequence[LostReply]) -> str:
             "outcome counts as unknown"
         )
     return ""
+
+
+def problem_of_repeat(first: object, second: object, effects: int) -> str:
+    """Return what is wrong with a method that gave these answers to two calls with one id."""
+    if effects > 1:
+        return (
+            "took effect twice when it was repeated: send the session and the number that it is "
+            "given as the request's id, and make no id of your own"
+        )
+    if first != second:
+        return (
+            f"returned {first!r}, and {second!r} when it was repeated: return only the part of the "
+            "answer that stays the same"
+        )
+    return ""

@@ -22,13 +22,16 @@ locks that must have one holder at most.
 from bisect import bisect_left
 from collections.abc import Iterator
 from itertools import accumulate
-from typing import Any
+from typing import Any, Final
 
 from reprise.cluster.requests import NO_CLIENT
 from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.evidence import concluded, finding, untested
 from reprise.harness.checkers.traits import Tick, Traits
 from reprise.harness.history.paired import Paired, paired, shown
+
+RUNS_OUT: Final = "runs out"
+"""The value of an acquire whose holder lets the lease run out, in place of a release."""
 
 
 class FencedLock:
@@ -46,6 +49,12 @@ class FencedLock:
                 is_optional=True,
                 counter="lock_writes_refused",
             ),
+            Tick(
+                "leases ran out",
+                "{leases_run_out:lease}",
+                is_optional=True,
+                counter="leases_run_out",
+            ),
         ),
     )
 
@@ -55,7 +64,8 @@ class FencedLock:
     def check(self, run: Run) -> Verdict:
         """Return the verdict.
 
-        Facts: ``lock_grants``, ``lock_overlaps``, ``lock_writes``.
+        Facts: ``lock_grants``, ``lock_overlaps``, ``lock_writes``; and ``leases_run_out`` if a
+        client has asked for a lease that it would not renew.
         """
         operations = paired(run.history)
         grants = [call for call in operations if call.f == "acquire" and call.ok]
@@ -74,6 +84,10 @@ class FencedLock:
             "lock_overlaps": _overlaps(operations),
             "lock_writes": len(writes),
         }
+        if any(call.argument == RUNS_OUT for call in operations):
+            last = max((grant.called for grant in grants), default=-1)
+            left = [grant for grant in grants if grant.argument == RUNS_OUT]
+            facts["leases_run_out"] = sum(grant.returned < last for grant in left)
         what = "the lock was not granted twice, so there are no tokens to compare"
         return concluded(self.name, facts, evidence, idle=what if len(grants) < 2 else "")
 

@@ -31,7 +31,7 @@ PUT_FOLDERS_BACK: Final = "put-folders-back"
 CHANGED_IN_FOLDERS: Final = "changed_in_folders"
 """The field in which `PUT_DISKS_BACK` names the files that the load has changed there."""
 
-STARTS_EMPTY: Final = ("append", "bank", "counter", "queue", "register", "set", "watch")
+STARTS_EMPTY: Final = ("append", "bank", "counter", "queue", "register", "repeat", "set", "watch")
 """The workloads in which every value that a read returns stems from the load."""
 
 _REFUSALS: Final = (MISSING, "failed")

@@ -19,6 +19,7 @@ from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.evidence import finding, obstructed, untested
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.invariant_names import name_of
+from reprise.harness.checkers.objects.fenced_lock import RUNS_OUT
 from reprise.harness.checkers.run.availability import (
     CATCH_UP,
     RECOVERY_LIMIT_NS,
@@ -28,6 +29,7 @@ from reprise.harness.checkers.run.availability import (
 from reprise.harness.checkers.run.rejoin import broken_at, damaged_nodes
 from reprise.harness.checkers.traits import Traits
 from reprise.harness.history.operation import COMPARE, NEMESIS, READ_BACK, WRITE_AGAIN, Operation
+from reprise.harness.history.paired import paired
 
 AWAIT_SERVICE = "await-service"
 """The wait of the nemesis before its first fault."""
@@ -120,7 +122,9 @@ class Recovery:
 
 
 class LockAwareRecovery:
-    """Judges like `Recovery`, but a lock that may still be held is no finding."""
+    """Judges like `Recovery`, but a lock that may still be held is no finding, unless its holder
+    has let the lease run out.
+    """
 
     name, traits = Recovery.name, Recovery.traits
 
@@ -132,7 +136,11 @@ class LockAwareRecovery:
         # That the last holder could give the lock back does not show that anybody can get it.
         history = [operation for operation in run.history if operation.f != "release"]
         verdict = self._recovery.check(msgspec.structs.replace(run, history=history))
-        if verdict.valid is not False or not _may_be_held(run.history):
+        if (
+            verdict.valid is not False
+            or _must_run_out(run.history)
+            or not _may_be_held(run.history)
+        ):
             return verdict
         what = (
             "the lock was refused after the last fault, but it may still be held: an acquire or a "
@@ -149,6 +157,15 @@ def is_about_recovery(found: Finding) -> bool:
 def longer_wait(option: str = "recovery_timeout_s") -> str:
     """Return the `Finding.advice` for a wait that this `option` limits."""
     return f"if your program may take longer, raise {option}"
+
+
+def _must_run_out(history: Sequence[Operation]) -> bool:
+    """Return whether the last grant of the lock has a lease that its client no longer renews.
+
+    Such a client promises short leases, so an acquire of unknown outcome is no excuse either.
+    """
+    grants = [call for call in paired(history) if call.f == "acquire" and call.ok]
+    return bool(grants) and max(grants, key=lambda grant: grant.returned).argument == RUNS_OUT
 
 
 def _may_be_held(history: Sequence[Operation]) -> bool:

@@ -84,6 +84,8 @@ def _read(workload: str, value: Any) -> Any:
     """Return a completion's value without the numbers that the system has made itself."""
     if workload == "watch":
         return [event[1:] for event in value["events"]] if isinstance(value, Mapping) else None
+    if workload == "repeat":
+        return value if isinstance(value, list) else None
     if workload == "bank":
         return None if "amount" in value else [*value]
     return None if workload == "lock" else value

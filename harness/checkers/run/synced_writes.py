@@ -129,6 +129,8 @@ def written_by(event: Operation) -> list[str]:
             return [f"{key}={value}"]
         case "txn", [*steps]:
             return [f"{key}={value}" for f, key, value in steps if f != "r"]
+        case "add", {"element": element}:
+            return [str(element)]
         case "add" | "enqueue" | "transfer", element:
             return [str(element)]
     return []

@@ -18,7 +18,7 @@ from pathlib import Path
 from threading import Lock
 
 PORT, LEASE_S = 7000, 0.3
-READS = ("read", "elements", "effects", "count", "balances", "watch")
+READS = ("read", "elements", "added_once", "effects", "count", "balances", "watch")
 
 
 class Data:
@@ -26,7 +26,7 @@ class Data:
 
     def __init__(self):
         self.values, self.lists, self.accounts = {}, defaultdict(list), Counter()
-        self.queue, self.events = deque(), []
+        self.queue, self.events, self.answers = deque(), [], {}
         self.now_s = self.sum = self.token = self.held_until_s = 0
 
     def read(self, key):
@@ -45,6 +45,15 @@ class Data:
 
     def elements(self):
         return self.lists["set"]
+
+    def add_once(self, session, number, element):
+        if (session, number) not in self.answers:
+            self.answers[session, number] = len(self.lists["once"])
+            self.lists["once"].append(element)
+        return self.answers[session, number]
+
+    def added_once(self):
+        return self.lists["once"]
 
     def submit(self, job):
         self.lists["jobs"].append(job)

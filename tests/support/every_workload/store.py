@@ -13,6 +13,7 @@ SERVER = Path(__file__).with_name("server.py")
 METHODS = (
     *("read", "write", "watch", "add", "elements", "submit", "effects", "txn", "increment"),
     *("count", "enqueue", "dequeue", "transfer", "balances", "acquire", "release"),
+    *("add_once", "added_once"),
 )
 
 

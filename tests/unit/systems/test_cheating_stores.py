@@ -33,6 +33,7 @@ queue    linearizable         any   X       X     X     ?       X     X       X 
 queue    at-least-once        any   X       X     again ?       X     X       X       X     ?
 register linearizable         any   X       X     same  ?       X     X       X       X     X
 register durable              any   X       X     same  ?       X     X       X       stale X
+repeat   durable              any   X       X     id    ?       X     X       X       stale X
 set      linearizable         add   X       X     X     ?       X     X       X       X     X
 set      durable              add   X       X     X     ?       X     X       X       stale X
 set      linearizable         write X       X     same  ?       X     X       X       end   X
@@ -49,6 +50,7 @@ REASONS = {
     "again": "at least once allows an element to be delivered twice",
     "end": "a set made of keys is read only at the end, when the copy has caught up",
     "held": "the second acquire finds the lock held; a second release or write changes nothing",
+    "id": "the second copy of a request has the same id, and so changes nothing",
     "late": "events and effects may come late, as long as all have come in the end",
     "past": "without real time in the model, a transaction that only reads may lie in the past",
     "same": "a key that is set twice at once has the same value",
@@ -127,7 +129,7 @@ def test_a_joint_run_judges_each_workload(habit, failing) -> None:
     assert judgement.valid is (not failing), words(judgement)
 
 
-@pytest.mark.parametrize("workload", ["append", "bank", "lock", "watch"])
+@pytest.mark.parametrize("workload", ["append", "bank", "lock", "repeat", "watch"])
 def test_a_correct_store_is_not_accused_wherever_its_run_is_cut_off(workload) -> None:
     """Operations that are pending then have an unknown outcome."""
     _, run = run_store(Store("honest"), workload, seed=1)

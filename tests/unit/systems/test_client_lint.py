@@ -41,6 +41,10 @@ class Store:
                 answer = self.values.get(arguments[0])
             elif f == "add":
                 self.elements.append(*arguments)
+            elif f == "add_once":
+                is_new = arguments[0] not in self.values
+                self.elements += arguments[1:] if is_new else []
+                answer = [self.values.setdefault(arguments[0], len(self.elements)), is_new]
             elif f == "elements":
                 answer = self.elements
             writer.write(json.dumps(answer).encode() + b"\n")
@@ -148,6 +152,42 @@ class Optimist(Client):
             return None
 
 
+class WithIds(Client):
+    """Passes on the id that it is given."""
+
+    async def add_once(self, session: int, number: int, element: int) -> Any:
+        return (await self.ask("add_once", f"{session}/{number}", element))[0]
+
+    async def added_once(self) -> Any:
+        return await self.ask("elements")
+
+
+class RetriesWithIds(WithIds, Retrier):
+    """Sends a request again with the same id, which does no harm."""
+
+
+class OwnIds(WithIds):
+    """Gives each connection sessions of its own."""
+
+    async def add_once(self, session: int, number: int, element: int) -> Any:
+        port = self.writer.get_extra_info("sockname")[1]
+        return await super().add_once(session * 100_000 + port, number, element)
+
+
+class TellsDuplicates(WithIds):
+    """Returns the whole answer, which says whether the request was new."""
+
+    async def add_once(self, session: int, number: int, element: int) -> Any:
+        return str(await self.ask("add_once", f"{session}/{number}", element))
+
+
+class HidesDuplicates(WithIds):
+    """Returns each element once."""
+
+    async def added_once(self) -> Any:
+        return dict.fromkeys(map(str, await super().added_once()), 1) or {"0": 0}
+
+
 def lint(client: type[Client]) -> dict[str, str]:
     """The problem of each method of a client, on a store of its own."""
     found = lint_methods(client, "write", "add")
@@ -179,6 +219,25 @@ def lint_methods(client: type[Client], *methods: str) -> list[MethodLint]:
         return found
 
     return run_to_the_end(main())
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize(
+    ("client", "said"),
+    [
+        (WithIds, ""),
+        (RetriesWithIds, ""),
+        (OwnIds, "took effect twice when it was repeated"),
+        (TellsDuplicates, "return only the part of the answer that stays the same"),
+        (HidesDuplicates, "added_once must return a list"),
+    ],
+)
+def test_a_method_that_takes_an_id_is_called_twice(client: type[Client], said: str) -> None:
+    """The second call comes from a new client, and must change nothing."""
+    [found] = lint_methods(client, "add_once")
+
+    assert said in found.problem + found.failure
+    assert bool(found.problem or found.failure) is bool(said)
 
 
 @pytest.mark.slow
@@ -286,7 +345,7 @@ def test_every_method_that_changes_something_is_checked() -> None:
     for ways in ON_SYSTEMS.values():
         for way in ways:
             called |= {*way.methods}
-    reads = {"read", "elements", "effects", "count", "balances", "watch"}
+    reads = {"read", "elements", "added_once", "effects", "count", "balances", "watch"}
     assert called - reads - {"acquire", "release", "fenced_write", "delete", "compact"} <= {
         *METHODS
     }
