@@ -14,9 +14,9 @@ Changes = list[list[Any]]
 Outcome = tuple[Any, Changes]
 """The answer to a command, and its changes."""
 
-DATA_TABLES = ("keys", "lists", "ttl", "stamps")
+DATA_TABLES = ("keys", "lists", "ttl", "stamps", "added", "sessions")
 TABLES = (*DATA_TABLES, "epochs")
-READS = ("read", "leases", "stamp_of")
+READS = ("read", "leases", "stamp_of", "added_once")
 CEILING_AHEAD_MS = 3000
 
 
@@ -41,7 +41,7 @@ def state_hash_in(snapshot: dict[str, Any]) -> int:
 
 
 class Machine:
-    """Registers, lists, keys with a lifetime, rows with a time, and the epochs of the nodes."""
+    """Registers, lists, keys with a lifetime, rows with a time, sessions, and epochs of nodes."""
 
     def __init__(self) -> None:
         self.tables: dict[str, dict[str, Any]] = {table: {} for table in TABLES}
@@ -82,6 +82,8 @@ class Machine:
             return sorted(row[0] for name, row in keys.items() if name.startswith("lease"))
         if kind == "stamp_of":
             return self.tables["stamps"].get(str(key))
+        if kind == "added_once":
+            return [*self.tables["added"].values()]
         return None
 
     def change(self, changes: Changes) -> None:
@@ -109,6 +111,8 @@ class Machine:
                 return self.put(key, [new, timestamp], timestamp)
             case ["txn", operations, _]:
                 return self.transact(operations)
+            case ["add_once", session, number, element, _]:
+                return self.add_once(str(session), number, element)
             case ["lease", number, seconds, timestamp]:
                 key = f"lease{number}"
                 return None, [["keys", key, [number, timestamp]], ["ttl", key, seconds]]
@@ -141,6 +145,18 @@ class Machine:
                 changed[str(key)] = [*found, value]
             done.append([kind, key, found if kind == "r" else value])
         return done, [["lists", key, values] for key, values in changed.items()]
+
+    def add_once(self, session: str, number: int, element: int) -> Outcome:
+        """Add an element and answer with its position, unless the session has got so far already.
+
+        Only the newest answer of a session is kept: its client no longer waits for the others.
+        """
+        newest, answer = self.tables["sessions"].get(session, [0, None])
+        if number <= newest:
+            return answer if number == newest else None, []
+        position = len(self.tables["added"])
+        changes = [["added", str(position), element], ["sessions", session, [number, position]]]
+        return position, changes
 
     def restore(self, backup: dict[str, Any]) -> Outcome:
         """Give a new cluster the data of another. Its clock must not be behind that data."""

@@ -125,6 +125,12 @@ class Client:
     def txn(self, operations: list[Any]) -> list[Any]:
         return self.ask("txn", operations)
 
+    def add_once(self, session: int, number: int, element: int) -> int | None:
+        return self.ask("add_once", session, number, element)
+
+    def added_once(self) -> list[int]:
+        return self.ask("added_once")
+
     def snapshot(self) -> None:
         self.ask("snapshot")
 

@@ -95,10 +95,11 @@ def planned(workload: str, system: System, methods: Any, **fields: Any) -> Any:
 
 
 def test_every_workload_here_runs_on_a_shipped_system() -> None:
-    """The client of Redis has the methods of most; jobs are for the example applications."""
+    """The client of Redis has the methods of most; jobs and repeats are for the examples."""
     others = {"bank": PostgreSQLClient, "lock": EtcdClient, "watch": EtcdClient}
     example = Path(__file__).parents[3] / "examples/applications/outbox/system.py"
     others["jobs"] = load_module(example).Client
+    others["repeat"] = load_module(example.parents[2] / "raft_store/system.py").Client
     assert [variant_for(name, dir(others.get(name, RedisClient))) for name in ON_SYSTEMS]
 
 
