@@ -17,9 +17,14 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from reprise.harness.checkers.objects.fenced_lock import RUNS_OUT
 from reprise.harness.checkers.objects.last_values import WriteOrDelete, possible_values
-from reprise.harness.history.operation import READ_BACK, SPARE_DELETE, SPARE_WRITE, Operation
+from reprise.harness.history.operation import (
+    READ_BACK,
+    RUNS_OUT,
+    SPARE_DELETE,
+    SPARE_WRITE,
+    Operation,
+)
 from reprise.harness.history.paired import NEVER
 from reprise.harness.history.request_ids import REPEAT, first_of, id_of
 from reprise.workloads.system_client import Carry, NodeCaller, Unsuccessful

@@ -10,12 +10,12 @@ from typing import Any
 
 from reprise.cluster.requests import LOCK_IS_HELD, MISMATCH, NO_CLIENT, TOKEN_REFUSED
 from reprise.harness.checkers.objects.bank import balances_of
-from reprise.harness.checkers.objects.fenced_lock import RUNS_OUT
 from reprise.harness.checkers.run.read_back import ALL_NODES_DID, READS_WORKED
 from reprise.harness.history.operation import (
     COMPARE,
     READ_BACK,
     REVISION,
+    RUNS_OUT,
     SPARE_DELETE,
     SPARE_WRITE,
     Operation,

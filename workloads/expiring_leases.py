@@ -12,9 +12,8 @@ from typing import Final
 import msgspec
 from msgspec.structs import replace
 
-from reprise.harness.checkers.objects.fenced_lock import RUNS_OUT
 from reprise.harness.generator import PENDING, Answer, Context, Generator
-from reprise.harness.history.operation import Operation
+from reprise.harness.history.operation import RUNS_OUT, Operation
 
 STOP_RENEWING: Final = "stop_renewing"
 _GRANTS_BETWEEN: Final = 5

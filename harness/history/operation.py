@@ -23,6 +23,8 @@ BESIDE_THE_LOAD = (SPARE_WRITE, SPARE_DELETE, REVISION, COMPARE, WRITE_AGAIN, RE
 """The operations that the run of a system adds to a workload, most for optional methods of the
 client. No read of the workload sees them, so models that do not know them leave them out.
 """
+RUNS_OUT = "runs out"
+"""The value of an acquire whose holder lets the lease run out, in place of a release."""
 
 Kind = Literal["invoke", "ok", "fail", "info"]
 

@@ -22,16 +22,14 @@ locks that must have one holder at most.
 from bisect import bisect_left
 from collections.abc import Iterator
 from itertools import accumulate
-from typing import Any, Final
+from typing import Any
 
 from reprise.cluster.requests import NO_CLIENT
 from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.evidence import concluded, finding, untested
 from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.history.operation import RUNS_OUT
 from reprise.harness.history.paired import Paired, paired, shown
-
-RUNS_OUT: Final = "runs out"
-"""The value of an acquire whose holder lets the lease run out, in place of a release."""
 
 
 class FencedLock:

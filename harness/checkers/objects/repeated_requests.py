@@ -101,7 +101,7 @@ def _wrong_elements(requests: _Requests, reads: Sequence[Paired]) -> _Findings:
     reported: set[int] = set()
     for read in reads:
         for element, times in Counter(read.result).items():
-            copies = requests.copies.get(element, ())
+            copies = requests.copies.get(element, [])
             is_sent = bool(copies) and copies[0].called < read.returned
             if (is_sent and times == 1) or element in reported:
                 continue

@@ -19,7 +19,6 @@ from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.evidence import finding, obstructed, untested
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.invariant_names import name_of
-from reprise.harness.checkers.objects.fenced_lock import RUNS_OUT
 from reprise.harness.checkers.run.availability import (
     CATCH_UP,
     RECOVERY_LIMIT_NS,
@@ -28,7 +27,14 @@ from reprise.harness.checkers.run.availability import (
 )
 from reprise.harness.checkers.run.rejoin import broken_at, damaged_nodes
 from reprise.harness.checkers.traits import Traits
-from reprise.harness.history.operation import COMPARE, NEMESIS, READ_BACK, WRITE_AGAIN, Operation
+from reprise.harness.history.operation import (
+    COMPARE,
+    NEMESIS,
+    READ_BACK,
+    RUNS_OUT,
+    WRITE_AGAIN,
+    Operation,
+)
 from reprise.harness.history.paired import paired
 
 AWAIT_SERVICE = "await-service"

@@ -7,7 +7,7 @@ from cheating_store import MS, Data, Store, run_store
 
 from reprise.cluster.systems.system import Fail
 from reprise.commands.campaign.systems.plan import all_methods
-from reprise.harness.checkers.objects.fenced_lock import RUNS_OUT
+from reprise.harness.history.operation import RUNS_OUT
 from reprise.harness.history.paired import paired
 
 pytestmark = pytest.mark.slow
