@@ -68,6 +68,35 @@ def test_an_exploration_counts_its_states_and_keeps_none_that_pass(tmp_path):
     assert (counts["states"], counts["unknown"], counts["gaps"]) == (6, 0, [])
     assert f"of {counts['kinds']} kinds of file operation, in 6 states of 1" in done.stdout
     assert not [*temporary.glob("reprise-state-*"), *tmp_path.glob("store/*/*/state")]
+    assert not [*temporary.glob("reprise-shared-*")]
+
+
+def test_states_share_old_files_and_a_kept_one_has_them_all(tmp_path):
+    """Each start needs the old files as they were, and each state spoils them afterwards."""
+    system = subclass(
+        tmp_path,
+        "def prepare(self, node):",
+        "    for name in ('changed', 'idle', 'removed'):",
+        "        (node.data / name).write_text('old')",
+        "def command(self, node):",
+        "    check = 'test $(cat changed idle removed) = oldoldold || exit 9'",
+        "    spoil = 'echo new >changed; rm removed'",
+        "    is_state = 'test $(stat -f -c %t .) != 65735546'  # not on FUSE",
+        "    script = f'{check}; if {is_state}; then {spoil}; fi; exec \"$@\"'",
+        "    once = f'test -e ../begun && exec \"$@\"; {is_state} && touch ../begun; {script}'",
+        "    return ['sh', '-c', once, 'sh', *super().command(node)]",
+    )
+
+    result = states_of(
+        CATCHING_UP, tmp_path / "store", system=system, defect="commit_before_snapshot"
+    )
+
+    [cause] = result.causes
+    assert "is beyond the log" in cause
+    for name in ("changed", "idle", "removed"):
+        assert (result.folder / "state/n1/data" / name).read_text() == "old"
+    assert (result.folder / "nodes/n1/data/changed").read_text() == "new\n"
+    assert "1 of 1 repeats failed again" in command("replay", result.folder, "--times", 1).stdout
 
 
 def test_a_crash_within_an_install_is_found_shown_and_replayed_from_a_copy(tmp_path):

@@ -61,8 +61,11 @@ class ChangeLog:
     Each world has its own; `close` undoes what is left. Threads may work on different changes.
     """
 
-    def __init__(self, directory: Path, run: str) -> None:
-        """`run` is the name of the file in `directory`; it must be unique."""
+    def __init__(self, directory: Path, run: str, owner: int = 0) -> None:
+        """`run` is the name of the file in `directory`; it must be unique. The changes may last as
+        long as the process `owner`, by default this one.
+        """
+        self._owner = owner
         self._path = directory / f"{run}.json"
         self._changes: list[HostChange] = []
         self._writing = threading.Lock()
@@ -100,7 +103,8 @@ class ChangeLog:
 
     def _write(self) -> None:
         with self._writing:
-            run = _Run(os.getpid(), start_ticks(os.getpid()), self._changes, _own_network())
+            pid = self._owner or os.getpid()
+            run = _Run(pid, start_ticks(pid), self._changes, _own_network())
             write_atomically(self._path, msgspec.json.format(msgspec.json.encode(run)))
 
 

@@ -11,7 +11,7 @@ import asyncio
 import json
 import tempfile
 import time
-from collections.abc import Coroutine, Mapping, Sequence
+from collections.abc import Collection, Coroutine, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from pathlib import Path
 from typing import IO, Any
@@ -25,11 +25,14 @@ from reprise.cluster.systems.system import System
 from reprise.cluster.worlds.disks.container_changes import ContainerChanges, not_rebuilt
 from reprise.cluster.worlds.disks.crash_images.image_files import differences, read_image
 from reprise.cluster.worlds.disks.crash_images.losses import CrashImage, CrashState, image_of
+from reprise.cluster.worlds.disks.crash_images.old_files import old_files_of
 from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
 from reprise.cluster.worlds.disks.mounted.stream import Streamed, StreamEnd, read_stream
 from reprise.cluster.worlds.disks.mounted.writeback import Writeback
+from reprise.cluster.worlds.disks.shared_store import SharedStore
 from reprise.cluster.worlds.disks.written_files import IN_FOLDER, WrittenFiles
+from reprise.cluster.worlds.hosts.namespaces.recorded_folder import PASSED_ON
 from reprise.cluster.worlds.system.node import NodeSlot
 from reprise.cluster.worlds.system.world import SystemWorld
 
@@ -50,8 +53,10 @@ class Setup(msgspec.Struct, frozen=True):
 class RecordedWorld(SystemWorld):
     """Records from the end of `System.setup` on. For hosts on this machine, in real time."""
 
-    def __init__(self, *arguments: Any, **more: Any) -> None:
+    def __init__(self, store: SharedStore | None, *arguments: Any, **more: Any) -> None:
+        """The `store` gets the files that the nodes begin with; without one they stay in memory."""
         super().__init__(*arguments, **more)
+        self._store = store
         self.home = ""
         """Where the nodes see their folders."""
         self.boot_ids: dict[str, str] = {}
@@ -118,6 +123,9 @@ class RecordedWorld(SystemWorld):
         for node in ended:
             self._read_streams(node)
         given = {node: _unchanged(self.disks[node], self._filled.get(node, {})) for node in ended}
+        for node, files in given.items():
+            if files:
+                self.disks[node] = self._with_old(self.disks[node], apart=files)
         self.setups = [replace(setup, given=given) for setup in self.setups]
 
     async def _prepare(self, slots: Sequence[NodeSlot]) -> None:
@@ -162,13 +170,22 @@ class RecordedWorld(SystemWorld):
                     "keep it in the node's data or folder"
                 )
 
+    def _with_old(self, streamed: Streamed, apart: Collection[str]) -> Streamed:
+        if self._store is None:
+            return streamed
+        return replace(streamed, old=old_files_of(streamed.recording, self._store.read, apart))
+
+    def _read(self, disk: PowerDisk, apart: Collection[str] = ()) -> Streamed:
+        keep_old = self._store.add if self._store else None
+        return self._with_old(read_stream(self._streams[disk], keep_old), apart)
+
     def _read_streams(self, node: str) -> None:
         host = self._hosts.hosts[node]
-        disk = read_stream(self._streams[host.disk])
+        disk = self._read(host.disk)
         cut = self._cuts.get(node, disk.cut)
         wrong = _wrong_files(replace(disk, cut=cut), host.data, is_pruned=bool(host.files))
         if host.recorded_folder:
-            self.folders[node] = folder = read_stream(self._streams[host.recorded_folder.disk])
+            self.folders[node] = folder = self._read(host.recorded_folder.disk, PASSED_ON)
             wrong += _wrong_files(folder, host.folder, is_pruned=True)
             if folder.cut.reason and folder.cut.at_ns < cut.at_ns:
                 cut = StreamEnd(folder.cut.at_ns, f"{folder.cut.reason} in its folder")
@@ -191,8 +208,8 @@ def _wrong_files(streamed: Streamed, folder: Path, *, is_pruned: bool) -> list[s
     """
     if streamed.cut.reason:
         return []
-    disk = ReplayedDisk(streamed.recording, streamed.read, ext4=True)
-    last = image_of(disk, CrashState(len(disk.operations)))
+    disk = ReplayedDisk(streamed.recording, streamed.read, ext4=True, old=streamed.old)
+    last = image_of(disk, CrashState(len(disk.operations))).whole()
     wrong = differences(last, str(folder), [])
     if is_pruned:
         return [path for path in wrong if path in last.files and (folder / path).is_file()]
@@ -216,7 +233,7 @@ def _unchanged(streamed: Streamed, filled: Mapping[str, object]) -> dict[str, in
     if not filled:
         return {}
     start = streamed.recording.start
-    disk = ReplayedDisk(streamed.recording, streamed.read, ext4=True)
+    disk = ReplayedDisk(streamed.recording, streamed.read, ext4=True, old=streamed.old)
     changed = {
         operation.file
         for operation in disk.operations[start:]
@@ -225,8 +242,8 @@ def _unchanged(streamed: Streamed, filled: Mapping[str, object]) -> dict[str, in
     changed |= {operation.file for operation in disk.operations if operation.kind == "link"}
     return {
         path: number
-        for path, (number, _, content) in image_of(disk, CrashState(start)).files.items()
-        if number not in changed and content.digest == filled.get(path)
+        for path, (number, _, content) in image_of(disk, CrashState(start)).whole().files.items()
+        if number not in changed and path in filled and content.digest == filled[path]
     }
 
 

@@ -10,7 +10,7 @@ import os
 import pwd
 import stat
 import time
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, Literal
@@ -35,6 +35,8 @@ from reprise.cluster.worlds.system.world import SystemWorld
 
 Membership = Literal["member", "changing", "out"]
 """A node that is joining or leaving is started, but need not serve. One that is out stays down."""
+LayOut = Callable[[CrashImage, Path], None]
+"""Lets an empty folder, or another that takes its place, hold the image of a disk."""
 _TICK_S = 0.02
 """The times of files advance at least so often."""
 
@@ -90,9 +92,11 @@ class CrashedCluster(msgspec.Struct, frozen=True, kw_only=True):
 class ResumedWorld(SystemWorld):
     """Continues the time and the trace of that run. Once it is up, its `nodes` are the members."""
 
-    def __init__(self, crashed: CrashedCluster, *arguments: Any, **more: Any) -> None:
+    def __init__(
+        self, crashed: CrashedCluster, lay_out: LayOut, *arguments: Any, **more: Any
+    ) -> None:
         super().__init__(*arguments, **more)
-        self._crashed = crashed
+        self._crashed, self._lay_out = crashed, lay_out
         self.program, self._progress.first_start_ns = crashed.program, crashed.first_start_ns
         self.secrets = Secrets()
         """Most such runs are thrown away. Whoever keeps one must mask its folder with these."""
@@ -144,11 +148,11 @@ class ResumedWorld(SystemWorld):
     def _restore(self, slot: NodeSlot, node: CrashedNode) -> None:
         host = self._hosts.hosts[slot.node.name]
         if host.files:
-            _restore_container(host.files, node, host.data)
+            _restore_container(host.files, replace(node, disk=node.disk.whole()), host.data)
             host.expect_assertions()  # Docker mounts that file in any case
         else:
             write_image(node.folder, str(host.folder))
-            write_image(node.disk, str(host.data))
+            self._lay_out(node.disk, host.real_files)
         if slot.service.user and self.name == "local":
             _give_to(slot.service.user, host.data)
         host.log.write_text(node.log, encoding="utf-8")

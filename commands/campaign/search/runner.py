@@ -9,6 +9,7 @@ another run; `commands.campaign.search.recorder` removes those that nobody needs
 from __future__ import annotations
 
 import io
+import os
 import shutil
 import tarfile
 import tempfile
@@ -79,6 +80,8 @@ class AttemptRunner(msgspec.Struct, frozen=True):
     run_in_real_time: Callable[[Scenario, Store, str], Summary] = _run_without_control
     subject: Subject | None = None
     """The subject of the search. Without it, each attempt loads its system itself."""
+    owner: int = msgspec.field(default_factory=os.getpid)
+    """The process of the search, see `RecordedRun`."""
 
     def run(self, order: AttemptOrder) -> AttemptResult | None:
         """Return the result, or None if it is too late to begin. Raises NotDeterministic."""
@@ -98,7 +101,7 @@ class AttemptRunner(msgspec.Struct, frozen=True):
 
     def _run_in_real_time(self, order: AttemptOrder) -> AttemptResult:
         attempt = order.attempt
-        run, recorded = self.run_in_real_time, RecordedRun()
+        run, recorded = self.run_in_real_time, RecordedRun(self.owner)
         if attempt.is_recorded:
             run = partial(_run_without_control, subject=self.subject, execute=recorded.execute)
         with cutting_off(order.cut_s, is_first=attempt.is_first, when_stopped=True):
@@ -161,7 +164,7 @@ class AttemptRunner(msgspec.Struct, frozen=True):
         store = Store(Path(tempfile.mkdtemp(prefix="reprise-")))
         store.root.chmod(0o755)  # programs of other users have their disks in it
         try:
-            result = replace(self, store=store).run(order)
+            result = replace(self, store=store, owner=0).run(order)
             if result is None or not result.record.run:
                 return result
             archive = io.BytesIO()

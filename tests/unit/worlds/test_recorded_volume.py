@@ -2,13 +2,16 @@
 
 import os
 import random
+from contextlib import closing
 from pathlib import Path
 
 import pytest
 
 from reprise.cluster.worlds.disks.crash_images.image_files import read_image, write_image
 from reprise.cluster.worlds.disks.crash_images.losses import CrashState, image_of
+from reprise.cluster.worlds.disks.crash_images.old_files import old_files_of
 from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
+from reprise.cluster.worlds.disks.crash_images.reused_folder import ReusedFolder
 from reprise.cluster.worlds.disks.mounted import stream
 from reprise.cluster.worlds.disks.mounted.backing import Backing
 from reprise.cluster.worlds.disks.mounted.device import Device
@@ -100,6 +103,56 @@ def test_a_rebuilt_kill_and_power_loss_leave_what_the_disk_itself_does(tmp_path,
     disk.volume.power_loss(None)
     lost = image_of(replayed, CrashState(replayed.point, tuple(replayed.unsynced())))
     assert contents(lost) == contents(read_image(disk.files))
+
+
+@pytest.mark.parametrize("seed", range(12))
+def test_states_that_share_old_files_equal_those_that_do_not(tmp_path, seed):
+    """Also in a folder that has held the state before, and if an old folder is renamed."""
+    disk, draw = Disk(tmp_path), random.Random(seed)
+    for folder in ("in", "idle", "idle/below"):
+        disk.volume.make_directory(folder, 0o750, None)
+    disk.write("idle/below/old", b"after a hole", 70_000)
+    for step in range(16):
+        if step == 10:
+            disk.record()
+        change_at_random(disk, draw)
+    if seed % 3 == 0:
+        disk.volume.rename("idle", "in/moved")
+    plain, streamed = disk.replayed(), disk.streamed
+    old = old_files_of(streamed.recording, streamed.read)
+    sharing = ReplayedDisk(streamed.recording, streamed.read, ext4=True, old=old)
+
+    assert ("idle/below/old" in old.shared.entries) == bool(seed % 3)
+    with closing(ReusedFolder(str(tmp_path / "reused"))) as folder:
+        for point in range(streamed.recording.start, len(plain.operations) + 1):
+            plain.seek(point)
+            state = CrashState(point, tuple(plain.unsynced()[point % 3 :]))
+            expected, image = image_of(plain, state), image_of(sharing, state)
+            folder.lay_out(image)
+            found = read_image(str(tmp_path / "reused"))
+
+            assert contents(image.whole()) == contents(found) == contents(expected)
+            assert image.whole().modified_ns == expected.modified_ns
+            assert found.modified_ns.items() <= expected.modified_ns.items()
+            assert found.folders == expected.folders
+
+
+def test_old_files_pass_the_limit_of_a_stream_only_on_their_way_to_other_machines(
+    tmp_path, monkeypatch
+):
+    """On this machine they are kept outside the recording."""
+    monkeypatch.setattr(stream, "BYTES_MAX", 10)
+    disk, kept = Disk(tmp_path), []
+    disk.write("old", b"more than ten bytes")
+    disk.record()
+    disk.write("new", b"abc")
+
+    disk.replayed()
+    with disk._stream.open("rb") as file:
+        here = stream.read_stream(file, lambda data: kept.append(data) or 0)
+
+    assert (here.cut.reason, here.data, kept) == ("", b"abc", [b"more than ten bytes"])
+    assert "too much for other machines" in disk.streamed.cut.reason
 
 
 def test_an_open_file_that_is_replaced_is_never_missing(tmp_path):

@@ -11,6 +11,7 @@ from collections.abc import Iterator
 
 from msgspec.structs import replace
 
+from reprise.cluster.worlds.disks.crash_images.old_files import old_files_of
 from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from reprise.cluster.worlds.disks.recorded_operations import HOLE, ROOT, FileOperation, FolderEntry
 
@@ -53,7 +54,8 @@ def after_kill(first: ReplayedDisk, point: int, second: ReplayedDisk) -> Replaye
         stacks=[*first.recording.stacks, *second.recording.stacks],
         resumed_at=len(killed),
     )
-    return ReplayedDisk(recording, read, ext4=first.ext4, zeros=first.zeros)
+    old = old_files_of(recording, first.old.shared.read) if first.old else None
+    return ReplayedDisk(recording, read, ext4=first.ext4, zeros=first.zeros, old=old)
 
 
 def _same_files(
@@ -61,7 +63,6 @@ def _same_files(
 ) -> Iterator[tuple[int, int]]:
     """Yield the `numbers` of a file or folder on two equal disks, and those of all below it."""
     yield numbers
-    for name, file in first_disk.folders.get(numbers[0], {}).items():
-        yield from _same_files(
-            first_disk, second_disk, (file, second_disk.folders[numbers[1]][name])
-        )
+    others = second_disk.names_in(numbers[1])
+    for name, file in first_disk.names_in(numbers[0]).items():
+        yield from _same_files(first_disk, second_disk, (file, others[name]))

@@ -2,27 +2,35 @@
 are built from these, many of them for each recorded run.
 
 A copy shares its pages, a hole takes no room, and a digest costs only what has changed since the
-last one.
+last one. An old file has only the pages in memory that have changed.
 """
 
 from __future__ import annotations
 
 from collections.abc import Iterator
-from hashlib import sha1
 
 from reprise.cluster.power_loss import PAGE_BYTES
+from reprise.cluster.worlds.disks.crash_images.old_bytes import (
+    WINDOW_BYTES,
+    ZERO_PAGE,
+    OldBytes,
+    page_digest,
+)
 from reprise.cluster.worlds.disks.mounted.spans import Span
 
-_ZEROS = bytes(PAGE_BYTES)
+_WINDOW_PAGES = WINDOW_BYTES // PAGE_BYTES
 
 
 class Content:
     """A file of `size` bytes. Pages are whole, with zeros after the end of the file."""
 
-    __slots__ = ("_changed", "_digests", "_pages", "_sum", "size")
+    __slots__ = ("_changed", "_digests", "_old", "_pages", "_replaced", "_sum", "size")
 
-    def __init__(self) -> None:
-        self.size = 0
+    def __init__(self, old: OldBytes | None = None) -> None:
+        self.size = old.size if old else 0
+        self._old = old
+        self._replaced: set[int] = set()
+        """The pages in which `_old` no longer counts."""
         self._pages: dict[int, bytes] = {}
         self._digests: dict[int, int] = {}
         self._changed: dict[int, None] = {}
@@ -31,22 +39,38 @@ class Content:
 
     def copy(self) -> Content:
         """Return a file with the same bytes, which can change apart."""
-        other = Content()
-        other.size, other._sum = self.size, self.digest[1]
+        other = Content(self._old)
+        other.size, other._sum = self.size, self._own_sum()
+        other._replaced = self._replaced.copy()
         other._pages, other._digests = self._pages.copy(), self._digests.copy()
         return other
 
     @property
     def digest(self) -> tuple[int, int]:
         """Equal for equal bytes, whether zeros are holes or not."""
-        for number in self._changed:
-            self._sum ^= self._digests.pop(number, 0)
-            if (page := self._pages.get(number, _ZEROS)) != _ZEROS:
-                hashed = sha1(page + number.to_bytes(8), usedforsecurity=False).digest()
-                self._digests[number] = digest = int.from_bytes(hashed)
-                self._sum ^= digest
-        self._changed.clear()
-        return self.size, self._sum
+        return self.size, self._own_sum() ^ (self._old.digest if self._old else 0)
+
+    @property
+    def is_old(self) -> bool:
+        """Whether its recording began with it."""
+        return self._old is not None
+
+    def windows(self) -> list[int]:
+        """Return the windows that may have data, in order."""
+        old = self._old.numbers((0, self.size), WINDOW_BYTES) if self._old else []
+        return sorted({*old, *(number // _WINDOW_PAGES for number in self._pages)})
+
+    def changed_windows(self) -> set[int]:
+        """Return the windows that may differ from those of the old file."""
+        return {number // _WINDOW_PAGES for number in (*self._pages, *self._replaced)}
+
+    def window(self, window: int) -> bytes:
+        """Return the bytes of a window, with zeros for holes."""
+        first, pages = window * WINDOW_BYTES, range(_WINDOW_PAGES)
+        span = first, max(first, min(first + WINDOW_BYTES, self.size))
+        if self._old and self._replaced.isdisjoint(first // PAGE_BYTES + page for page in pages):
+            return self._old.read(span)
+        return b"".join([data or bytes(end - at) for at, end, data in self.pieces(span)])
 
     def write(self, offset: int, data: bytes | bytearray) -> None:
         """Put `data` at `offset`; the file grows as far as needed."""
@@ -55,10 +79,11 @@ class Content:
             start = number * PAGE_BYTES
             piece = bytes(data[max(0, start - offset) : start + PAGE_BYTES - offset])
             if len(piece) < PAGE_BYTES:
-                page, at = self._pages.get(number, _ZEROS), max(0, offset - start)
+                page, at = self._page(number), max(0, offset - start)
                 piece = page[:at] + piece + page[at + len(piece) :]
             # Logs that are filled with zeros ahead of time share one page, also when pickled.
-            self._pages[number], self._changed[number] = _ZEROS if piece == _ZEROS else piece, None
+            self._pages[number] = ZERO_PAGE if piece == ZERO_PAGE else piece
+            self._note_change(number)
         self.size = max(self.size, end if data else 0)
 
     def punch(self, span: Span) -> None:
@@ -68,10 +93,10 @@ class Content:
             first = max(span[0], number * PAGE_BYTES)
             end = min(span[1], (number + 1) * PAGE_BYTES)
             if end - first < PAGE_BYTES:
-                self.write(first, _ZEROS[: end - first])
+                self.write(first, ZERO_PAGE[: end - first])
             else:
-                del self._pages[number]
-                self._changed[number] = None
+                self._pages.pop(number, None)
+                self._note_change(number)
         self.size = size
 
     def resize(self, size: int) -> None:
@@ -94,7 +119,7 @@ class Content:
                 yield at, start, b""
                 at = start
             until = min(end, self.size, start + (after - index) * PAGE_BYTES)
-            run = b"".join([self._pages[number] for number in numbers[index:after]])
+            run = self._run(numbers[index:after])
             yield at, until, run[at - start : until - start]
             at, index = until, after
         if at < end:
@@ -104,5 +129,37 @@ class Content:
         """Return the pages with data that `span` touches, in order."""
         touched = range(span[0] // PAGE_BYTES, -(-span[1] // PAGE_BYTES) * (span[0] < span[1]))
         if len(touched) > len(self._pages):
-            return sorted([number for number in self._pages if number in touched])
-        return [number for number in touched if number in self._pages]
+            numbers = [number for number in self._pages if number in touched]
+        else:
+            numbers = [number for number in touched if number in self._pages]
+        if self._old:
+            old = self._old.numbers((touched.start * PAGE_BYTES, touched.stop * PAGE_BYTES))
+            numbers += [number for number in old if number not in self._replaced]
+        return sorted(numbers)
+
+    def _page(self, number: int) -> bytes:
+        if self._old and number not in self._replaced:
+            return self._old.page(number)
+        return self._pages.get(number, ZERO_PAGE)
+
+    def _run(self, numbers: list[int]) -> bytes:
+        """Return pages that follow each other."""
+        if self._old and self._replaced.isdisjoint(numbers):
+            return self._old.read((numbers[0] * PAGE_BYTES, (numbers[-1] + 1) * PAGE_BYTES))
+        return b"".join(map(self._page, numbers))
+
+    def _note_change(self, number: int) -> None:
+        self._changed[number] = None
+        if self._old and number not in self._replaced:
+            self._replaced.add(number)
+            self._digests[number] = page_digest(number, self._old.page(number))
+
+    def _own_sum(self) -> int:
+        """Return by what the digest differs from that of the old file."""
+        for number in self._changed:
+            self._sum ^= self._digests.pop(number, 0)
+            if digest := page_digest(number, self._page(number)):
+                self._digests[number] = digest
+                self._sum ^= digest
+        self._changed.clear()
+        return self._sum

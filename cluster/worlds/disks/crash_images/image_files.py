@@ -13,6 +13,8 @@ from functools import partial
 
 from reprise.cluster.worlds.disks.crash_images.content import Content
 from reprise.cluster.worlds.disks.crash_images.losses import CrashImage
+from reprise.cluster.worlds.disks.crash_images.old_bytes import WINDOW_BYTES
+from reprise.cluster.worlds.disks.crash_images.old_files import old_files_of
 from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from reprise.cluster.worlds.disks.extended_attributes import extended_of, give_extended
 from reprise.cluster.worlds.disks.recorded_operations import FileRecording
@@ -26,11 +28,14 @@ def opened_disk(
 ) -> Iterator[ReplayedDisk]:
     """Yield the disk of `recording`, which reads its bytes as it needs them."""
     with open(recording.data, "rb", buffering=0) as data:
-        yield ReplayedDisk(recording, partial(os.pread, data.fileno()), ext4=ext4, zeros=zeros)
+        read = partial(os.pread, data.fileno())
+        old = old_files_of(recording, read)
+        yield ReplayedDisk(recording, read, ext4=ext4, zeros=zeros, old=old)
 
 
 def write_image(image: CrashImage, folder: str) -> None:
     """Fill `folder`, which has none of its files and links, with `image`."""
+    image = image.whole()
     for path in image.folders:
         os.makedirs(f"{folder}/{path}", 0o700, exist_ok=True)
     for path in ("", *image.folders):
@@ -46,10 +51,8 @@ def write_image(image: CrashImage, folder: str) -> None:
         file = os.open(first_names[number], os.O_WRONLY | os.O_CREAT | os.O_EXCL, 0o600)
         try:
             os.ftruncate(file, content.size)
-            for first, _, data in content.pieces((0, content.size)):
-                done = 0
-                while done < len(data):
-                    done += os.pwrite(file, data[done:], first + done)
+            for window in content.windows():
+                write_window(file, content, window)
             give_extended(file, image.extended.get(path, ()))
             os.fchmod(file, mode)
         finally:
@@ -64,6 +67,14 @@ def write_image(image: CrashImage, folder: str) -> None:
     for path, mode in reversed(image.folders.items()):
         os.chmod(f"{folder}/{path}", mode)
     os.chmod(folder, image.mode)
+
+
+def write_window(file: int, content: Content, window: int) -> None:
+    """Write the data of one window of `content`, but not its holes."""
+    for first, _, data in content.pieces((window * WINDOW_BYTES, (window + 1) * WINDOW_BYTES)):
+        done = 0
+        while done < len(data):
+            done += os.pwrite(file, data[done:], first + done)
 
 
 def read_image(folder: str, *, only: Collection[str] | None = None) -> CrashImage:
@@ -123,6 +134,7 @@ def remove(path: str) -> None:
 
 def differences(image: CrashImage, folder: str, uncertain: list[int]) -> list[str]:
     """Return the files of `folder` that are not as in `image`, except for those `uncertain`."""
+    image = image.whole()
     found = [str(path.relative_to(folder)) for path, _ in files_below(folder)]
     different = [] if 0 in uncertain else sorted({*found} ^ image.files.keys())
     for path in found:
@@ -131,7 +143,8 @@ def differences(image: CrashImage, folder: str, uncertain: list[int]) -> list[st
             with suppress(PermissionError), open(f"{folder}/{path}", "rb", buffering=0) as file:
                 if os.fstat(file.fileno()).st_size != content.size or any(
                     data and os.pread(file.fileno(), end - first, first) != data
-                    for first, end, data in content.pieces((0, content.size))
+                    for at in (window * WINDOW_BYTES for window in content.windows())
+                    for first, end, data in content.pieces((at, at + WINDOW_BYTES))
                 ):
                     different.append(path)
     return different

@@ -17,12 +17,14 @@ the journal and a writeback of each page at any earlier moment.
 from __future__ import annotations
 
 from bisect import bisect_right
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 
 import msgspec
 
 from reprise.cluster.power_loss import PAGE_BYTES, Undo
 from reprise.cluster.worlds.disks.crash_images.content import Content
+from reprise.cluster.worlds.disks.crash_images.old_bytes import OldBytes
+from reprise.cluster.worlds.disks.crash_images.old_files import SharedFiles
 from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk, made_by
 from reprise.cluster.worlds.disks.extended_attributes import Extended
 from reprise.cluster.worlds.disks.mounted.spans import (
@@ -71,6 +73,35 @@ class CrashImage(msgspec.Struct):
     """The same for users and groups; ``""`` is the folder itself."""
     extended: dict[str, Extended] = {}
     """The same for extended attributes."""
+    shared: SharedFiles | None = None
+    """What it has in common with all images of its recording. The other fields lack that."""
+
+    def whole(self) -> CrashImage:
+        """Return an image that has the shared files in its other fields."""
+        return self.with_shared(self.shared.entries) if self.shared else self
+
+    def with_shared(self, paths: Iterable[str]) -> CrashImage:
+        """The same, but of the shared files it has only these `paths`."""
+        assert self.shared is not None
+        image = CrashImage(self.mode, {**self.folders}, {**self.links}, {**self.files}, self.undone)
+        image.modified_ns, image.owners = {**self.modified_ns}, {**self.owners}
+        image.extended = {**self.extended}
+        for path in sorted(self.shared.entries.keys() & paths):
+            entry = self.shared.entries[path]
+            if entry.kind == "mkdir":
+                image.folders[path] = entry.mode
+            elif entry.kind == "symlink":
+                image.links[path] = entry.target
+            else:
+                old = OldBytes(entry.size, entry.extents, self.shared.read)
+                image.files[path] = entry.number, entry.mode, Content(old)
+            if entry.owner:
+                image.owners[path] = entry.owner
+            if entry.modified_ns:
+                image.modified_ns[path] = entry.modified_ns
+            if entry.extended:
+                image.extended[path] = entry.extended
+        return image
 
     def copy(self) -> CrashImage:
         """Return an image that stays as it is when its disk goes on."""
@@ -88,13 +119,15 @@ class CrashImage(msgspec.Struct):
             (path, first_names.setdefault(number, path), mode, *content.digest)
             for path, (number, mode, content) in self.files.items()
         ]
-        return hash(repr((self.folders, self.links, files, self.extended)))
+        mark = self.shared.mark if self.shared and self.shared.entries else 0
+        return hash(repr((self.folders, self.links, files, self.extended, mark)))
 
 
 def image_of(disk: ReplayedDisk, state: CrashState) -> CrashImage:
     """Return the image of `state`; `disk` is left at its point."""
     disk.seek(state.point)
     image, lost = CrashImage(mode=disk.modes.get(ROOT, 0o755)), frozenset(state.lost)
+    image.shared = disk.old.shared if disk.old else None
     contents, folders = disk.contents, disk.folders
     if lost or state.power:
         changed = disk.bytes.files()

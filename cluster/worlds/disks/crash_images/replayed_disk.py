@@ -13,6 +13,7 @@ from typing import Any
 
 from reprise.cluster.power_loss import PAGE_BYTES, Undo
 from reprise.cluster.worlds.disks.crash_images.content import Content
+from reprise.cluster.worlds.disks.crash_images.old_files import OldFiles
 from reprise.cluster.worlds.disks.extended_attributes import Extended
 from reprise.cluster.worlds.disks.mounted.spans import Span
 from reprise.cluster.worlds.disks.mounted.sync_order import PendingChange
@@ -68,10 +69,13 @@ class ReplayedDisk:
         *,
         ext4: bool,
         zeros: bool = True,
+        old: OldFiles | None = None,
     ) -> None:
-        """`read(size, position)` returns bytes of the recording's data."""
+        """`read(size, position)` returns bytes of the recording's data. With the `old` files of the
+        recording, the disk begins at its start, and leaves out those that are shared.
+        """
         self.recording, self.operations, self.ext4 = recording, recording.operations, ext4
-        self.read = read
+        self.read, self.old = read, old
         self.zeros = zeros
         """Whether the new length of a file can survive without its new bytes."""
         self._begin()
@@ -101,6 +105,12 @@ class ReplayedDisk:
         """Number of a change of `names` -> its operation."""
         self._links: dict[int, int] = {}
         """File -> how many names it has, with those whose removal is not durable."""
+        if self.old:
+            for index in self.old.replayed:
+                self.point = index
+                self._apply(self.operations[index])
+            self.contents |= {file: Content(old) for file, old in self.old.contents.items()}
+            self.point = self.recording.start
 
     def seek(self, point: int) -> None:
         """Go to the moment after the first `point` operations; backwards, by beginning again."""
@@ -109,6 +119,11 @@ class ReplayedDisk:
         while self.point < point:
             self._apply(self.operations[self.point])
             self.point += 1
+
+    def names_in(self, folder: int) -> dict[str, int]:
+        """Return all that is in a folder, also what is shared."""
+        shared = self.old.shared_names.get(folder, {}) if self.old else {}
+        return shared | self.folders.get(folder, {})
 
     def unsynced_names(self) -> list[int]:
         """Return the operations on names that are not durable, oldest first."""

@@ -9,17 +9,23 @@ from __future__ import annotations
 
 import pickle
 import time
+from collections.abc import Callable
 from contextlib import suppress
-from typing import IO, Final
+from typing import IO, TYPE_CHECKING, Final
 
 import msgspec
 from msgspec.structs import replace
 
 from reprise.cluster.worlds.disks.recorded_operations import CallStack, FileOperation, FileRecording
 
+if TYPE_CHECKING:
+    from reprise.cluster.worlds.disks.crash_images.old_files import OldFiles
+
 OPERATIONS_MAX: Final = 100_000
 BYTES_MAX: Final = 128 << 20
-"""The limits for one disk. A search holds the recordings of all nodes in memory."""
+"""The limits for one disk, without the files that it begins with. A search holds the recordings of
+all nodes in memory.
+"""
 
 
 class StreamEnd(msgspec.Struct, frozen=True):
@@ -35,6 +41,8 @@ class Streamed(msgspec.Struct, frozen=True):
     recording: FileRecording
     data: bytes
     cut: StreamEnd
+    old: OldFiles | None = None
+    """With these, `data` lacks the bytes of the files that the disk began with."""
 
     def read(self, size: int, position: int) -> bytes:
         """See `ReplayedDisk`."""
@@ -47,6 +55,7 @@ class StreamWriter:
     def __init__(self, file: IO[bytes]) -> None:
         self._file = file
         self._operations = self._bytes = 0
+        self._has_begun = False
 
     def add(self, operation: FileOperation, data: bytes = b"") -> None:
         """Append an operation with the bytes that it writes."""
@@ -54,8 +63,10 @@ class StreamWriter:
             return
         # Some programs fill their logs with zeros ahead of time, so only their number is kept.
         is_blank = data == bytes(len(data))
-        self._operations += 1
-        self._bytes += 0 if is_blank else len(data)
+        if self._has_begun:
+            self._operations += 1
+            self._bytes += 0 if is_blank else len(data)
+        self._has_begun |= operation.kind == "sync"
         if self._operations > OPERATIONS_MAX or self._bytes > BYTES_MAX:
             limits = f"{OPERATIONS_MAX:,} operations or {BYTES_MAX >> 20} MiB"
             self.close(f"passed the limit of {limits}", operation.at_ns)
@@ -73,20 +84,29 @@ class StreamWriter:
                 pickle.dump((StreamEnd(at_ns or time.monotonic_ns(), reason), 0), self._file)
 
 
-def read_stream(file: IO[bytes]) -> Streamed:
-    """Return what `file` holds. Its first ``sync`` ends the files that the disk began with."""
+def read_stream(file: IO[bytes], keep_old: Callable[[bytes], int] | None = None) -> Streamed:
+    """Return what `file` holds. Its first ``sync`` ends the files that the disk began with.
+
+    `keep_old` stores their bytes, and returns the position. Without it they stay in memory, as far
+    as the limit allows.
+    """
     operations: list[FileOperation] = []
     data = bytearray()
-    zeros_at = zeros = 0
+    zeros_at = zeros = start = 0
     while True:
         try:
             record, written = pickle.load(file)  # noqa: S301 - from our own daemon
         except (EOFError, pickle.UnpicklingError):
             at_ns = operations[-1].at_ns if operations else 0
             record = StreamEnd(at_ns, "could not be written to the temporary folder")
+        if not start and len(data) > BYTES_MAX:
+            reason = f"began with more than {BYTES_MAX >> 20} MiB, too much for other machines"
+            record = StreamEnd(record.at_ns, reason)
         if isinstance(record, StreamEnd):
             break
-        if isinstance(written, bytes):
+        if isinstance(written, bytes) and keep_old and not start:
+            record = replace(record, data_at=keep_old(written))
+        elif isinstance(written, bytes):
             record = replace(record, data_at=len(data))
             data += written
         elif written:
@@ -95,7 +115,8 @@ def read_stream(file: IO[bytes]) -> Streamed:
                 data += bytes(zeros)
             record = replace(record, data_at=zeros_at)
         operations.append(record)
-    syncs = (point for point, operation in enumerate(operations, 1) if operation.kind == "sync")
-    start = next(syncs, len(operations))
+        if not start and record.kind == "sync":
+            start = len(operations)
+    start = start or len(operations)
     recording = FileRecording(operations=operations, start=start, data="", stacks=[CallStack()])
     return Streamed(recording, bytes(data), record)

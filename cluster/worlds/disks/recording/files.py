@@ -7,12 +7,13 @@ from __future__ import annotations
 import os
 import stat
 import time
+from math import inf
 from typing import Any, BinaryIO
 
 import msgspec
 
 from reprise.cluster.worlds.disks.extended_attributes import extended_of
-from reprise.cluster.worlds.disks.mounted.sparse_file import undo_of
+from reprise.cluster.worlds.disks.mounted.sparse_file import data_spans
 from reprise.cluster.worlds.disks.recorded_operations import (
     ROOT,
     FileOperation,
@@ -23,7 +24,8 @@ from reprise.cluster.worlds.disks.recorded_operations import (
 
 OPERATIONS_MAX = 200_000
 DATA_BYTES_MAX = 512 << 20
-"""Limits of a recording, the files that it begins with included."""
+"""Limits of a recording. The files that it begins with do not count."""
+_SCAN_BYTES = 1 << 20
 OUTPUTS_IN_A_ROW = 4
 UNNAMED = "(unnamed)"
 """In place of the name of a file that has had none yet."""
@@ -52,6 +54,8 @@ class RecordedFiles:
         self.operations: list[FileOperation] = []
         self._data = data
         self._line_is_open = False
+        self._operations_max: float = OPERATIONS_MAX
+        self._bytes_max: float = DATA_BYTES_MAX
         self._by_identity: dict[tuple[int, int], RecordedFile] = {}
         self._by_number: dict[int, RecordedFile] = {}
         self._names: dict[FolderEntry, RecordedFile] = {}
@@ -65,6 +69,7 @@ class RecordedFiles:
 
     def scan(self) -> None:
         """Add the operations that make what the folder holds now, and a sync of all."""
+        self._operations_max = self._bytes_max = inf
         self.attributes_changed(self._root)
         waiting = [(self._root, self._folder)]
         while waiting:
@@ -78,11 +83,10 @@ class RecordedFiles:
                 if file is not None and file.is_folder:
                     waiting.append((file, path))
                 elif file is not None and not known and not os.path.islink(path):
-                    self.add("truncate", file, offset=file.size)
-                    for first, _, _, data in undo_of(file.descriptor, (0, file.size), file.size):
-                        if data:
-                            self.add("write", file, bytes(data), offset=first)
+                    self._scan_bytes(file)
         self.add("sync")
+        self._operations_max = len(self.operations) + OPERATIONS_MAX
+        self._bytes_max = self._data.tell() + DATA_BYTES_MAX
 
     def at(self, path: str, *, follow: bool = True) -> RecordedFile | None:
         """Return what is at `path`, if it is recorded."""
@@ -189,14 +193,21 @@ class RecordedFiles:
             operation = msgspec.structs.replace(earlier, length=earlier.length + len(data))
         self._line_is_open = kind == "output" and not data.endswith(b"\n")
         self.operations.append(operation)
-        if len(self.operations) > OPERATIONS_MAX:
+        if len(self.operations) > self._operations_max:
             raise TooLong(f"{OPERATIONS_MAX:,} operations")
         self.make_room(0)
 
     def make_room(self, size: int) -> None:
         """Make sure that `size` more bytes fit into the recording."""
-        if self._data.tell() + size > DATA_BYTES_MAX:
+        if self._data.tell() + size > self._bytes_max:
             raise TooLong(f"{DATA_BYTES_MAX >> 20} MiB of written data")
+
+    def _scan_bytes(self, file: RecordedFile) -> None:
+        self.add("truncate", file, offset=file.size)
+        for first, end in data_spans(file.descriptor, (0, file.size)):
+            for at in range(first, end, _SCAN_BYTES):
+                if data := os.pread(file.descriptor, min(_SCAN_BYTES, end - at), at):
+                    self.add("write", file, data, offset=at)
 
     def _path(self, entry: FolderEntry) -> str:
         folder, name = entry

@@ -18,6 +18,7 @@ import msgspec
 
 from reprise.cluster.worlds.disks.crash_images.image_files import differences, opened_disk
 from reprise.cluster.worlds.disks.crash_images.losses import CrashImage, CrashState, image_of
+from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from reprise.cluster.worlds.disks.recorded_operations import FileRecording, TooLong
 from reprise.cluster.worlds.disks.recording.accesses import AccessWatch
 from reprise.cluster.worlds.disks.recording.calls import COPY_ACROSS, CURES, MOVE_ACROSS
@@ -120,7 +121,24 @@ def first_run(
         _require_substance(recording)
     workplace.save_beside(scratch / LOADED)
     with opened_disk(recording, ext4=True) as disk:
-        image, output = image_of(disk, CrashState(len(disk.operations))), disk.output
+        return _checked(
+            workplace, steps, scratch, disk, outside=outside, run_s=run_s, budget_s=budget_s
+        )
+
+
+def _checked(
+    workplace: Workplace,
+    steps: ProgramSteps,
+    scratch: Path,
+    disk: ReplayedDisk,
+    *,
+    outside: list[str],
+    run_s: float,
+    budget_s: float,
+) -> FirstRun:
+    """Check the undamaged result, and learn what the check uses."""
+    recording = disk.recording
+    image, output = image_of(disk, CrashState(len(disk.operations))), disk.output
     unrecorded = differences(image, workplace.data, recording.uncertain)
     (imports := scratch / "imports").touch()
     limit_s = max(HANG_MIN_S, budget_s)

@@ -144,7 +144,7 @@ class WorkerTasks:
 
     def accepts_garbage(self) -> bool:
         """Return whether the check accepts the whole output with random bytes in all files."""
-        image = image_of(self._disk, CrashState(len(self._disk.operations))).copy()
+        image = image_of(self._disk, CrashState(len(self._disk.operations))).whole().copy()
         garbage = Random(0).randbytes  # noqa: S311 - it must repeat
         for _, _, content in image.files.values():
             for first, _, data in [*content.pieces((0, content.size))]:

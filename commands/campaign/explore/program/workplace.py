@@ -30,8 +30,9 @@ from reprise.cluster.error_line import (
 )
 from reprise.cluster.ledger import legible
 from reprise.cluster.masking.active_masks import masked
-from reprise.cluster.worlds.disks.crash_images.image_files import empty, remove, write_image
+from reprise.cluster.worlds.disks.crash_images.image_files import remove
 from reprise.cluster.worlds.disks.crash_images.losses import CrashImage
+from reprise.cluster.worlds.disks.crash_images.reused_folder import ReusedFolder
 from reprise.cluster.worlds.disks.recorded_operations import NO_FAULT, FileRecording, WriteFault
 from reprise.cluster.worlds.disks.recording import stacks
 from reprise.cluster.worlds.disks.recording.accesses import AccessWatch
@@ -132,6 +133,7 @@ class Workplace:
 
     def __init__(self, work_folder: str) -> None:
         self.work_folder, self.data = work_folder, f"{work_folder}/data"
+        self._images = ReusedFolder(self.data)
         self._child, self._log = 0, -1
         self._starter: Commands | Forks | None = None
         self._started: tuple[ProgramStep, bool] | None = None
@@ -149,8 +151,7 @@ class Workplace:
             remove(path)
         if beside is not None and beside.exists():
             copy_into(self.work_folder, *beside.iterdir())
-        empty(self.data)
-        write_image(image, self.data)
+        self._images.lay_out(image)
 
     def save_beside(self, folder: Path) -> None:
         """Copy what lies beside ``data``, if anything, to a new `folder`."""
@@ -174,6 +175,7 @@ class Workplace:
         """End all processes."""
         self.kill_step()
         self._end_starter()
+        self._images.close()
         if self._owns_children:
             kill_children()
 

@@ -9,6 +9,7 @@ the state that has not passed, or else as the recorded run.
 from __future__ import annotations
 
 import multiprocessing
+import os
 import secrets
 from collections.abc import Sequence
 from collections.abc import Set as AbstractSet
@@ -68,7 +69,7 @@ def execute_scenario(
     aim = scenario.drawn.states
     if aim is None:
         return execute_system(scenario, folder, reach, system=system)
-    recorded = RecordedRun()
+    recorded = RecordedRun(os.getpid())
     finished = recorded.execute(scenario, folder)
     if recorded.recording is None or finished.results.valid is not True:
         return finished

@@ -6,6 +6,7 @@ states, the disks that a crash at some moment could leave.
 from __future__ import annotations
 
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -14,6 +15,7 @@ from msgspec.structs import replace
 
 from reprise.cluster.decoding import prepared
 from reprise.cluster.systems.compose.deployment import containers_of
+from reprise.cluster.worlds.disks.shared_store import SharedStore
 from reprise.cluster.worlds.log_times import LOG, TIMES, LogTimes
 from reprise.cluster.worlds.system.recorded_world import RecordedWorld
 from reprise.commands.campaign.judge.run_record import record_of
@@ -44,21 +46,32 @@ class RecordedRun:
     off.
     """
 
-    def __init__(self) -> None:
+    def __init__(self, owner: int) -> None:
+        """`owner` is the process that will build the states; 0: it may be on another machine."""
+        self._owner = owner
         self.recording: ClusterRecording | None = None
 
     def execute(self, scenario: Scenario, folder: RunFolder) -> Finished:
         """Run `scenario` in real time. Raises RunFailed and UserMistake."""
+        store = SharedStore.new(self._owner) if self._owner else None
+        try:
+            return self._record(scenario, folder, store)
+        finally:
+            if store and self.recording is None:
+                store.remove()
+
+    def _record(self, scenario: Scenario, folder: RunFolder, store: SharedStore | None) -> Finished:
         run = resolve(store_scenario(scenario, folder))
         with closing(FileWatch(run)) as files:
             self._testbed = _RecordingTestbed(run, folder, opened=files.list_file)
+            self._testbed.store = store
             finished = run_test(self._testbed)
         finished = files.add_to(finished)
         world, observed = self._testbed.world, self._testbed.observation
         if world.disks and not observed.is_cut_off:
             recording = _recording_of(run.scenario, world, observed, folder.path / "nodes")
             self.recording = replace(
-                recording, used=finished.used, causes=record_of(finished.results).seen
+                recording, store=store, used=finished.used, causes=record_of(finished.results).seen
             )
         return finished
 
@@ -74,13 +87,14 @@ class _RecordingTestbed(RealTimeTestbed):
     """A system on real processes, whose disks record all file operations."""
 
     world: RecordedWorld
+    store: SharedStore | None
 
     def make_world(self) -> RecordedWorld:
         world = real_world(
             self.run,
             self.folder.path,
             opened=self.opened,
-            make=RecordedWorld,
+            make=partial(RecordedWorld, self.store),
             records_folders=not containers_of(self.run.system),
         )
         assert isinstance(world, RecordedWorld)

@@ -28,6 +28,7 @@ from reprise.cluster.worlds.disks.file_kinds import kind_of_path
 from reprise.cluster.worlds.disks.mounted.spans import Span
 from reprise.cluster.worlds.disks.mounted.stream import Streamed
 from reprise.cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN, FileRecording
+from reprise.cluster.worlds.disks.shared_store import SharedStore
 from reprise.cluster.worlds.disks.written_files import IN_FOLDER
 from reprise.cluster.worlds.log_times import LogTimes
 from reprise.cluster.worlds.system.recorded_world import Setup
@@ -70,6 +71,7 @@ class ClusterRecording(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     scenario: Scenario
     disks: dict[str, Streamed]
     folders: dict[str, Streamed] = {}
+    store: SharedStore | None = None
     history: list[Operation]
     trace: list[Event]
     raft_events: list[Reported] = []
@@ -113,7 +115,7 @@ class ClusterRecording(msgspec.Struct, frozen=True, kw_only=True, dict=True):
         """Return the disks at their beginning."""
         rules = {"ext4": name_rule(self.scenario) == "ext4", "zeros": self.scenario.zeros}
         return {
-            node: ReplayedDisk(disk.recording, disk.read, **rules)
+            node: ReplayedDisk(disk.recording, disk.read, old=disk.old, **rules)
             for node, disk in self.disks.items()
         }
 

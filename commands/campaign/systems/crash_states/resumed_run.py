@@ -14,7 +14,7 @@ import tempfile
 import traceback
 from collections.abc import Callable, Iterator
 from collections.abc import Set as AbstractSet
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from functools import partial
 from pathlib import Path
 from typing import Final
@@ -24,9 +24,11 @@ from msgspec.structs import replace
 
 from reprise.cluster.masking.mask import Secrets
 from reprise.cluster.systems.system import System
+from reprise.cluster.worlds.disks.crash_images.image_files import write_image
+from reprise.cluster.worlds.disks.crash_images.losses import CrashImage
 from reprise.cluster.worlds.linux.repair_journal import ChangeLog, HostChange, changes_directory
 from reprise.cluster.worlds.masked_folder import mask_folder
-from reprise.cluster.worlds.system.resumed_world import ResumedWorld
+from reprise.cluster.worlds.system.resumed_world import LayOut, ResumedWorld
 from reprise.commands.campaign.judge.run_record import (
     CONTROL,
     ERROR,
@@ -87,9 +89,9 @@ def tried_state(order: StateOrder) -> Iterator[tuple[RunRecord, Callable[[RunFol
     """Run a state in a temporary folder. Yield its record, and a function that moves the run into
     an empty folder and returns it.
     """
-    with _scratch_folder() as scratch:
+    with _scratch_folder() as scratch, _disks_of(order.state) as lay_out:
         try:
-            finished, masked = _run(order, scratch)
+            finished, masked = _run(order, scratch, lay_out)
         except OutOfTime:
             raise
         except Exception as error:  # noqa: BLE001 - a hook may need what only the recording had
@@ -115,8 +117,8 @@ def is_worth_keeping(state: RunRecord, known: AbstractSet[CauseAndAcceptance]) -
 
 def execute_state(state: ClusterState, scenario: Scenario, folder: RunFolder) -> Finished:
     """Run a state as `execute_system` runs a scenario."""
-    with _scratch_folder() as scratch:
-        return _keep(state, *_run(StateOrder(state, scenario), scratch), scratch, folder)
+    with _scratch_folder() as scratch, _disks_of(state) as lay_out:
+        return _keep(state, *_run(StateOrder(state, scenario), scratch, lay_out), scratch, folder)
 
 
 def _own_part(record: RunRecord, of_recording: AbstractSet[CauseAndAcceptance]) -> RunRecord:
@@ -161,10 +163,24 @@ def _scratch_folder() -> Iterator[RunFolder]:
         yield RunFolder(path)
 
 
-def _run(order: StateOrder, folder: RunFolder) -> tuple[Finished, Secrets]:
+@contextmanager
+def _disks_of(state: ClusterState) -> Iterator[LayOut]:
+    """Borrow the disks from the store of its recording, if it has one."""
+    with ExitStack() as borrowed:
+
+        def lay_out(image: CrashImage, folder: Path) -> None:
+            if state.store is None:
+                write_image(image, str(folder))
+            else:
+                borrowed.enter_context(state.store.lent_disk(image, folder))
+
+        yield lay_out
+
+
+def _run(order: StateOrder, folder: RunFolder, lay_out: LayOut) -> tuple[Finished, Secrets]:
     run, state = resolve(order.scenario), order.state
     run.system.settle_s = max(run.system.settle_s, _SETTLE_MIN_S)
-    testbed = _CrashStateTestbed(run, folder, state)
+    testbed = _CrashStateTestbed(run, folder, state, lay_out)
     finished = run_test(testbed)
     results = finished.results.replace(crash_state=msgspec.to_builtins(state.crash))
     used = order.used if order.used.commands else finished.used
@@ -180,16 +196,18 @@ class _CrashStateTestbed(RealTimeTestbed):
 
     world: ResumedWorld
 
-    def __init__(self, run: ResolvedRun, folder: RunFolder, state: ClusterState) -> None:
+    def __init__(
+        self, run: ResolvedRun, folder: RunFolder, state: ClusterState, lay_out: LayOut
+    ) -> None:
         super().__init__(run, folder)
-        self._state = state
+        self._state, self._lay_out = state, lay_out
 
     def make_world(self) -> ResumedWorld:
         cluster = self._state.cluster
         world = real_world(
             self.run,
             self.folder.path,
-            make=partial(ResumedWorld, cluster),
+            make=partial(ResumedWorld, cluster, self._lay_out),
             home=cluster.home,
             addresses=cluster.addresses,
         )

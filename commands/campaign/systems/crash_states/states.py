@@ -24,6 +24,7 @@ from reprise.cluster.worlds.disks.crash_images.crash_states import further_state
 from reprise.cluster.worlds.disks.crash_images.losses import CrashImage, CrashState, image_of
 from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from reprise.cluster.worlds.disks.recorded_operations import SYNCS, UNSEEN
+from reprise.cluster.worlds.disks.shared_store import SharedStore
 from reprise.cluster.worlds.hosts.namespaces.recorded_folder import PASSED_ON
 from reprise.cluster.worlds.system.resumed_world import CrashedCluster, CrashedNode
 from reprise.commands.campaign.judge.run_record import (
@@ -80,6 +81,8 @@ class ClusterState(msgspec.Struct, frozen=True, kw_only=True):
     crash: ClusterCrash
     cluster: CrashedCluster
     history: list[Operation]
+    store: SharedStore | None = None
+    """That of its recording. Without one, its images have all their bytes."""
 
     @property
     def digest(self) -> int:
@@ -148,7 +151,7 @@ def build_states(
     """Return the state of each crash. One pass builds all, since disks are slow to go back."""
     disks = recording.replayed_disks()
     folders = {
-        node: ReplayedDisk(folder.recording, folder.read, ext4=True)
+        node: ReplayedDisk(folder.recording, folder.read, ext4=True, old=folder.old)
         for node, folder in recording.folders.items()
     }
     built = {crash: _state(recording, disks, folders, crash) for crash in sorted(crashes)}
@@ -208,7 +211,7 @@ def _state(
     fault = Operation(time_ns=at_ns, process=NEMESIS, type="info", f=f, value=value)
     ended = replace(fault, value={**value, "nodes": [*nodes]})
     history = [*cut_history(recording.history, at_ns), fault, ended]
-    return ClusterState(crash=crash_record, cluster=cluster, history=history)
+    return ClusterState(crash=crash_record, cluster=cluster, history=history, store=recording.store)
 
 
 def _losses(disks: Mapping[str, ReplayedDisk], crash: PlannedCrash) -> dict[str, CrashState]:

@@ -57,7 +57,7 @@ def write_state(state: ClusterState, run: RunFolder, secrets: Secrets) -> None:
     for name, node in state.cluster.nodes.items():
         stored.nodes[name] = asdict(node)
         for field, folder in _IMAGES.items():
-            image = stored.nodes[name].pop(field)
+            image = stored.nodes[name].pop(field).whole()
             (path := run.path / _FOLDER / name / folder).mkdir(parents=True)
             write_image(replace(image, owners={}), str(path))
             modes = {file: mode for file, (_, mode, _) in image.files.items()}
