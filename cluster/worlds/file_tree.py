@@ -46,5 +46,6 @@ def is_folder(path: Path) -> bool:
 
 def _children(folder: Path) -> list[Path]:
     with suppress(FileNotFoundError, NotADirectoryError, PermissionError):
-        return sorted(folder.iterdir(), reverse=True)
+        # Paths compare slowly, and a store may have thousands of files.
+        return sorted(folder.iterdir(), key=lambda path: path.name, reverse=True)
     return []

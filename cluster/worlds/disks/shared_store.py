@@ -125,10 +125,12 @@ def _give_back(free: Path, folder: Path, leftovers: Leftovers) -> None:
 
 
 def _is_open_here(folder: Path) -> bool:
-    """A hook may have left a file open, and could still write to it."""
-    inside = f"{folder.resolve()}/"
+    """A hook may have left a file open, and could still write to it. Hooks reach the folder by
+    another path, which has only the same end.
+    """
+    inside = f"/{folder.parent.name}/{folder.name}/"
     for descriptor in Path("/proc/self/fd").iterdir():
         with suppress(OSError):  # it is that of the listing
-            if f"{descriptor.readlink()}/".startswith(inside):
+            if inside in f"{descriptor.readlink()}/":
                 return True
     return os.fsencode(inside) in Path("/proc/self/maps").read_bytes()

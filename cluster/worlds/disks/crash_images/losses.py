@@ -86,8 +86,9 @@ class CrashImage(msgspec.Struct):
         image = CrashImage(self.mode, {**self.folders}, {**self.links}, {**self.files}, self.undone)
         image.modified_ns, image.owners = {**self.modified_ns}, {**self.owners}
         image.extended = {**self.extended}
-        for path in sorted(self.shared.entries.keys() & paths):
-            entry = self.shared.entries[path]
+        entries = self.shared.entries
+        for path in sorted(path for path in paths if path in entries):
+            entry = entries[path]
             if entry.kind == "mkdir":
                 image.folders[path] = entry.mode
             elif entry.kind == "symlink":
@@ -119,7 +120,7 @@ class CrashImage(msgspec.Struct):
             (path, first_names.setdefault(number, path), mode, *content.digest)
             for path, (number, mode, content) in self.files.items()
         ]
-        mark = self.shared.mark if self.shared and self.shared.entries else 0
+        mark = self.shared.mark if self.shared and self.shared.pickled else 0
         return hash(repr((self.folders, self.links, files, self.extended, mark)))
 
 

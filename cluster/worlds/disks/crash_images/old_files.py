@@ -7,8 +7,10 @@ and neither the replayed disk nor its images do any work for it.
 
 from __future__ import annotations
 
+import pickle
 from collections import defaultdict
 from collections.abc import Collection, Sequence
+from functools import cached_property
 
 import msgspec
 
@@ -38,16 +40,23 @@ class OldEntry(msgspec.Struct, gc=False):
     extents: tuple[Extent, ...] = ()
 
 
-class SharedFiles(msgspec.Struct, frozen=True):
+class SharedFiles(msgspec.Struct, frozen=True, dict=True):
     """What all images of a recording have in common."""
 
-    entries: dict[str, OldEntry]
-    """By path: all that is never touched."""
+    pickled: bytes
+    """Its `entries`, if it has any. Each state travels to a worker and back, and only the worker
+    needs them.
+    """
     lasting_folders: frozenset[str]
     """The folders that keep their paths, whatever happens in them; ``""`` is the root."""
     read: Read
     mark: int
     """Tells it from those of other recordings."""
+
+    @cached_property
+    def entries(self) -> dict[str, OldEntry]:
+        """By path: all that is never touched."""
+        return pickle.loads(self.pickled) if self.pickled else {}  # noqa: S301 - our own
 
 
 class OldFiles(msgspec.Struct, frozen=True):
@@ -91,7 +100,7 @@ def old_files_of(recording: FileRecording, read: Read, apart: Collection[str] = 
     lasting = frozenset(paths[file] for file in (ROOT, *folders))
     mark = hash((tuple(operation.at_ns for operation in first[-1:]), tuple(shared), lasting))
     return OldFiles(
-        shared=SharedFiles(shared, lasting, read, mark),
+        shared=SharedFiles(pickle.dumps(shared) if shared else b"", lasting, read, mark),
         shared_names=dict(shared_names),
         replayed=[
             index

@@ -54,13 +54,14 @@ class ReusedFolder:
         """Let the folder hold `image`. No program may use it any more."""
         left, shared = self.leftovers(), image.shared
         self._leftovers = None  # in case this fails half way
-        if shared is None or left is None or left.mark != shared.mark:
+        written: Collection[str] = ()
+        if shared is not None and left is not None and left.mark == shared.mark:
+            with suppress(PermissionError):  # a program has set what this user may not undo
+                written = self._write_differences(image, shared, left)
+        if not written:
             self.close()
             empty(self._folder)
             write_image(image, self._folder)
-            written: Collection[str] = ()
-        else:
-            written = self._write_differences(image, shared, left)
         if shared is not None:
             self._watch_from_now(image, shared, written)
 
@@ -87,7 +88,7 @@ class ReusedFolder:
     def _write_differences(
         self, image: CrashImage, shared: SharedFiles, left: Leftovers
     ) -> set[str]:
-        """Return the paths that it has looked at."""
+        """Return the paths that it has looked at, always with the root."""
         lasting = shared.lasting_folders
         stale = left.stale | _own_paths(image, shared)
         if lost := left.renamed & lasting:

@@ -96,7 +96,9 @@ def read_stream(file: IO[bytes], keep_old: Callable[[bytes], int] | None = None)
     while True:
         try:
             record, written = pickle.load(file)  # noqa: S301 - from our own daemon
-        except (EOFError, pickle.UnpicklingError):
+            if isinstance(written, bytes) and keep_old and not start:
+                record, written = replace(record, data_at=keep_old(written)), 0
+        except (EOFError, pickle.UnpicklingError, OSError):
             at_ns = operations[-1].at_ns if operations else 0
             record = StreamEnd(at_ns, "could not be written to the temporary folder")
         if not start and len(data) > BYTES_MAX:
@@ -104,9 +106,7 @@ def read_stream(file: IO[bytes], keep_old: Callable[[bytes], int] | None = None)
             record = StreamEnd(record.at_ns, reason)
         if isinstance(record, StreamEnd):
             break
-        if isinstance(written, bytes) and keep_old and not start:
-            record = replace(record, data_at=keep_old(written))
-        elif isinstance(written, bytes):
+        if isinstance(written, bytes):
             record = replace(record, data_at=len(data))
             data += written
         elif written:
