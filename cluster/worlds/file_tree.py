@@ -12,6 +12,8 @@ from collections.abc import Collection, Iterator
 from contextlib import suppress
 from pathlib import Path
 
+_UNREADABLE = (FileNotFoundError, NotADirectoryError, PermissionError)
+
 
 def entries_below(
     folder: str | Path, without: Collection[str] = ()
@@ -25,7 +27,7 @@ def entries_below(
         path = pending.pop()
         try:
             status = path.lstat()
-        except (FileNotFoundError, NotADirectoryError, PermissionError):
+        except _UNREADABLE:
             continue
         yield path, status
         if stat.S_ISDIR(status.st_mode):
@@ -39,13 +41,26 @@ def files_below(
     return (entry for entry in entries_below(folder, without) if stat.S_ISREG(entry[1].st_mode))
 
 
+def has_bytes(folder: str | Path) -> bool:
+    """Return whether one of the `files_below` is not empty, without a list of them all."""
+    pending = [folder]
+    while pending:
+        with suppress(*_UNREADABLE), os.scandir(pending.pop()) as entries:
+            for entry in entries:
+                with suppress(*_UNREADABLE):
+                    status = entry.stat(follow_symlinks=False)
+                    if stat.S_ISREG(status.st_mode) and status.st_size:
+                        return True
+                    pending += [entry.path] if stat.S_ISDIR(status.st_mode) else []
+    return False
+
+
 def is_folder(path: Path) -> bool:
     """Return whether `path` is a folder, and no link to one."""
     return not path.is_symlink() and path.is_dir()
 
 
 def _children(folder: Path) -> list[Path]:
-    with suppress(FileNotFoundError, NotADirectoryError, PermissionError):
-        # Paths compare slowly, and a store may have thousands of files.
-        return sorted(folder.iterdir(), key=lambda path: path.name, reverse=True)
+    with suppress(*_UNREADABLE):
+        return sorted(folder.iterdir(), reverse=True)
     return []

@@ -32,7 +32,6 @@ from reprise.cluster.worlds.disks.mounted.stream import Streamed, StreamEnd, rea
 from reprise.cluster.worlds.disks.mounted.writeback import Writeback
 from reprise.cluster.worlds.disks.shared_store import SharedStore
 from reprise.cluster.worlds.disks.written_files import IN_FOLDER, WrittenFiles
-from reprise.cluster.worlds.hosts.namespaces.recorded_folder import PASSED_ON
 from reprise.cluster.worlds.system.node import NodeSlot
 from reprise.cluster.worlds.system.world import SystemWorld
 
@@ -185,7 +184,8 @@ class RecordedWorld(SystemWorld):
         cut = self._cuts.get(node, disk.cut)
         wrong = _wrong_files(replace(disk, cut=cut), host.data, is_pruned=bool(host.files))
         if host.recorded_folder:
-            self.folders[node] = folder = self._read(host.recorded_folder.disk, PASSED_ON)
+            folder = self._read(host.recorded_folder.disk, host.recorded_folder.passed_on)
+            self.folders[node] = folder
             wrong += _wrong_files(folder, host.folder, is_pruned=True)
             if folder.cut.reason and folder.cut.at_ns < cut.at_ns:
                 cut = StreamEnd(folder.cut.at_ns, f"{folder.cut.reason} in its folder")

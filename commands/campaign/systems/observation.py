@@ -7,14 +7,13 @@ In a simulation, this value is all that leaves the simulator.
 
 from __future__ import annotations
 
-from pathlib import Path
 from typing import Any
 
 import msgspec
 
 from reprise.cluster.effects import EFFECTS
 from reprise.cluster.trace import Event, Fault, Reported
-from reprise.cluster.worlds.file_tree import files_below
+from reprise.cluster.worlds.file_tree import has_bytes
 from reprise.cluster.worlds.network.packet_queue import REPORTED_GAPS
 from reprise.cluster.worlds.system.world import SystemWorld
 from reprise.commands.campaign.systems.compose_notes import RESTART_PORTS, UNCHECKED
@@ -81,7 +80,7 @@ def overdue_work(world: SystemWorld) -> str:
 def final_state_of(world: SystemWorld, folder: RunFolder) -> dict[str, Any]:
     """Return node -> Raft group -> facts about its end. A system has only the group ``"0"``."""
     disks = {name: folder.path / "nodes" / name / "data" for name in world.nodes}
-    state: dict[str, Any] = {name: {"0": {FILES: _has_files(disks[name])}} for name in disks}
+    state: dict[str, Any] = {name: {"0": {FILES: has_bytes(disks[name])}} for name in disks}
     for name, files in world.power_losses.out_of_reach.items():
         state[name]["0"][OUT_OF_REACH] = files
     for name in world.writers_beside_disks:
@@ -107,7 +106,3 @@ def final_state_of(world: SystemWorld, folder: RunFolder) -> dict[str, Any]:
         if ports := slot.ports.of_restarts():
             state[name]["0"][RESTART_PORTS] = ports
     return state
-
-
-def _has_files(disk: Path) -> bool:
-    return any(status.st_size for _, status in files_below(disk))

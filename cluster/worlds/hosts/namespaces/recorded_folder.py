@@ -27,6 +27,8 @@ _BIND, _DETACH = 0x1000, 2
 class RecordedFolder:
     """Stands for the folder `real` at `mount`, and leaves its files there at the end."""
 
+    passed_on = PASSED_ON
+
     def __init__(self, real: Path, mount: Path) -> None:
         self._real = real
         self.disk = PowerDisk(real / "disk" / "folder", mount)
