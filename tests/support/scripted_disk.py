@@ -78,5 +78,5 @@ def files_of(image: CrashImage) -> dict[str, bytes]:
         path: b"".join(
             data.ljust(end - first, b"\0") for first, end, data in content.pieces((0, content.size))
         )
-        for path, (_, _, content) in image.files.items()
+        for path, (_, _, content) in image.whole().files.items()
     }

@@ -120,9 +120,9 @@ def _touched(
     later: Sequence[FileOperation], names: dict[FolderEntry, int]
 ) -> tuple[set[int], set[int]]:
     """Return all that these operations concern, and those of the `names` that they take away."""
-    entries = {entry for operation in later for entry in (operation.entry, operation.old_entry)}
-    touched = {ROOT, *(operation.file for operation in later), *(folder for folder, _ in entries)}
-    return touched, {names[entry] for entry in entries if entry in names}
+    named = [entry for operation in later for entry in (operation.entry, operation.old_entry)]
+    touched = {ROOT, *(operation.file for operation in later), *(folder for folder, _ in named)}
+    return touched, {names[entry] for entry in named if entry in names}
 
 
 def _entries_of(first: Sequence[FileOperation]) -> dict[int, OldEntry]:
