@@ -25,7 +25,7 @@ from reprise.cluster.systems.system import System
 from reprise.cluster.worlds.disks.container_changes import ContainerChanges, not_rebuilt
 from reprise.cluster.worlds.disks.crash_images.image_files import differences, read_image
 from reprise.cluster.worlds.disks.crash_images.losses import CrashImage, CrashState, image_of
-from reprise.cluster.worlds.disks.crash_images.old_files import old_files_of
+from reprise.cluster.worlds.disks.crash_images.old_files import OldFiles, old_files_of
 from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from reprise.cluster.worlds.disks.mounted.power_disk import PowerDisk
 from reprise.cluster.worlds.disks.mounted.stream import Streamed, StreamEnd, read_stream
@@ -63,6 +63,9 @@ class RecordedWorld(SystemWorld):
         self.disks: dict[str, Streamed] = {}
         self.folders: dict[str, Streamed] = {}
         """Both are empty until the run is over."""
+        self.old_of_disks: dict[str, OldFiles] = {}
+        self.old_of_folders: dict[str, OldFiles] = {}
+        """What they began with, if there is a store."""
         self.obstacle = ""
         """Why no true state can be built from these."""
         self.writeback = Writeback(self.system.files_without_data)
@@ -121,10 +124,15 @@ class RecordedWorld(SystemWorld):
         await super().down()
         for node in ended:
             self._read_streams(node)
-        given = {node: _unchanged(self.disks[node], self._filled.get(node, {})) for node in ended}
+        given = {
+            node: _unchanged(
+                self.disks[node], self.old_of_disks.get(node), self._filled.get(node, {})
+            )
+            for node in ended
+        }
         for node, files in given.items():
             if files:
-                self.disks[node] = self._with_old(self.disks[node], apart=files)
+                self.old_of_disks |= self._old_files(node, self.disks[node], apart=files)
         self.setups = [replace(setup, given=given) for setup in self.setups]
 
     async def _prepare(self, slots: Sequence[NodeSlot]) -> None:
@@ -169,24 +177,28 @@ class RecordedWorld(SystemWorld):
                     "keep it in the node's data or folder"
                 )
 
-    def _with_old(self, streamed: Streamed, apart: Collection[str]) -> Streamed:
-        if self._store is None:
-            return streamed
-        return replace(streamed, old=old_files_of(streamed.recording, self._store.read, apart))
+    def _old_files(
+        self, node: str, streamed: Streamed, apart: Collection[str] = ()
+    ) -> dict[str, OldFiles]:
+        store = self._store
+        return {node: old_files_of(streamed.recording, store.read, apart)} if store else {}
 
-    def _read(self, disk: PowerDisk, apart: Collection[str] = ()) -> Streamed:
-        keep_old = self._store.add if self._store else None
-        return self._with_old(read_stream(self._streams[disk], keep_old), apart)
+    def _read(self, disk: PowerDisk) -> Streamed:
+        return read_stream(self._streams[disk], self._store.add if self._store else None)
 
     def _read_streams(self, node: str) -> None:
         host = self._hosts.hosts[node]
         disk = self._read(host.disk)
         cut = self._cuts.get(node, disk.cut)
-        wrong = _wrong_files(replace(disk, cut=cut), host.data, is_pruned=bool(host.files))
+        self.old_of_disks |= self._old_files(node, disk)
+        old = self.old_of_disks.get(node)
+        wrong = _wrong_files(replace(disk, cut=cut), old, host.data, is_pruned=bool(host.files))
         if host.recorded_folder:
-            folder = self._read(host.recorded_folder.disk, host.recorded_folder.passed_on)
-            self.folders[node] = folder
-            wrong += _wrong_files(folder, host.folder, is_pruned=True)
+            self.folders[node] = folder = self._read(host.recorded_folder.disk)
+            self.old_of_folders |= self._old_files(node, folder, host.recorded_folder.passed_on)
+            wrong += _wrong_files(
+                folder, self.old_of_folders.get(node), host.folder, is_pruned=True
+            )
             if folder.cut.reason and folder.cut.at_ns < cut.at_ns:
                 cut = StreamEnd(folder.cut.at_ns, f"{folder.cut.reason} in its folder")
             if (written := _first_write(folder)) and not _first_write(disk):
@@ -201,14 +213,16 @@ class RecordedWorld(SystemWorld):
         )
 
 
-def _wrong_files(streamed: Streamed, folder: Path, *, is_pruned: bool) -> list[str]:
+def _wrong_files(
+    streamed: Streamed, old: OldFiles | None, folder: Path, *, is_pruned: bool
+) -> list[str]:
     """Compare the last state with what the run has left, which checks the whole recording.
 
     If `folder` `is_pruned`, the harness has removed and added files there.
     """
     if streamed.cut.reason:
         return []
-    disk = ReplayedDisk(streamed.recording, streamed.read, ext4=True, old=streamed.old)
+    disk = ReplayedDisk(streamed.recording, streamed.read, ext4=True, old=old)
     last = image_of(disk, CrashState(len(disk.operations))).whole()
     wrong = differences(last, str(folder), [])
     if is_pruned:
@@ -228,12 +242,14 @@ def _first_write(streamed: Streamed) -> str:
     )
 
 
-def _unchanged(streamed: Streamed, filled: Mapping[str, object]) -> dict[str, int]:
+def _unchanged(
+    streamed: Streamed, old: OldFiles | None, filled: Mapping[str, object]
+) -> dict[str, int]:
     """Return the files that have kept the digests with which they were `filled`, with numbers."""
     if not filled:
         return {}
     start = streamed.recording.start
-    disk = ReplayedDisk(streamed.recording, streamed.read, ext4=True, old=streamed.old)
+    disk = ReplayedDisk(streamed.recording, streamed.read, ext4=True, old=old)
     changed = {
         operation.file
         for operation in disk.operations[start:]

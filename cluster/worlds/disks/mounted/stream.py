@@ -11,15 +11,12 @@ import pickle
 import time
 from collections.abc import Callable
 from contextlib import suppress
-from typing import IO, TYPE_CHECKING, Final
+from typing import IO, Final
 
 import msgspec
 from msgspec.structs import replace
 
 from reprise.cluster.worlds.disks.recorded_operations import CallStack, FileOperation, FileRecording
-
-if TYPE_CHECKING:
-    from reprise.cluster.worlds.disks.crash_images.old_files import OldFiles
 
 OPERATIONS_MAX: Final = 100_000
 BYTES_MAX: Final = 128 << 20
@@ -36,13 +33,13 @@ class StreamEnd(msgspec.Struct, frozen=True):
 
 
 class Streamed(msgspec.Struct, frozen=True):
-    """What one disk has recorded. The positions in its operations are those of `data`."""
+    """What one disk has recorded. The positions in its operations are those of `data`, but for the
+    old bytes that `read_stream` has handed on.
+    """
 
     recording: FileRecording
     data: bytes
     cut: StreamEnd
-    old: OldFiles | None = None
-    """With these, `data` lacks the bytes of the files that the disk began with."""
 
     def read(self, size: int, position: int) -> bytes:
         """See `ReplayedDisk`."""

@@ -116,6 +116,8 @@ def _recording_of(
         scenario=scenario,
         disks=world.disks,
         folders=world.folders,
+        old_of_disks=world.old_of_disks,
+        old_of_folders=world.old_of_folders,
         history=history,
         trace=observed.trace,
         raft_events=observed.raft_events,

@@ -23,6 +23,7 @@ from reprise.cluster.worlds.disks.crash_images.complete_times import (
     latest_within,
     mapped_changes,
 )
+from reprise.cluster.worlds.disks.crash_images.old_files import OldFiles
 from reprise.cluster.worlds.disks.crash_images.replayed_disk import ReplayedDisk
 from reprise.cluster.worlds.disks.file_kinds import kind_of_path
 from reprise.cluster.worlds.disks.mounted.spans import Span
@@ -72,6 +73,8 @@ class ClusterRecording(msgspec.Struct, frozen=True, kw_only=True, dict=True):
     disks: dict[str, Streamed]
     folders: dict[str, Streamed] = {}
     store: SharedStore | None = None
+    old_of_disks: dict[str, OldFiles] = {}
+    old_of_folders: dict[str, OldFiles] = {}
     history: list[Operation]
     trace: list[Event]
     raft_events: list[Reported] = []
@@ -115,7 +118,7 @@ class ClusterRecording(msgspec.Struct, frozen=True, kw_only=True, dict=True):
         """Return the disks at their beginning."""
         rules = {"ext4": name_rule(self.scenario) == "ext4", "zeros": self.scenario.zeros}
         return {
-            node: ReplayedDisk(disk.recording, disk.read, old=disk.old, **rules)
+            node: ReplayedDisk(disk.recording, disk.read, old=self.old_of_disks.get(node), **rules)
             for node, disk in self.disks.items()
         }
 

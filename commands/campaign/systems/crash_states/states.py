@@ -151,7 +151,9 @@ def build_states(
     """Return the state of each crash. One pass builds all, since disks are slow to go back."""
     disks = recording.replayed_disks()
     folders = {
-        node: ReplayedDisk(folder.recording, folder.read, ext4=True, old=folder.old)
+        node: ReplayedDisk(
+            folder.recording, folder.read, ext4=True, old=recording.old_of_folders.get(node)
+        )
         for node, folder in recording.folders.items()
     }
     built = {crash: _state(recording, disks, folders, crash) for crash in sorted(crashes)}
