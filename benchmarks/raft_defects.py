@@ -62,7 +62,7 @@ def search_words(tested: tuple[object, ...], name: str) -> list[object]:
 
 def run_words(name: str) -> list[object]:
     """Return the words of a single run with this defect, which must name its workloads."""
-    workloads = [] if "promise" in DEFECTS[name] else ["append+register+set"]
+    workloads = [] if "promise" in DEFECTS[name] else ["append+register+repeat+set"]
     return [*workloads, *search_words(subject(DEFECTS[name]), name)]
 
 

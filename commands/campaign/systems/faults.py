@@ -224,7 +224,7 @@ def episode_scope(run: ResolvedRun) -> Scope:
     kind, drawn = type(system), scenario.drawn
     verbs += ["kill-process", "crash-at-next-message"] if drawn.kind == PLANNED_FAULTS else []
     if drawn.kind == PLANNED_FAULTS:
-        verbs += ["slice-messages", *["hold-connection"] * ("partition" in allowed)]
+        verbs += ["slice-messages", *(["hold-connection"] if "partition" in allowed else [])]
         promised = {"roll-back": system.on_old_disk, "wipe": system.on_wiped_disk}
         verbs += [*(verb for verb in promised if promised[verb]), RESTORE_BACKUP]
     if drawn.kind and "upgrade" in allowed and FIRST_VERSIONS not in scenario.options:
