@@ -83,7 +83,7 @@ def _cargo() -> str | None:
         return None
     said = subprocess.run([program, "--version"], capture_output=True, text=True, check=False)
     version = re.match(r"cargo 1\.(\d+)", said.stdout)
-    return program if version and int(version[1]) >= 85 else None
+    return program if version and int(version[1]) >= 100 else None
 
 
 def _fuse() -> str | None:

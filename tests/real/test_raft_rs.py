@@ -16,7 +16,7 @@ ENTRIES = ["system follower: replay", "system follower: snapshot transfer"]
 @pytest.mark.long("systems")
 def test_the_store_in_rust_passes_a_replay_and_a_snapshot_transfer(tmp_path, require):
     """It is built from the locked versions, outside the checkout."""
-    cargo = require("cargo", "builds the example, in version 1.85 or later")
+    cargo = require("cargo", "builds the example, in version 1.100 or later")
     target = tmp_path / "target"
     build = [cargo, "build", "--release", "--locked", f"--target-dir={target}"]
     subprocess.run(build, cwd=EXAMPLE, check=True)

@@ -5,7 +5,7 @@ use std::net::{TcpListener, TcpStream};
 use std::sync::mpsc::{self, SyncSender};
 use std::thread;
 
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::node::Input;
 

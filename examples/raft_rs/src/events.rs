@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use raft::prelude::{Entry, Message, MessageType};
-use raft::{StateRole, Storage, INVALID_ID};
+use raft::{INVALID_ID, StateRole, Storage};
 use serde_json::json;
 
 use crate::logger::print;

@@ -2,7 +2,7 @@
 
 use std::io::{self, Write};
 
-use slog::{o, Drain, Level, Logger, Never, OwnedKVList, Record};
+use slog::{Drain, Level, Logger, Never, OwnedKVList, Record, o};
 
 struct Plain;
 

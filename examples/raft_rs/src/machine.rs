@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use raft::prelude::{Entry, Snapshot};
-use serde_json::{json, Value};
+use serde_json::{Value, json};
 
 use crate::Result;
 

@@ -4,8 +4,8 @@ use std::sync::mpsc::Receiver;
 use std::time::{Duration, Instant};
 
 use raft::prelude::{Config, Entry, Message, MessageType, RawNode, Snapshot};
-use raft::{SnapshotStatus, StateRole, INVALID_ID};
-use serde_json::{json, Value};
+use raft::{INVALID_ID, SnapshotStatus, StateRole};
+use serde_json::{Value, json};
 
 use crate::clients::{Answer, Reply};
 use crate::events::{self, Observer};
@@ -13,7 +13,7 @@ use crate::machine::Machine;
 use crate::peers::Peers;
 use crate::requests::Requests;
 use crate::storage::DiskStorage;
-use crate::{logger, Result};
+use crate::{Result, logger};
 
 const TICK: Duration = Duration::from_millis(50);
 const INPUTS_PER_BATCH: usize = 256;

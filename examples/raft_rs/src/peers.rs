@@ -12,7 +12,7 @@ use protobuf::Message as _;
 use raft::prelude::Message;
 
 use crate::node::Input;
-use crate::{Result, PEER_PORT};
+use crate::{PEER_PORT, Result};
 
 const QUEUE_LENGTH: usize = 256;
 const TIMEOUT: Duration = Duration::from_secs(1);

@@ -8,7 +8,7 @@ use raft::prelude::{ConfState, Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError};
 
 use crate::wal::{self, Wal};
-use crate::{files, Result};
+use crate::{Result, files};
 
 const SNAPSHOT: &str = "snapshot";
 

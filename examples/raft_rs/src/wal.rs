@@ -10,7 +10,7 @@ use std::path::Path;
 use protobuf::{CodedInputStream, Message as _};
 use raft::prelude::{Entry, HardState};
 
-use crate::{files, logger, Result};
+use crate::{Result, files, logger};
 
 const NAME: &str = "log";
 
