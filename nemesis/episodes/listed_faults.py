@@ -42,7 +42,7 @@ from reprise.harness.planned_fault_names import (
     is_in_install,
     target_and_fault,
 )
-from reprise.nemesis.episodes import lasting_faults, late_requests, operator_steps
+from reprise.nemesis.episodes import lasting_faults, late_requests, log_faults, operator_steps
 from reprise.nemesis.episodes.event_steps import (
     STEPS_AFTER_START,
     crash_after_event,
@@ -517,6 +517,15 @@ FAULTS: Final = (
     POWER_LOSS_AT_EVENTS,
     KILL_AT_EVENTS,
     INTERRUPTED_INSTALLS,
+    log_faults.OLD_LEADER,
+    log_faults.SECOND_CRASH,
+    log_faults.INTERRUPTED_SNAPSHOTS,
+)
+_WITH_INSTALLS: Final = (
+    SNAPSHOT_TRANSFER,
+    INTERRUPTED_INSTALLS,
+    late_requests.LATE_SNAPSHOT,
+    log_faults.OLD_LEADER,
 )
 
 
@@ -540,11 +549,11 @@ def effect_of(name: str) -> ExpectedEffect | None:
 def needs_transfer(name: str) -> bool:
     """Return whether the planned fault with this name has no effect without snapshots."""
     site = fault_and_site(target_and_fault(name)[1])[1]
-    if fault_of(name) in (SNAPSHOT_TRANSFER, INTERRUPTED_INSTALLS, late_requests.LATE_SNAPSHOT):
+    if fault_of(name) in _WITH_INSTALLS:
         return True
     return site in (EventSite("snapshot"), EventSite("installed")) or is_in_install(site)
 
 
 def is_at_event(name: str) -> bool:
-    """Return whether the planned fault with this name is a crash just after a Raft event."""
-    return fault_of(name) in (POWER_LOSS_AT_EVENTS, KILL_AT_EVENTS)
+    """Return whether the planned fault with this name crashes nodes after a Raft event."""
+    return isinstance(fault_and_site(target_and_fault(name)[1])[1], EventSite)

@@ -28,7 +28,7 @@ from reprise.harness.planned_fault_names import (
     MaintenanceSite,
     site_from,
 )
-from reprise.nemesis.episodes import lasting_faults, late_requests
+from reprise.nemesis.episodes import lasting_faults, late_requests, log_faults
 from reprise.nemesis.episodes import listed_faults as listed
 from reprise.nemesis.episodes.planned_faults import (
     FaultTarget,
@@ -50,8 +50,11 @@ _CHANGES_FIRST: Final = ("rename", "truncate", "unlink", "link", "create", "writ
 """Of equally rare operations, those come first that replace or destroy something."""
 _FIRST_WITH_EVENTS: Final = (
     listed.POWER_LOSS_AT_EVENTS,
-    listed.KILL_AT_EVENTS,
+    log_faults.OLD_LEADER,
     listed.INTERRUPTED_INSTALLS,
+    log_faults.SECOND_CRASH,
+    log_faults.INTERRUPTED_SNAPSHOTS,
+    listed.KILL_AT_EVENTS,
     listed.MEMBER_IS_OUT,
 )
 """Events show a mistake at the first restart or install, and these have the most of both."""

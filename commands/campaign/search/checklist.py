@@ -17,6 +17,7 @@ from typing import Any, Final
 
 import msgspec
 
+from reprise.cluster.node_names import OWN
 from reprise.cluster.worlds.tape import Stream
 from reprise.commands.campaign.judge.fact_sums import sum_facts
 from reprise.commands.campaign.judge.goals import turn_by_age
@@ -33,6 +34,7 @@ from reprise.harness.checkers.run.episode_facts import (
 )
 from reprise.harness.planned_fault_names import (
     TRANSFER,
+    EventSite,
     fault_and_site,
     target_and_fault,
 )
@@ -46,6 +48,8 @@ MISSES_MAX: Final = 2
 """Nor must one whose fault has no effect."""
 REPEATS_RARER: Final = 3
 """Once the list is done, it gets so many times fewer seeds."""
+EVENT_SEEDS_FOR_EACH_CORE: Final = 2
+"""Seeds with crashes after events have a light load. This is half of those that may run at once."""
 _KNOWN_SHARE: Final = 2 / 3
 """A repeatable seed knows the results of this share of the listed seeds before it. The share is
 fixed so that ``--jobs`` changes nothing, and below 1 so that seeds can run in parallel.
@@ -92,7 +96,7 @@ class Checklist:
     are left.
 
     Crashes after Raft events do not wait for a turn of the list: the next seeds take them as soon
-    as their kinds were seen, on up to half of the cores. The rest of the list then begins too.
+    as their kinds were seen, in up to half of the runs. The rest of the list then begins too.
     """
 
     def __init__(
@@ -218,6 +222,11 @@ class Checklist:
         misses = sum(count for planned, count in missed.items() if _is_transfer(planned))
         return int(self._progress.get(_TURNS, {}).get(TRANSFER, misses))
 
+    @property
+    def sees_applies(self) -> bool:
+        """Whether the system's own nodes have printed the event ``applied``."""
+        return str(EventSite("applied")) in self._progress.get(EVENTS_SEEN, {}).get(OWN, ())
+
     def _take_results(self, numbers: Iterable[int]) -> bool:
         """Let the results of these seeds count, and return whether they have all come."""
         awaited = [earlier for earlier in numbers if earlier in self._turns and self._is_repeatable]
@@ -268,7 +277,7 @@ class Checklist:
         """The others keep the rest of the list and random episodes going."""
         turns = self._turns.values()
         busy = sum(any(map(is_at_event, turn.planned_faults)) for turn in turns)
-        return self._is_repeatable or busy < max(1, self._cores // 2)
+        return self._is_repeatable or busy < EVENT_SEEDS_FOR_EACH_CORE * self._cores
 
     def _fills_a_seed(self, planned: str) -> bool:
         is_begun = planned in self._progress.get(MESSAGES_TRIED, ())

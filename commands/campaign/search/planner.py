@@ -218,8 +218,13 @@ class Planner:
 
     def _position(self, number: int) -> SeedPosition:
         listed = sum(other < number for other in (*self._listed, *self._recording_turns))
-        turn = self.checklist.transfer_turn
-        return SeedPosition(number, is_long=self.mode.is_long, listed=listed, transfer_turn=turn)
+        return SeedPosition(
+            number,
+            is_long=self.mode.is_long,
+            listed=listed,
+            transfer_turn=self.checklist.transfer_turn,
+            sees_applies=self.checklist.sees_applies,
+        )
 
     def _next_recording(self, left_s: float) -> Attempt | None:
         """The first seed of a search is a short one, which shows soon whether the nodes work."""

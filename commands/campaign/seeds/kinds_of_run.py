@@ -49,6 +49,10 @@ _MIXED: Final = LoadChoices((60.0, 100.0, 100.0, 300.0))
 _MEDIUM: Final = LoadChoices((100.0, 200.0, 300.0))
 _HEAVY: Final = LoadChoices((1000.0,))
 _FULL: Final = LoadChoices((5000.0,))
+WITH_EVENTS: Final = LoadChoices((40.0, 60.0), writes_max=(20, 20, 100))
+"""For the episodes of a store that prints what it applies. Its events show a mistake without a
+client's help, so processor time is better spent on more runs at once than on more operations.
+"""
 
 CRASH: Final = "crash"
 """A moment of load, and then the crash of all nodes that ends every run with episodes. It is the

@@ -49,6 +49,7 @@ from reprise.nemesis.episodes.listed_faults import (
     RESTORE,
     UPGRADE,
     fault_of,
+    is_at_event,
     needs_transfer,
 )
 from reprise.nemesis.episodes.planned_fault_order import beside_crash_states
@@ -114,7 +115,8 @@ class SeedPosition(NamedTuple):
     load. A search that `is_long` can spare its first seed for a `kinds.CRASH`. `due` are the
     planned faults that it may take, with the seconds of each, and `listed` earlier seeds have taken
     planned faults, or were recorded. A planned fault that needs a snapshot gets the draws of
-    `transfer_turn`, see `drawn_together`.
+    `transfer_turn`, see `drawn_together`. The search `sees_applies` once the nodes have printed
+    that event.
     """
 
     number: int
@@ -123,6 +125,7 @@ class SeedPosition(NamedTuple):
     due: Mapping[str, float] = {}
     listed: int = 0
     transfer_turn: int = 0
+    sees_applies: bool = False
 
 
 def plan_seed(
@@ -148,7 +151,7 @@ def plan_seed(
         kind, turn = _kind_at(position, given, system, chosen)
         plan = _with_faults(given, system, position, kind, turn)
         plan = _with_deadline(plan, system, position, is_chosen="time_limit_s" in chosen)
-        plan = _with_pace(plan, system, draw)
+        plan = _with_pace(plan, system, draw, position)
     plan = _with_clients(_with_settings(plan, system, draw, position), draw)
     if "rate" in chosen:
         plan = replace(plan, rate=given.rate, drawn=replace(plan.drawn, waiting_rate=0.0))
@@ -247,6 +250,10 @@ def _is_single(scenario: Scenario, system: System) -> bool:
 def _leaves_backlog(scenario: Scenario) -> bool:
     """Return whether clients can hand in work faster than it is done. The run then waits for it."""
     return "jobs" in workloads_in(scenario.workload)
+
+
+def _is_at_events(plan: Scenario) -> bool:
+    return bool(plan.drawn.entries) and all(map(is_at_event, plan.drawn.entries))
 
 
 def _kind_at(
@@ -422,7 +429,7 @@ def _time_for_planned_faults(
     return round(min(length_s, left_s, SECONDS_MAX), 1)
 
 
-def _with_pace(plan: Scenario, system: System, draw: Stream) -> Scenario:
+def _with_pace(plan: Scenario, system: System, draw: Stream, position: SeedPosition) -> Scenario:
     """Return `plan` with the rates and the workloads of its kind."""
     is_light = plan.simulated or _leaves_backlog(plan)
     # A database comes to its rare crash sites, such as a snapshot, only under the load of episodes.
@@ -432,6 +439,8 @@ def _with_pace(plan: Scenario, system: System, draw: Stream) -> Scenario:
     name = EPISODES if is_of_database else plan.kind
     kind = next(kind for kind in kinds.KINDS if kind.name == name)
     load = (kind.simulated if is_light else kind.real_time).load
+    if position.sees_applies and name == EPISODES and not is_light:
+        load = kinds.WITH_EVENTS
     drawn = replace(
         plan.drawn,
         writes_max=pick(draw, *load.writes_max),
@@ -460,7 +469,8 @@ def _with_settings(
     options = {name: turn_of(values, plan.seed, name) for name, values in system.draws.items()}
     if any(map(needs_transfer, plan.drawn.entries)):
         options = drawn_together(system.draws, position.transfer_turn)
-    habit = "" if plan.kind == kinds.CRASH else pick(draw, "", "", "large", "slow")
+    is_plain = plan.kind == kinds.CRASH or _is_at_events(plan)
+    habit = "" if is_plain else pick(draw, "", "", "large", "slow")
     if LARGE_STATE in map(fault_of, plan.drawn.entries):
         options["value_bytes"] = LARGE_STATE_VALUE_BYTES
         plan = replace(plan, rate=min(plan.rate, LARGE_VALUES_HZ))
@@ -482,5 +492,7 @@ def _with_clients(plan: Scenario, draw: Stream) -> Scenario:
     if workloads == 1:
         return replace(plan, concurrency=max(3, plan.nodes) * pick(draw, 2, 3, 4))
     at_each = 1 if plan.options.get("slow") else pick(draw, *JOINT_CLIENTS)
+    if _is_at_events(plan):  # a leader that is cut off gets about one entry from each client
+        at_each = max(JOINT_CLIENTS)
     rate = max(plan.rate, JOINT_HZ_MIN * workloads)
     return replace(plan, concurrency=max(2, plan.nodes) * at_each, rate=rate)

@@ -26,7 +26,7 @@ from reprise.harness.checkers.memberships import TracedMembers
 from reprise.harness.checkers.raft.commits import NOTHING, CommitRules, Reached
 from reprise.harness.checkers.raft.entries import UNKNOWN, EntryRules, EntryTree
 from reprise.harness.checkers.raft.periods import Step
-from reprise.harness.checkers.raft.persistence import lost_entry
+from reprise.harness.checkers.raft.persistence import lost_entry, replaced_entry
 from reprise.harness.checkers.raft.violations import Report
 
 
@@ -109,11 +109,11 @@ class LogRules:
                 self._read(event, body)
             case NodeStarted() if body.last_index is not None:
                 replica.last = max(body.last_index, body.applied or 0)
-                self._kept(event, replica, replica.last, "after the restart")
+                self._kept(event, replica, replica.last, "after the restart", body.last_term)
             case VoteGiven():
                 replica.vote = body
                 if body.last_index is not None and body.term > replica.promised_in:
-                    self._kept(event, replica, body.last_index, "when it votes")
+                    self._kept(event, replica, body.last_index, "when it votes", body.last_term)
             case BecameLeader():
                 replica.leads, replica.own_entries = body.term, NOTHING
                 self._elected(event, body, replica.vote)
@@ -131,10 +131,17 @@ class LogRules:
             self._kept(event, replica, first - 1, "when it appends again")
         replica.last = body.index
 
-    def _kept(self, event: Reported, replica: _Replica, last: int, when: str) -> None:
-        self._checks[PERSISTENCE] += replica.promised.number > 0
-        if what := lost_entry(event.node, last, replica.promised.number, when):
-            fields = {"index": replica.promised.number, "message": "entry"}
+    def _kept(
+        self, event: Reported, replica: _Replica, last: int, when: str, last_term: int | None = None
+    ) -> None:
+        promised = replica.promised.number
+        self._checks[PERSISTENCE] += promised > 0
+        what = lost_entry(event.node, last, promised, when)
+        if last_term and not what:  # a store may give no term for a log that is empty
+            term = self._tree.committed.get(promised, UNKNOWN)
+            what = replaced_entry(event.node, last_term, promised, term, when)
+        if what:
+            fields = {"index": promised, "message": "entry"}
             self._report(PERSISTENCE, what, event, replica.promised.event, **fields)
             replica.promised = NOTHING
 

@@ -25,3 +25,15 @@ def lost_entry(node: str, last: int, promised: int, when: str = "after the resta
     if last >= promised:
         return ""
     return f"{node} had the committed entry {promised} on disk, but its log ends at {last} {when}"
+
+
+def replaced_entry(node: str, last_term: int, promised: int, term: int, when: str) -> str:
+    """The log of a node that has stored the committed entry `promised`, of `term`, now ends with an
+    entry of `last_term`. Terms never fall along a log.
+    """
+    if last_term >= term:
+        return ""
+    return (
+        f"{node} had the committed entry {promised} of term {term} on disk, "
+        f"but its log ends in term {last_term} {when}"
+    )
