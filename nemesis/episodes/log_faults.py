@@ -15,7 +15,6 @@ from reprise.harness.checkers.run.episode_effects import ExpectedEffect, crashed
 from reprise.harness.planned_fault_names import EventSite
 from reprise.nemesis.episodes.event_steps import AFTER_OUTAGE_MS, UNDER_LOAD_MS
 from reprise.nemesis.episodes.planned_fault_steps import (
-    CATCH_UP_MS,
     READY_MS,
     ListedFault,
     PlannedFaultAuthor,
@@ -24,8 +23,8 @@ from reprise.nemesis.episodes.planned_fault_steps import (
 from reprise.nemesis.episodes.planned_faults import FaultTarget, FaultTemplate
 from reprise.nemesis.episodes.schedule import Steps
 
-TAIL_MS: Final = 100
-"""In a burst of this length, each client of a leader that is cut off sends it one more request."""
+TAIL_MS: Final = 150
+"""Each client comes to a write in a burst of this length, and the leader has it as much later."""
 CANDIDATE_MS: Final = 1200
 """TCP tries a lost connection again after a second."""
 _FIRST_CRASHES: Final = ("power during write", "kill before fsync", "power during write")
@@ -43,33 +42,36 @@ _RESTART: Final = ("restore latest", "await-ready latest")
 
 
 def _with_a_tail() -> Steps:
-    """The leader is left with entries that will never be committed. No client writes during the
-    election, so its successor has fewer entries than it has.
+    """The leader is left with entries that will never be committed, one from each of its clients.
+    None writes during the election, so its successor has fewer entries than it has.
     """
-    tail = ["cut leader", f"burst {TAIL_MS} {TAIL_MS}", "hold-writes"]
-    return ["restore all", "await-writes 3", *tail, "await-leader"]
+    lined_up = ["hold-writes", f"burst {TAIL_MS} {TAIL_MS}"]
+    tail = ["cut leader", "release", f"sleep {TAIL_MS}", "hold-writes"]
+    return ["restore all", "await-writes 3", *lined_up, *tail, "await-leader"]
 
 
 def _old_leader_catches_up(author: PlannedFaultAuthor) -> Steps:
     """Its tail gives way to fewer entries or to more, and to a snapshot that ends within the tail
-    or after it.
+    or after it. The others restart after their snapshot, which ends what they have kept in memory
+    for the old leader.
     """
+    at_answer = f"arm-event behind {author.stop()} acknowledged"
     writes = ["await-writes 10", "hold-writes"]
-    snapshot = maintenance_steps("others", author.scope.maintenance)
-    rounds = [_catching_up(author, []), _catching_up(author, writes)]
-    if snapshot:
-        rounds += [_catching_up(author, snapshot), _catching_up(author, [*writes, *snapshot])]
-    if snapshot and "arm" in author.scope.verbs:
-        armed = f"arm-disk behind {author.stop()} after rename '*' 1"
-        install = [armed, "restore behind", f"await-crash {CATCH_UP_MS}"]
-        rounds += [[*_with_a_tail(), *snapshot, *install, *_RESTART]]
-    return [step for steps in rounds for step in steps]
+    steps = [*_catching_up([at_answer]), *_catching_up([*writes, "kill behind", at_answer])]
+    if not author.scope.maintenance:
+        return steps
+    snapshot = ["await-agreement", *maintenance_steps("others", author.scope.maintenance)]
+    snapshot += ["kill others", "restore latest", "await-leader"]
+    steps += _catching_up([*snapshot, at_answer])
+    if "arm" in author.scope.verbs:
+        steps += _catching_up([*snapshot, "arm-disk behind kill after rename '*' 1"])
+    return [*steps, *_catching_up([*writes, *snapshot, at_answer])]
 
 
-def _catching_up(author: PlannedFaultAuthor, meanwhile: Steps) -> Steps:
-    armed = f"arm-event behind {author.stop()} acknowledged"
-    steps = [*_with_a_tail(), *meanwhile, armed, "restore behind"]
-    return [*steps, f"await-crash {UNDER_LOAD_MS}", *_RESTART]
+def _catching_up(meanwhile: Steps) -> Steps:
+    """The last step of `meanwhile` arms the crash of the old leader."""
+    crash = ["restore behind", f"await-crash {UNDER_LOAD_MS}"]
+    return [*_with_a_tail(), *meanwhile, *crash, *_RESTART]
 
 
 def _old_leader_in_an_election(author: PlannedFaultAuthor) -> Steps:
@@ -133,7 +135,7 @@ OLD_LEADER: Final[ListedFault] = FaultTemplate(
     needs=("cut", "kill", "pause", "hold-writes"),
     steps=_old_leader,
     effect=ExpectedEffect("cut", crashed_at_its_site),
-    cost_s=14,
+    cost_s=15,
     roles="none",
     at_events=("acknowledged", "voted"),
 )
