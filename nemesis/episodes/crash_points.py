@@ -80,6 +80,8 @@ class LearnedSteps:
         one.
         """
         self._tried: Counter[ObservedStep] = Counter()
+        self._failed: Counter[ObservedStep] = Counter()
+        """How often each step was drawn for a crash, and for an error of the disk."""
         self._growing: set[str] = set()
         """The kinds of file whose writes have needed new blocks, which a full disk refuses."""
 
@@ -99,8 +101,8 @@ class LearnedSteps:
     def choose_files(self, phase: str, operation: str, draw: Stream) -> CrashPoint | None:
         """Draw a kind of file that `operation` will soon meet in `phase`; None if none is known.
 
-        Under load two of three draws go to the most frequent kind. Other phases get any kind but
-        that one, because the load goes on in them.
+        Under load two of three draws go to the most frequent kind. Other phases get the other
+        kinds in turn, because the load goes on in them.
         """
         seen, time_ns = self._seen[phase], self._time_ns[phase]
         waits_ns = {
@@ -116,7 +118,11 @@ class LearnedSteps:
         steps = sorted(waits_ns, key=self._seen[LOAD].__getitem__, reverse=True)
         if phase != LOAD and self._seen[LOAD][steps[0]]:
             steps = steps[1:] or steps
+        if phase != LOAD:
+            least = min(self._failed[step] for step in steps)
+            steps = [step for step in steps if self._failed[step] == least]
         step = steps[0 if phase == LOAD and draw.below(3) else draw.below(len(steps))]
+        self._failed[step] += 1
         return CrashPoint(*step, number=1, after=False, wait_ns=2 * waits_ns[step])
 
     def choose(self, phase: str, draw: Stream) -> CrashPoint | None:

@@ -17,6 +17,7 @@ from reprise.nemesis.episodes.planned_fault_steps import (
     maintenance_steps,
 )
 from reprise.nemesis.episodes.schedule import Steps
+from reprise.nemesis.episodes.steps import EIO
 
 UNDER_LOAD_MS: Final = 3000
 AFTER_OUTAGE_MS: Final = 15_000
@@ -26,6 +27,8 @@ STEPS_AFTER_START: Final = (1, 3, 5, 8, 12, 18)
 """Replacing a file takes about five operations on the disk. A node that returns does that for its
 term, then for the snapshot, and then for its log.
 """
+FAILED_INSTALLS: Final = 3
+"""An install may write a file each for the snapshot, the state and the log."""
 
 
 def crash_after_event(author: PlannedFaultAuthor, how: str) -> Steps:
@@ -47,7 +50,19 @@ def interrupted_installs(author: PlannedFaultAuthor) -> Steps:
     for count in STEPS_AFTER_START:
         steps += [f"arm-event {node} {how} started {count + shift}", f"restore {node}"]
         steps += [f"await-ready {node}", f"await-crash {CATCH_UP_MS}", f"kill {node}"]
-    return [*steps, "await-calm", *author.needing_snapshot("kill")]
+    return [*steps, "await-calm", *author.needing_snapshot("kill"), *_failed_installs(author)]
+
+
+def _failed_installs(author: PlannedFaultAuthor) -> Steps:
+    """An install mostly writes the same files as the maintenance before it. They fail in turn."""
+    if not (author.scope.maintenance and {"arm-error", "power"} <= {*author.scope.verbs}):
+        return []
+    steps = []
+    for _ in range(FAILED_INSTALLS):
+        phase = author.pick(*author.scope.maintenance)
+        steps += [f"arm-error touched {EIO} {phase} {author.seed()}", "rejoin touched"]
+        steps += [f"await-error {CATCH_UP_MS}", "power touched", "heal-disk touched"]
+    return steps
 
 
 def _under_load(author: PlannedFaultAuthor, how: str, kind: str) -> Steps:

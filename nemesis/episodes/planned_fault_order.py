@@ -50,8 +50,8 @@ _CHANGES_FIRST: Final = ("rename", "truncate", "unlink", "link", "create", "writ
 """Of equally rare operations, those come first that replace or destroy something."""
 _FIRST_WITH_EVENTS: Final = (
     listed.POWER_LOSS_AT_EVENTS,
-    log_faults.OLD_LEADER,
     listed.INTERRUPTED_INSTALLS,
+    log_faults.OLD_LEADER,
     log_faults.SECOND_CRASH,
     log_faults.INTERRUPTED_SNAPSHOTS,
     listed.KILL_AT_EVENTS,
@@ -181,7 +181,9 @@ def cheapest_first(planned_faults: Collection[PlannedFault]) -> list[PlannedFaul
     def weight(planned: PlannedFault) -> float:
         target, fault = planned.target, planned.fault
         if has_events and fault in _FIRST_WITH_EVENTS:
-            return _FIRST_WITH_EVENTS.index(fault) - len(_FIRST_WITH_EVENTS)
+            # To come to an install takes as long as several other crashes.
+            like = listed.KILL_AT_EVENTS if planned.site == EventSite("installed") else fault
+            return _FIRST_WITH_EVENTS.index(like) - len(_FIRST_WITH_EVENTS)
         if fault == listed.FIRST_POWER_LOSS and target.scope.among_services:  # most keep no files
             return listed.POWER_LOSS.cost_s * LATER
         # A follower's disk may hang unnoticed, but a leader must be replaced then.

@@ -18,6 +18,7 @@ from typing import Any, Final
 import msgspec
 
 from reprise.cluster.node_names import OWN
+from reprise.cluster.raft_events import KINDS
 from reprise.cluster.worlds.tape import Stream
 from reprise.commands.campaign.judge.fact_sums import sum_facts
 from reprise.commands.campaign.judge.goals import turn_by_age
@@ -223,9 +224,10 @@ class Checklist:
         return int(self._progress.get(_TURNS, {}).get(TRANSFER, misses))
 
     @property
-    def sees_applies(self) -> bool:
-        """Whether the system's own nodes have printed the event ``applied``."""
-        return str(EventSite("applied")) in self._progress.get(EVENTS_SEEN, {}).get(OWN, ())
+    def kinds_of_event(self) -> frozenset[str]:
+        """The kinds of Raft event that the system's own nodes have printed."""
+        seen = self._progress.get(EVENTS_SEEN, {}).get(OWN, ())
+        return frozenset(kind for kind in KINDS if str(EventSite(kind)) in seen)
 
     def _take_results(self, numbers: Iterable[int]) -> bool:
         """Let the results of these seeds count, and return whether they have all come."""

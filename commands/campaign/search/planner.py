@@ -223,7 +223,8 @@ class Planner:
             is_long=self.mode.is_long,
             listed=listed,
             transfer_turn=self.checklist.transfer_turn,
-            sees_applies=self.checklist.sees_applies,
+            # A simulated seed is planned again when it fails, and must be the same then.
+            events=frozenset() if self.scenario.simulated else self.checklist.kinds_of_event,
         )
 
     def _next_recording(self, left_s: float) -> Attempt | None:

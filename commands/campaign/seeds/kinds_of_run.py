@@ -140,6 +140,7 @@ CLUSTER_EPISODES: Final = (
     "elections",
     "late_messages",
 )
+FIRST_WITH_EVENTS: Final = ("leader_cut_off", "late_messages", "elections", "idle_clients")
 SINGLE_EPISODES: Final = (
     "all_maintenance",
     "torn_writes",
@@ -151,5 +152,6 @@ SINGLE_EPISODES: Final = (
 """The kinds of episode with which seeds begin, in turns; for nodes that fail over, and for others.
 A minute has time for few episodes, so random ones would leave out whole kinds of fault. Cheap kinds
 come early. Elections come twice, because the program's own timers decide whether one goes as it
-was meant to. What the list of faults covers is not among them.
+was meant to. What the list of faults covers is not among them. If the nodes print what they
+acknowledge, the list has many crashes that test their logs, so elections and messages come first.
 """

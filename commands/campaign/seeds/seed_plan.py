@@ -115,8 +115,8 @@ class SeedPosition(NamedTuple):
     load. A search that `is_long` can spare its first seed for a `kinds.CRASH`. `due` are the
     planned faults that it may take, with the seconds of each, and `listed` earlier seeds have taken
     planned faults, or were recorded. A planned fault that needs a snapshot gets the draws of
-    `transfer_turn`, see `drawn_together`. The search `sees_applies` once the nodes have printed
-    that event.
+    `transfer_turn`, see `drawn_together`. `events` are the kinds of Raft event that the nodes have
+    printed so far.
     """
 
     number: int
@@ -125,7 +125,7 @@ class SeedPosition(NamedTuple):
     due: Mapping[str, float] = {}
     listed: int = 0
     transfer_turn: int = 0
-    sees_applies: bool = False
+    events: AbstractSet[str] = frozenset()
 
 
 def plan_seed(
@@ -338,6 +338,9 @@ def _with_faults(
     possible = possible_openings(scope)
     names = _rotated([name for name in order if name in possible], given, position)
     first = _first_episodes(names, turn)
+    if "acknowledged" in position.events and scope.fails_over:
+        earliest = tuple(name for name in kinds.FIRST_WITH_EVENTS if name in possible)
+        first = _first_episodes(names, turn - 1) if turn else earliest
     all_lead = scope.fails_over and scope.tells_leader and not (turn + 1) % kinds.ALL_LEAD_EVERY
     return replace(plan, drawn=replace(plan.drawn, episodes=first, all_lead=all_lead))
 
@@ -439,7 +442,7 @@ def _with_pace(plan: Scenario, system: System, draw: Stream, position: SeedPosit
     name = EPISODES if is_of_database else plan.kind
     kind = next(kind for kind in kinds.KINDS if kind.name == name)
     load = (kind.simulated if is_light else kind.real_time).load
-    if position.sees_applies and name == EPISODES and not is_light:
+    if "applied" in position.events and name == EPISODES and not is_light:
         load = kinds.WITH_EVENTS
     drawn = replace(
         plan.drawn,
