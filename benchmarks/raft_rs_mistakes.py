@@ -1,10 +1,11 @@
 """How many mistakes in a Raft store in Rust the default search finds, with and without events.
 
-    python benchmarks/raft_rs_mistakes.py [--only MISTAKE,none] [--build-only] [-- MORE OPTIONS]
+    python benchmarks/raft_rs_mistakes.py [--only NAME,NAME] [--build-only] [-- MORE OPTIONS]
 
-The store is examples/raft_rs. The mistakes in raft_rs/mistakes.toml are edits of it or of the crate
-raft, by a model that had not seen the rules. The score is blind only as long as nobody tunes the
-search with them. Each is built twice with cargo: as it is, and so that it prints no events.
+The store is examples/raft_rs. The mistakes are edits of it or of the crate raft, by models that had
+not seen the rules. By default those of raft_rs/blind.toml are searched. Their score is blind only
+as long as nobody tunes the search with them, as was done with those of ``--only known``. Each is
+built twice with cargo: as it is, and so that it prints no events.
 
 The rule of scoring was fixed before the first search. Each binary gets one default search of one
 minute in the world local, all with the same seed. A mistake is found if the verdict is invalid,
@@ -34,7 +35,11 @@ sys.path.insert(0, str(ROOT))
 from benchmarks.scoring import add_options, score_schedules, searched  # noqa: E402 - needs the path
 
 EXAMPLE = ROOT / "examples" / "raft_rs"
-MISTAKES = tomllib.loads((ROOT / "benchmarks" / "raft_rs" / "mistakes.toml").read_text())
+GROUPS = {
+    group: tomllib.loads((ROOT / "benchmarks" / "raft_rs" / f"{group}.toml").read_text())
+    for group in ("blind", "known")
+}
+MISTAKES = GROUPS["blind"] | GROUPS["known"]
 PROGRAM = "raft-rs-store"
 PATCH = '\n[patch.crates-io]\nraft = { path = "raft" }\n'
 SILENCE = {
@@ -141,14 +146,16 @@ def total(results: Sequence[Mapping[str, Any]], budget_s: float) -> str:
 def main() -> int:
     """Build all binaries, and search each mistake and then the correct store."""
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--only", help="these mistakes, with none for the correct store")
+    parser.add_argument(
+        "--only", default="blind,none", help="these groups or mistakes; none is the correct store"
+    )
     parser.add_argument("--build-only", action="store_true", help="search nothing")
     add_options(parser, budget="1m", store="store/raft-rs-mistakes")
     parser.set_defaults(searches=1, long_budget="0")
     given = parser.parse_args()
     given.store = given.store.resolve()
     known = [*MISTAKES, "none"]
-    asked = given.only.split(",") if given.only else known
+    asked = [name for word in given.only.split(",") for name in GROUPS.get(word, [word])]
     if unknown := [name for name in asked if name not in known]:
         parser.error(f"there is no mistake {', '.join(unknown)}")
     if (given.searches, given.long_budget) != (1, "0"):

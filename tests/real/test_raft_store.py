@@ -27,6 +27,7 @@ ENTRIES = {
     "match_never_falls": "system: restart while a member is out",
     "log_behind_snapshot": INTERRUPTED,
     "download_not_truncated": INTERRUPTED,
+    "failed_install_ignored": INTERRUPTED,
 }
 RULES = {
     "old_disk": "rollbacks",
@@ -38,6 +39,7 @@ RULES = {
     "match_never_falls": "nodes",
     "log_behind_snapshot": "errors",
     "download_not_truncated": "nodes",
+    "failed_install_ignored": "raft states",
 }
 
 
@@ -196,3 +198,21 @@ def test_the_correct_store_survives_a_crash_after_each_kind_of_event(tmp_path, f
 
     assert result.valid is True
     assert {*result.data["facts"]["everyday_faults_struck"]} == {*entries}
+
+
+@pytest.mark.long("variants", gate=["second crash after the event acknowledged"])
+@pytest.mark.parametrize(
+    "fault",
+    [
+        "crash of an old leader after the event acknowledged",
+        "crash of an old leader after the event voted",
+        "second crash after the event acknowledged",
+        "interrupted snapshots after the event applied",
+    ],
+)
+def test_the_correct_store_survives_the_faults_at_its_log(tmp_path, fault):
+    """Each strikes."""
+    result = run(tmp_path, f"system: {fault}", system=EXAMPLE / "system.py")
+
+    assert result.valid is True
+    assert [*result.data["facts"]["everyday_faults_struck"]] == [f"system: {fault}"]

@@ -52,6 +52,7 @@ class NodeDisks:
         with self._trace.fault_times.undoing("disk-heal", node):
             await self._slots[node].host.disk_heal()
             await self._effects.disk_healed(node)
+        self._slots[node].failed_starts = 0  # they may have been the disk's fault
 
     async def limit(self, node: str, disk_bytes: int) -> None:
         """See `DiskLimits`."""
@@ -63,6 +64,7 @@ class NodeDisks:
                     slot.mark_log(event.at_ns)
                     await slot.host.limit_disk(disk_bytes)
             else:
+                slot.failed_starts = 0
                 with self._trace.fault_times.undoing("disk-heal", node):
                     await slot.host.limit_disk(0)
                     await self._effects.disk_healed(node, ["disk-small"])

@@ -109,7 +109,9 @@ class LogRules:
                 self._read(event, body)
             case NodeStarted() if body.last_index is not None:
                 replica.last = max(body.last_index, body.applied or 0)
-                self._kept(event, replica, replica.last, "after the restart", body.last_term)
+                # Old entries that a snapshot has made needless say nothing about the log's end.
+                last_term = body.last_term if body.last_index > (body.applied or 0) else None
+                self._kept(event, replica, replica.last, "after the restart", last_term)
             case VoteGiven():
                 replica.vote = body
                 if body.last_index is not None and body.term > replica.promised_in:

@@ -66,6 +66,9 @@ def causes(script):
 
 
 ACKED = "n2 started; n2 acknowledged term=1 index=5; n1 committed index=5 term=1;"
+ACKED_IN_TERM_3 = (
+    "n2 started; n2 acknowledged term=3 index=5; n1 committed index=5 term=3 entry_term=3;"
+)
 THREE_APPLIED = (
     "n1 started applied=0 state=0; n1 applied index=1 state=7; n1 applied index=2 state=8;"
 )
@@ -134,6 +137,8 @@ MISTAKES = [
     ("persistence vote", "n1 voted term=3 candidate=2; n1 restart; n1 started term=3 vote=0"),
     ("persistence entry", ACKED + "n2 restart; n2 started last_index=4"),
     ("persistence entry", ACKED + "n2 voted term=2 candidate=3 last_index=4"),
+    ("persistence entry", ACKED_IN_TERM_3 + "n2 restart; n2 started last_index=9 last_term=2"),
+    ("persistence entry", ACKED_IN_TERM_3 + "n2 voted term=4 candidate=3 last_index=9 last_term=2"),
     (
         "persistence entry",
         (
@@ -175,6 +180,13 @@ def test_a_mistake_breaks_its_rule_whichever_lines_come_first(rule, script):
 
 
 CORRECT = {
+    "a log that ends in the term of the acknowledged entry": (
+        ACKED_IN_TERM_3 + "n2 restart; n2 started last_index=5 last_term=3"
+    ),
+    "old entries before a snapshot": (
+        ACKED_IN_TERM_3 + "n2 restart; n2 started applied=5 last_index=4 last_term=2"
+    ),
+    "no term for an empty log": ACKED_IN_TERM_3 + "n2 restart; n2 started last_index=5 last_term=0",
     "a vote again for the same candidate": (
         'n1 voted term=2 candidate=2; n1 restart; n1 started term=2 vote="2";'
         "n1 voted term=2 candidate=2"

@@ -16,6 +16,7 @@ from reprise.commands.campaign.judge.run_record import TRIAL, RunRecord
 from reprise.commands.campaign.search.attempt_result import AttemptResult
 from reprise.commands.campaign.search.checklist import MISSES_MAX
 from reprise.commands.campaign.search.planner import Planner, SearchMode
+from reprise.commands.campaign.seeds.kinds_of_run import WITH_EVENTS
 from reprise.commands.campaign.systems.faults import planned_faults_of
 from reprise.commands.campaign.systems.resolved_run import resolve
 from reprise.harness.checkers.checker import Run
@@ -31,6 +32,7 @@ from reprise.harness.checkers.run.event_sites import EventSites
 from reprise.harness.errors import UserMistake
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.scenario import Drawn, Scenario
+from reprise.nemesis.episodes.crash_points import LearnedSteps
 from reprise.nemesis.episodes.crashes import Crashes
 from reprise.nemesis.episodes.faults import Faults
 from reprise.nemesis.episodes.listed_faults import effect_of, is_at_event
@@ -144,13 +146,13 @@ def test_the_next_seed_takes_the_crashes_after_the_kinds_that_were_seen():
     first, second = search.next_attempt(), search.next_attempt()
     assert not any(map(is_at_event, second.scenario.drawn.entries))
 
-    finish(search, first, seen("applied", "voted"))
+    finish(search, first, seen("committed", "leader"))
 
     assert search.next_attempt().scenario.drawn.entries == (
-        "system: power loss after the event applied",
-        "system: power loss after the event voted",
-        "system: kill after the event applied",
-        "system: kill after the event voted",
+        "system: power loss after the event leader",
+        "system: power loss after the event committed",
+        "system: kill after the event leader",
+        "system: kill after the event committed",
     )
     rest = search.next_attempt().scenario.drawn.entries
     assert rest, "the list has kept its turn"
@@ -161,21 +163,21 @@ def test_the_next_seed_takes_the_crashes_after_the_kinds_that_were_seen():
 def test_the_trial_of_joint_workloads_shows_the_kinds(world):
     """It ends long before the first seed."""
     search = planner(world)
-    record = RunRecord(0, True, "", seen("applied"), 0.0)
+    record = RunRecord(0, True, "", seen("committed"), 0.0)
     search.checklist.learn_events(replace(record, state=TRIAL))
 
     assert search.next_attempt().scenario.drawn.entries == (
-        "system: power loss after the event applied",
-        "system: kill after the event applied",
+        "system: power loss after the event committed",
+        "system: kill after the event committed",
     )
 
 
-def test_crashes_after_events_leave_a_core_to_the_rest():
-    """They fill more than one seed."""
+def test_crashes_after_events_leave_room_for_the_rest():
+    """They fill more seeds than the two that one core has for them."""
     search = planner()
     finish(search, search.next_attempt(), seen(*KINDS))
-    first = search.next_attempt()
-    assert all(map(is_at_event, first.scenario.drawn.entries))
+    first, second = search.next_attempt(), search.next_attempt()
+    assert all(map(is_at_event, first.scenario.drawn.entries + second.scenario.drawn.entries))
     assert not any(map(is_at_event, search.next_attempt().scenario.drawn.entries))
 
     finish(search, first, {PLANNED_DONE: dict.fromkeys(first.scenario.drawn.entries, 1)})
@@ -186,11 +188,54 @@ def test_with_events_the_list_begins_at_once_with_installs_and_members():
     """Each has a seed of its own, since a node that is stuck takes a whole timeout to show."""
     search = planner()
     finish(search, search.next_attempt(), seen("started"))
-    taken = [search.next_attempt().scenario.drawn.entries for _ in range(4)]
+    taken = [search.next_attempt().scenario.drawn.entries for _ in range(3)]
 
-    assert "system: interrupted installs after the event started" in taken[1]
+    assert "system: interrupted installs after the event started" in taken[0]
+    assert "system: restart while a member is out" in taken[1]
     assert not taken[2], "random episodes keep their turn"
-    assert "system: restart while a member is out" in taken[3]
+
+
+def first_random_seed(world, *kinds):
+    search = planner(world)
+    search.checklist.learn_events(replace(RunRecord(0, True, "", seen(*kinds), 0.0), state=TRIAL))
+    scenarios = (search.next_attempt().scenario for _ in range(9))
+    return next(scenario for scenario in scenarios if scenario.kind == "episodes")
+
+
+def test_only_events_that_tell_of_entries_lighten_the_load():
+    """With those of elections alone, as from etcd's log, the history must show a mistake."""
+    assert first_random_seed("local", "applied").drawn.writes_max
+    assert first_random_seed("local", "applied").rate in WITH_EVENTS.rates_hz
+    assert not first_random_seed("local", "leader").drawn.writes_max
+
+
+def test_random_episodes_begin_with_elections_if_the_list_tests_the_logs():
+    """A minute has time for few of them."""
+    assert "elections" in first_random_seed("local", "acknowledged").drawn.episodes
+    assert "elections" not in first_random_seed("local", "applied").drawn.episodes
+
+
+@pytest.mark.parametrize(
+    ("kind", "fault"),
+    [
+        ("acknowledged", "crash of an old leader"),
+        ("voted", "crash of an old leader"),
+        ("acknowledged", "second crash"),
+        ("applied", "interrupted snapshots"),
+    ],
+)
+def test_a_fault_at_logs_is_listed_once_its_event_was_seen(kind, fault):
+    """Its steps are valid, also as a repeat draws them."""
+    search, name = planner(), f"system: {fault} after the event {kind}"
+    assert name not in search.checklist.wanted()
+
+    finish(search, search.next_attempt(), seen(kind))
+    scenario = search.next_attempt().scenario
+
+    [planned] = [each for each in planned_faults_of(resolve(scenario)) if each.name == name]
+    for is_repeat in (False, True):
+        steps = draw_planned_fault(planned, "n1", 20, Stream(kind, 1), is_repeat=is_repeat)
+        check_steps({"steps": steps}, NODES)
 
 
 def test_a_simulated_search_does_not_depend_on_when_other_seeds_end():
@@ -277,6 +322,17 @@ def test_events_are_not_learned_as_lines_of_the_log():
 
     points = [crashes.learned.choose("start", Stream("point", seed)) for seed in range(9)]
     assert {point.pattern for point in points} == {"log.*?opened"}
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_the_files_of_a_snapshot_fail_in_turn(seed):
+    """So three failed installs meet all three."""
+    learned, files = LearnedSteps(), ["log.new", "snapshot.new", "store.new"]
+    learned.see("snapshot", [Mock(operation="fsync", path=path) for path in files], [], 1)
+
+    points = [learned.choose_files("snapshot", "fsync", Stream("error", seed)) for _ in files]
+
+    assert sorted(point.pattern for point in points) == files
 
 
 def test_gaps_name_the_events():
