@@ -79,7 +79,8 @@ def _old_leader_in_an_election(author: PlannedFaultAuthor) -> Steps:
     just started and is paused, so that the old leader asks for votes before it does.
     """
     restarted = ["cut leader", "kill others", "restore latest", f"await-ready latest {READY_MS}"]
-    meeting = ["pause latest", "restore behind", f"sleep {CANDIDATE_MS}", "restore latest"]
+    meeting = ["pause latest"] if "pause" in author.scope.verbs else []
+    meeting += ["restore behind", f"sleep {CANDIDATE_MS}", "restore latest"]
     steps = [*_with_a_tail(), *restarted, *meeting, "await-leader"]
     for voter in ("latest", "behind"):
         armed = f"arm-event {voter} {author.stop()} voted"
@@ -132,7 +133,7 @@ def _fails_over(target: FaultTarget) -> bool:
 OLD_LEADER: Final[ListedFault] = FaultTemplate(
     name="crash of an old leader",
     applies=_fails_over,
-    needs=("cut", "kill", "pause", "hold-writes"),
+    needs=("cut", "kill", "hold-writes"),
     steps=_old_leader,
     effect=ExpectedEffect("cut", crashed_at_its_site),
     cost_s=15,
