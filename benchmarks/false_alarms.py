@@ -16,7 +16,7 @@ import time
 from typing import Any
 
 from reprise.commands.campaign.search.many_seeds import search
-from reprise.commands.campaign.search.planner import SearchMode
+from reprise.commands.campaign.search.mode import SearchMode
 from reprise.commands.campaign.subjects.reference.subject import USUAL
 from reprise.harness.scenario import Scenario
 from reprise.workloads.catalogue import ON_REFERENCE

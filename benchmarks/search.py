@@ -27,7 +27,7 @@ from typing import Any
 
 from reprise.commands.campaign.search.dask_pool import LOCAL, dask_pool
 from reprise.commands.campaign.search.many_seeds import search
-from reprise.commands.campaign.search.planner import SearchMode
+from reprise.commands.campaign.search.mode import SearchMode
 from reprise.harness.scenario import Scenario
 
 SCENARIO = Scenario(workload="registry", time_limit_s=6.0)

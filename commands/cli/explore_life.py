@@ -20,8 +20,7 @@ from reprise.commands.campaign.run.store_check import check_store
 from reprise.commands.campaign.run.timestamps import start_time_now
 from reprise.commands.campaign.search.choices import FRESH_SEEDS
 from reprise.commands.campaign.search.job import run_seeds
-from reprise.commands.campaign.search.planner import SearchMode
-from reprise.commands.campaign.search.state_turns import OnlyStates
+from reprise.commands.campaign.search.mode import OnlyStates, SearchMode
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.systems.supported_workloads import ClientProbe
 from reprise.commands.campaign.systems.validation import found_system

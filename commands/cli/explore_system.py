@@ -34,9 +34,9 @@ from reprise.commands.campaign.run.progress import ProgressReporter
 from reprise.commands.campaign.run.store_check import check_store
 from reprise.commands.campaign.run.timestamps import start_time_now
 from reprise.commands.campaign.run.world_errors import world_errors
-from reprise.commands.campaign.search.file_crashes import FileCrashes
 from reprise.commands.campaign.search.many_seeds import search
 from reprise.commands.campaign.search.runner import AttemptRunner
+from reprise.commands.campaign.search.sources.file_crashes import FileCrashes
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.systems.known_client import client_class
 from reprise.commands.campaign.systems.options import NAME_RULE
@@ -171,11 +171,11 @@ def explore_running_cluster(
     check_store(store)
     ensure_isolation()
     budget_s = budget_s or CLUSTER_BUDGET_S
-    planner = FileCrashes(scenario, budget_s, restart=restart, power=power, most=crashes_max)
+    crashes = FileCrashes(scenario, budget_s, restart=restart, power=power, most=crashes_max)
     runner = AttemptRunner(Store(store), start_time_now())
     with progress("crashing", 0, quiet=quiet, unit="run") as bar, ticking(bar, budget_s) as count:
         searched = search(
-            planner.scenario,
+            crashes.scenario,
             seeds=None,
             budget_s=budget_s,
             jobs=0,
@@ -183,11 +183,11 @@ def explore_running_cluster(
             progress=lambda done, failed: count(done, counted(failed, "finding") if failed else ""),
             keep=runner.store_again,
             runner=runner,
-            planner=planner,
+            only=crashes,
         )
     if searched.not_started and searched.valid is not False:
         raise RunFailed(searched.not_started.what)
-    found = planner.result(searched)
+    found = crashes.result(searched)
     if searched.valid_example:
         runner.remove(searched.valid_example[0].run)
     for finding in found.findings:

@@ -148,24 +148,6 @@ def _rare_first(counts: Counter[FileSite]) -> list[FileSite]:
     return sorted(filter(is_own, counts), key=rank)
 
 
-def beside_crash_states(planned_faults: Sequence[PlannedFault]) -> list[PlannedFault]:
-    """Return those of `planned_faults` that no crash of all nodes stands for.
-
-    Each kind of file keeps the errors of its disk, one crash with a bare majority, and one crash of
-    a follower that creates it while the leader sends a snapshot.
-    """
-    kept: dict[object, PlannedFault] = {}
-    for planned in planned_faults:
-        fault, site = planned.fault, planned.site
-        if not isinstance(site, FileSite) or fault in (listed.CUT_TRANSFER, listed.LARGE_STATE):
-            kept[planned.name] = planned
-        elif fault not in (listed.KILL_AT_FILES, listed.POWER_LOSS_AT_FILES):
-            kept.setdefault((fault, site.files), planned)
-        elif not planned.needs_absence or (planned.is_in_install and site.operation == "create"):
-            kept.setdefault((planned.is_in_install, site.files), planned)
-    return [*kept.values()]
-
-
 def cheapest_first(planned_faults: Collection[PlannedFault]) -> list[PlannedFault]:
     """Return `planned_faults` in the order in which a search tries them.
 

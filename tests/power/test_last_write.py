@@ -12,7 +12,7 @@ from reprise.cluster.reference.raft.errors import NotNow
 from reprise.cluster.worlds.tape import Tape
 from reprise.commands.campaign.reference.plan import make_plan
 from reprise.commands.campaign.reference.simulation import simulate, simulate_plan
-from reprise.commands.campaign.search.planner import MIXED, fresh_attempt
+from reprise.commands.campaign.search.mode import MIXED, fresh_attempt
 from reprise.commands.campaign.search.reference.bug_score import scenario_of
 from reprise.commands.campaign.subjects.reference.subject import USUAL
 from reprise.harness.scenario import Scenario

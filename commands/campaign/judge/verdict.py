@@ -47,8 +47,8 @@ UNKNOWN_SHARE_MAX: Final = 0.01
 """Fraction of the seeds of a valid search that may prove nothing, and of its crash states."""
 SEEDS_FOR_ALL_KINDS: Final = 13
 """A search of a system has had each kind of run and of episode after about so many seeds."""
-STATES_SHARE_MAX: Final = 1 / 2
-"""The part of a budget that recordings and crash states may take."""
+STATES_SHARE: Final = 1 / 2
+"""About this part of a search goes to recordings and crash states, while some are untried."""
 _FAR_LONGER: Final = 3
 """An attempt is suspect if it has waited so many times as long as those that passed."""
 _STARTS_UNTIL_MEASURED: Final = 10
@@ -253,7 +253,7 @@ def _seconds_for_all(goals: Goals, covered: Collection[str], wall_s: float) -> f
     recordings_s, crashes_s = goals.spent_s.get(RECORDING, 0.0), goals.spent_s.get(CRASH_STATE, 0.0)
     states_s = needed_s(RECORDING, recordings_s) + needed_s(CRASH_STATE, crashes_s)
     faults_s = needed_s(SEED, wall_s - recordings_s - crashes_s)
-    return _ADVICE_MARGIN * max(states_s / STATES_SHARE_MAX, states_s + faults_s)
+    return _ADVICE_MARGIN * max(states_s / STATES_SHARE, states_s + faults_s)
 
 
 def _minutes(seconds: float) -> str:

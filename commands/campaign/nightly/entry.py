@@ -31,7 +31,7 @@ from reprise.commands.campaign.search.choices import RUN_SEEDS, is_quick, turns
 from reprise.commands.campaign.search.dask_pool import LOCAL
 from reprise.commands.campaign.search.job import run_seeds
 from reprise.commands.campaign.search.many_seeds import SearchState
-from reprise.commands.campaign.search.planner import SearchMode
+from reprise.commands.campaign.search.mode import SearchMode
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.subjects.single_run import prepare, run_seed
 from reprise.commands.campaign.systems.supported_workloads import ClientProbe

@@ -12,7 +12,7 @@ from pathlib import Path
 import msgspec
 
 from reprise.cluster.atomic_files import write_atomically
-from reprise.commands.campaign.search.checklist import ChecklistProgress
+from reprise.commands.campaign.search.sources.checklist import ChecklistProgress
 from reprise.harness.errors import UserMistake
 from reprise.harness.migration.formats import decode_stored
 from reprise.harness.migration.nights import migrated_list_progress

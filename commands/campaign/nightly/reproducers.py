@@ -3,16 +3,17 @@ stored scenario that showed it. These are run on today's program, options and im
 
 A reproducer runs with its own seed first, which finds a cause that is still there at once. That
 seed was chosen because it failed, so only the fresh seeds after it count for rates and fixes.
-Causes take turns, so that a rare one does not use up the time of the others.
+Each cause is a source of runs under the policy of a search, so that a rare or slow one does not use
+up the time of the others.
 """
 
 from __future__ import annotations
 
-from collections import deque
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import suppress
+import time
+from collections.abc import Generator, Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import Any, Final
+from typing import Any, Final, TypeVar
 
 import msgspec
 from msgspec.structs import replace
@@ -26,10 +27,14 @@ from reprise.commands.campaign.nightly.observer import (
     reproducer_of,
     with_run,
 )
-from reprise.commands.campaign.repeating.neighbours import deciding_run
+from reprise.commands.campaign.repeating.neighbours import DecidingRun, NeededRun, runs_that_decide
 from reprise.commands.campaign.run.cutting_off import OutOfTime
 from reprise.commands.campaign.search.attempt import Attempt
+from reprise.commands.campaign.search.attempt_result import AttemptResult
+from reprise.commands.campaign.search.policy import Claim, Work
 from reprise.commands.campaign.search.runner import AttemptOrder, AttemptRunner
+from reprise.commands.campaign.search.source_turns import SourceTurns
+from reprise.commands.campaign.search.sources.source import Answer, Source
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.subjects.single_run import prepare
 from reprise.commands.campaign.systems.disk_control import control_of, needs_long_control
@@ -43,6 +48,7 @@ from reprise.harness.records.fix_evidence import NOT_ON_DISKS, Lack
 from reprise.harness.records.night_causes import KnownCause, needed_of_reproducer
 from reprise.harness.records.night_evidence import Sample, SeenCause
 from reprise.harness.records.night_sightings import SCENARIO_KEYS
+from reprise.harness.run_result import RunResult
 from reprise.harness.scenario import Known, Scenario, load_scenario
 from reprise.harness.store import RunFolder
 
@@ -92,6 +98,36 @@ def for_today(
     return replace(stored, options=options, **{name: getattr(today, name) for name in keys})
 
 
+_Deciding = Generator[NeededRun, tuple[RunRecord, Lack | None, Any], DecidingRun[RunRecord]]
+_Result = TypeVar("_Result")
+_Runs = Generator[tuple[Work, Attempt], RunRecord, _Result]
+"""Asks for runs, and is sent the record of each."""
+
+
+class _Reproducer(Source):
+    """The source of the `runs` that one known cause needs."""
+
+    def __init__(self, cause: KnownCause, runs: _Runs[None]) -> None:
+        self.cause, self._runs = cause, runs
+        self._next: tuple[Work, Attempt] | None = None
+
+    def begin(self) -> None:
+        """Find the first run."""
+        self._next = next(self._runs, None)
+
+    def claim(self, left_s: float) -> Claim | None:
+        return Claim(self._next[0], 0.0) if self._next else None
+
+    def next_attempt(self, left_s: float) -> Answer:
+        """It claims nothing more until that has ended, and so never again after an error."""
+        wanted, self._next = self._next, None
+        return wanted[1] if wanted else None
+
+    def end(self, tries: Sequence[AttemptResult]) -> None:
+        with suppress(StopIteration):
+            self._next = self._runs.send(tries[-1].record)
+
+
 class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
     """Runs reproducers for the entry with the scenario `today`, until `end_s` (`time.time`)."""
 
@@ -109,47 +145,47 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
 
     def try_all(self, causes: Sequence[KnownCause], *, are_seen: bool) -> None:
         """Try `causes`. If they `are_seen` already, only their rates are measured."""
-        turns = deque((cause, self._runs(cause, is_seen=are_seen)) for cause in causes)
+        sources = [_Reproducer(cause, self._runs(cause, is_seen=are_seen)) for cause in causes]
+        turns = SourceTurns(sources, repeatable=False)
         for cause in causes:
             self.observer.reproduced[cause.signature] = Sample(source=cause.example.run)
         with suppress(OutOfTime):
-            while turns:
-                cause, runs = turns.popleft()
-                try:
-                    if next(runs, None):
-                        turns.append((cause, runs))
-                except (HarnessError, OSError) as error:
-                    self.observer.problems[cause.signature] = str(error).partition("\n")[0]
+            for source in sources:
+                with self._noting_problems(source.cause):
+                    source.begin()
+            while attempt := turns.next_attempt():
+                cause, began_s = turns.source_of(attempt).cause, time.monotonic()
+                with self._noting_problems(cause):
+                    record = self._run_once(reproducer_of(cause, self.stores), attempt)
+                    tries = [AttemptResult(attempt, record, [])]
+                    turns.end(attempt, tries, time.monotonic() - began_s)
                 self.observer.write()
         self.observer.write()
 
-    def _runs(self, cause: KnownCause, *, is_seen: bool) -> Iterator[RunRecord]:
-        """Run the reproducer of `cause` as often as it needs, and yield after each run."""
+    @contextmanager
+    def _noting_problems(self, cause: KnownCause) -> Iterator[None]:
+        try:
+            yield
+        except (HarnessError, OSError) as error:
+            self.observer.problems[cause.signature] = str(error).partition("\n")[0]
+
+    def _runs(self, cause: KnownCause, *, is_seen: bool) -> _Runs[None]:
+        """Ask for runs of the reproducer of `cause`, as many as it needs."""
         cause = cause.with_release(release())
         run = reproducer_of(cause, self.stores)
         failed = run.read_results()
         original, repeatable = self._attempts(cause, run)
         if not is_seen:
-            record = self._run_once(run, original)
-            is_seen = self._shows(record, cause)
-            yield record
+            is_seen = self._shows((yield Work.FAILED_SEED, original), cause)
         sample = self.observer.reproduced[cause.signature]
         seed = max(repeatable.seed, cause.reproducer.last_seed)
-
-        def attempt(
-            scenario: Scenario, *, is_neighbour: bool
-        ) -> tuple[RunRecord, Lack | None, Mapping[str, Any]]:
-            record, is_exact = self._run_once(run, Attempt(1, scenario)), bool(scenario.faults)
-            lack = lack_of(
-                record, cause, failed, has_exact_faults=is_exact, is_neighbour=is_neighbour
-            )
-            return record, lack, record.facts
-
         while needs_more_runs(cause, sample, is_seen=is_seen):
             seed += 1
-            record, lack, _ = deciding_run(replace(repeatable, seed=seed), failed.facts, attempt)
-            if not (lack or self._is_on_disks(run, repeatable, record)):
-                lack = NOT_ON_DISKS
+            record, lack = yield from _fresh_seed(replace(repeatable, seed=seed), cause, failed)
+            if not lack and record.needs_disk_control:
+                control = control_of(repeatable, is_long=needs_long_control(record.facts))
+                if (yield Work.CONTROL, Attempt(1, control)).outcome != "passed":
+                    lack = NOT_ON_DISKS
             is_hit = self._shows(record, cause)
             is_seen = is_seen or is_hit
             shown = causes_in(record, self.causes)
@@ -157,7 +193,6 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
             clean = not (lack or may_hide)
             sample = with_run(sample, seed, is_hit=is_hit, is_clean=clean)
             self.observer.reproduced[cause.signature] = sample
-            yield record
         if sample.runs and not (is_seen or sample.clean):
             reason: str = lack or "another cause may hide it"
             if record.causes:
@@ -181,13 +216,6 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
         if not stored.simulated:
             return Attempt(1, repeatable), repeatable
         return Attempt(1, stored, recorded=run.read_tape()), repeatable
-
-    def _is_on_disks(self, reproducer: RunFolder, scenario: Scenario, passed: RunRecord) -> bool:
-        """Return whether the disk control passes, if a run of `scenario` needs one."""
-        if not passed.needs_disk_control:
-            return True
-        control = control_of(scenario, is_long=needs_long_control(passed.facts))
-        return self._run_once(reproducer, Attempt(1, control)).outcome == "passed"
 
     def _run_once(self, reproducer: RunFolder, attempt: Attempt) -> RunRecord:
         key = (reproducer.path, msgspec.json.encode(attempt.scenario))
@@ -230,6 +258,24 @@ class Reproducers(msgspec.Struct, frozen=True, kw_only=True):
             and (seen.is_accepted or not cause.example.is_accepted)
             for cause in self.causes
         )
+
+
+def _fresh_seed(
+    scenario: Scenario, cause: KnownCause, failed: RunResult
+) -> _Runs[tuple[RunRecord, Lack | None]]:
+    """Return the run that counts for the seed of `scenario`, and what it lacks to show a fix."""
+    runs: _Deciding = runs_that_decide(scenario, failed.facts)
+    needed = next(runs)
+    while True:
+        record = yield Work.REPRODUCER, Attempt(1, needed.scenario)
+        is_exact = bool(needed.scenario.faults)
+        lack = lack_of(
+            record, cause, failed, has_exact_faults=is_exact, is_neighbour=needed.is_neighbour
+        )
+        try:
+            needed = runs.send((record, lack, record.facts))
+        except StopIteration as end:
+            return end.value.run, end.value.lack
 
 
 def with_later_findings(record: RunRecord, causes: Sequence[KnownCause]) -> RunRecord:

@@ -14,9 +14,9 @@ points with its prefix.
 from __future__ import annotations
 
 import shlex
-from collections.abc import Iterator, Mapping, Sequence
+from collections.abc import Generator, Iterator, Mapping, Sequence
 from fnmatch import fnmatchcase
-from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar
+from typing import Any, Final, Generic, NamedTuple, Protocol, TypeVar, cast
 
 from msgspec.structs import replace
 
@@ -29,6 +29,8 @@ from reprise.harness.scenario import ExactFault, Scenario
 _Run = TypeVar("_Run")
 _Run_co = TypeVar("_Run_co", covariant=True)
 _Facts = Mapping[str, Any]
+_Outcome = tuple[_Run, Lack | None, _Facts]
+"""A run, what it lacks as evidence of a fix, and its facts."""
 _Moved = tuple[bool, ExactFault]
 """A fault with its crash at another point, and whether that is one of the nearest."""
 
@@ -37,11 +39,16 @@ NEIGHBOURS_MAX: Final = 30
 
 
 class _Attempt(Protocol[_Run_co]):
-    """Runs a scenario, and returns the run, what it lacks as evidence of a fix, and its facts."""
+    """Runs a scenario."""
 
-    def __call__(
-        self, scenario: Scenario, *, is_neighbour: bool
-    ) -> tuple[_Run_co, Lack | None, _Facts]: ...
+    def __call__(self, scenario: Scenario, *, is_neighbour: bool) -> _Outcome[_Run_co]: ...
+
+
+class NeededRun(NamedTuple):
+    """A run that is needed to decide."""
+
+    scenario: Scenario
+    is_neighbour: bool
 
 
 class DecidingRun(NamedTuple, Generic[_Run]):
@@ -53,13 +60,29 @@ class DecidingRun(NamedTuple, Generic[_Run]):
 
 
 def deciding_run(scenario: Scenario, failed: _Facts, attempt: _Attempt[_Run]) -> DecidingRun[_Run]:
-    """Run `scenario`, which repeats a run that has `failed` with another seed.
+    """Make the runs of `runs_that_decide`, one after the other."""
+    runs: Generator[NeededRun, _Outcome[_Run], DecidingRun[_Run]] = runs_that_decide(
+        scenario, failed
+    )
+    needed = next(runs)
+    while True:
+        outcome = attempt(needed.scenario, is_neighbour=needed.is_neighbour)
+        try:
+            needed = runs.send(outcome)
+        except StopIteration as end:
+            return cast("DecidingRun[_Run]", end.value)
+
+
+def runs_that_decide(
+    scenario: Scenario, failed: _Facts
+) -> Generator[NeededRun, _Outcome[_Run], DecidingRun[_Run]]:
+    """Ask for a run of `scenario`, which repeats a run that has `failed` with another seed.
 
     If it passes without a crash of the failure, the first neighbour decides that does not pass, or
     else one that is evidence of a fix. Farther neighbours are tried only if the code reaches none
     of the nearest.
     """
-    run, lack, facts = attempt(scenario, is_neighbour=False)
+    run, lack, facts = yield NeededRun(scenario, is_neighbour=False)
     own = DecidingRun(run, lack, is_neighbour=False)
     if lack not in (NO_FAULTS, NO_RULE) or has_fired_alike(facts, failed):
         return own
@@ -68,7 +91,7 @@ def deciding_run(scenario: Scenario, failed: _Facts, attempt: _Attempt[_Run]) ->
             break
         clean = None
         for neighbour in neighbours:
-            run, lack, _ = attempt(neighbour, is_neighbour=True)
+            run, lack, _ = yield NeededRun(neighbour, is_neighbour=True)
             if lack is None:
                 clean = DecidingRun(run, lack, is_neighbour=True)
             elif lack not in (NO_FAULTS, NO_RULE):

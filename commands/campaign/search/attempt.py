@@ -20,7 +20,7 @@ from reprise.commands.campaign.seeds.seed_plan import plan_second_run
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.subjects.interface import Subject
 from reprise.commands.campaign.systems.crash_states.states import StateOrder
-from reprise.harness.scenario import Scenario
+from reprise.harness.scenario import NO_NEMESIS, Scenario
 
 
 class Attempt(msgspec.Struct, frozen=True):
@@ -58,6 +58,27 @@ class Attempt(msgspec.Struct, frozen=True):
     def is_first(self) -> bool:
         """Whether it begins however short the budget is."""
         return self.number <= 0
+
+    @property
+    def is_needed(self) -> bool:
+        """Whether the search cannot pass without it, so that it gets time beyond the budget."""
+        return self.kind == DISK_CONTROL
+
+    @property
+    def is_short(self) -> bool:
+        """Whether it is one of many that take a second or two. The loss of one ends no search."""
+        return self.state is not None
+
+    @property
+    def has_usual_ending(self) -> bool:
+        """Whether it shows how long a seed takes to recover from faults and to be checked."""
+        return self.scenario.nemesis != [NO_NEMESIS] and not self.is_recorded
+
+    @property
+    def has_goal(self) -> bool:
+        """Whether it is meant to try something that the search has not."""
+        drawn = self.scenario.drawn
+        return bool(self.goals or (drawn.entries and not drawn.is_repeat))
 
     def longer(self) -> Attempt:
         """Return a second try with more time."""

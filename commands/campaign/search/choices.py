@@ -13,7 +13,7 @@ from typing import Final
 import msgspec
 
 from reprise.commands.campaign.search.joint_workloads import joined
-from reprise.commands.campaign.search.planner import SearchMode
+from reprise.commands.campaign.search.mode import SearchMode
 from reprise.commands.campaign.subjects.interface import Subject
 from reprise.harness.scenario import Scenario
 

@@ -32,7 +32,7 @@ from reprise.commands.campaign.search.many_seeds import (
     SearchState,
     search,
 )
-from reprise.commands.campaign.search.planner import PLAIN, SearchMode
+from reprise.commands.campaign.search.mode import PLAIN, SearchMode
 from reprise.commands.campaign.search.runner import AttemptRunner
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.subjects.interface import Subject
@@ -48,7 +48,6 @@ from reprise.harness.user_files import describe_error
 from reprise.harness.verdict import STIMULI
 from reprise.reports.accounts import runs_phrase
 
-_SHORT_BUDGET_S = 120.0
 _LONG_SEARCH_SEEDS = 10
 """A search of fewer seeds has none to spare for a very short one."""
 
@@ -148,8 +147,7 @@ def run_seeds(
     """
     cores = jobs or os.cpu_count() or 1
     is_long = seeds is None or seeds >= _LONG_SEARCH_SEEDS
-    lists_early = is_long and (budget_s or 0) > _SHORT_BUDGET_S
-    mode = msgspec.structs.replace(mode, is_long=is_long, lists_early=lists_early)
+    mode = msgspec.structs.replace(mode, is_long=is_long)
     subject, began_s = subject or subject_of(scenario.system), time.monotonic()
     run = partial(run_seed, subject=subject, with_control=False)
     runner = AttemptRunner(store, start_time, run, subject)

@@ -16,6 +16,7 @@ from collections import deque
 from collections.abc import Callable, Iterable, Iterator
 from contextlib import contextmanager, suppress
 from functools import partial
+from math import inf
 from pathlib import Path
 from typing import Final
 
@@ -23,7 +24,6 @@ from msgspec.structs import replace
 
 from reprise.commands.campaign.judge.run_record import (
     COUNTED,
-    DISK_CONTROL,
     ERROR,
     NOT_STARTED,
     UNCHECKED,
@@ -41,6 +41,7 @@ from reprise.commands.campaign.search.attempt_result import AttemptResult, witho
 from reprise.commands.campaign.search.budget import SearchBudget, besides_load_s, left_for_load_s
 from reprise.commands.campaign.search.determinism_check import is_checked
 from reprise.commands.campaign.search.planner import Planner
+from reprise.commands.campaign.search.policy import Claim
 from reprise.commands.campaign.search.recorder import SearchRecorder
 from reprise.commands.campaign.search.reruns import (
     can_confirm,
@@ -52,7 +53,6 @@ from reprise.commands.campaign.search.runner import AttemptOrder, AttemptRunner
 from reprise.commands.campaign.search.waiting_states import WaitingStates, WaitStatus
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.harness.records.explanation import add_to_explanation
-from reprise.harness.scenario import NO_NEMESIS
 
 SLOW_SEED_S: Final = 10.0
 """How long the later seeds of a simulated system wait for an earlier one to be recorded. In seed
@@ -67,10 +67,12 @@ _QUICK_SEEDS_AHEAD: Final = 16
 
 
 class _Pending:
-    """What is planned and not yet recorded. `attempt` is its current try."""
+    """What is `planned` and not yet recorded. `attempt` is its current try."""
 
     def __init__(self, attempt: Attempt) -> None:
-        self.attempt = attempt
+        self.planned = self.attempt = attempt
+        self.took_s = 0.0
+        """The time of its tries that have ended."""
         self.started_s: float | None = None
         self.results: list[AttemptResult] = []
         self.has_ended = False
@@ -80,7 +82,7 @@ class _Pending:
 
     @property
     def was_dismissed(self) -> bool:
-        """Whether it is a crash state that was cut off because others were waiting too."""
+        """Whether it is a short run that was cut off because others were waiting too."""
         is_cut_off = any(result.record.outcome == "cut off" for result in self.results)
         return self.standing == "must end" and is_cut_off
 
@@ -130,10 +132,10 @@ class SearchLoop:
     def run(self) -> None:
         """Search, inside `deferring_interrupts`."""
         self._run_and_record()
-        # A seed that passes while the others are stopped counts too, and needs its control.
+        # A seed that passes while the others are stopped counts too, and may need a further run.
         is_over = self._must_stop or self.interrupted or self._recorder.has_failure
-        if not (is_over or self._executor.is_remote) and self._add_disk_control():
-            self._is_too_late = True
+        self._is_too_late = True
+        if not (is_over or self._executor.is_remote) and self._plan_next():
             self._run_and_record()
         if self._is_simulated and self._runner.store:
             with self._noting_errors():
@@ -154,13 +156,6 @@ class SearchLoop:
             with self._noting_errors():
                 self._recorder.record(result, has_stopped=has_stopped)
         self._pending.clear()
-
-    def _add_disk_control(self) -> bool:
-        """Plan the disk control if one is due, and return whether it was."""
-        if control := self._planner.next_disk_control():
-            self._budget = self._budget.with_time_for_a_control(time.time())
-            self._pending.append(_Pending(control))
-        return control is not None
 
     @contextmanager
     def _noting_errors(self) -> Iterator[None]:
@@ -192,18 +187,17 @@ class SearchLoop:
     def _timed_wait(self) -> list[CallEnd]:
         """Wait for calls to end, and charge those under way with their share of that time."""
         tasks = self._executor.running.values()
-        kinds = [task.attempt.kind for task in tasks if getattr(task, "standing", "") != "waits"]
+        working = [task.attempt for task in tasks if getattr(task, "standing", "") != "waits"]
         ends = self._executor.wait()
         before_s, self._timed_s = self._timed_s, time.monotonic()
-        self._planner.states.spend(self._timed_s - before_s, kinds)
+        self._planner.spend(self._timed_s - before_s, working)
         return ends
 
     def _start_runs(self) -> None:
         executor = self._executor
         while self._unconfirmed and not self._stop_at_first and executor.has_room():
             self._start_confirmation(self._unconfirmed.popleft())
-        self._add_disk_control()
-        self._start_states()
+        self._set_waiting_runs_aside()
         # The way to another machine takes as long as a quick seed, so these wait there.
         queues = self._is_quick and executor.is_remote
         position = 0
@@ -211,55 +205,46 @@ class SearchLoop:
             seed = self._pending[position]
             if seed.is_last:
                 return
-            if seed.started_s is None and (queues or executor.has_room()):
+            # A short run has had room when it was planned, and its first try leaves it to a second.
+            if seed.started_s is None and (queues or seed.attempt.is_short or executor.has_room()):
                 self._start(seed)
             position += 1
 
-    def _start_states(self) -> None:
-        states, executor = self._planner.states, self._executor
-        self._set_waiting_states_aside()
-        for pending in self._pending:
-            # A second try starts at once, on the worker that its first try has freed.
-            if pending.attempt.state and pending.started_s is None:
-                self._start(pending)
-        while states.has_states and time.time() < self._budget.end_s:
-            attempt = states.next_state() if executor.has_room_for_short_call() else None
-            if attempt is None:
-                return
-            self._pending.append(_Pending(attempt))
-            self._start(self._pending[-1])
-
-    def _set_waiting_states_aside(self) -> None:
+    def _set_waiting_runs_aside(self) -> None:
         running = [task for task in self._pending if task.started_s and not task.has_ended]
         for task in running:
-            if (state := task.attempt.state) and task.standing == "works":
+            if task.standing == "works":
                 ran_s, waiting = time.time() - (task.started_s or 0.0), _waiting_among(running)
-                task.standing = self._waiting.standing(state, ran_s, waiting)
+                task.standing = self._waiting.standing(task.attempt, ran_s, waiting)
                 if task.standing == "must end":
                     self._executor.cut_off(task)
         self._executor.waiting = _waiting_among(running)
 
     def _plan_next(self) -> bool:
-        """Add a seed to the pending ones, and return whether that was possible."""
-        if self._is_quick:
-            has_room = len(self._pending) < max(_QUICK_SEEDS_AHEAD, 2 * self._executor.jobs)
-        else:
-            # What an ended seed has left of the list of faults is due once that is recorded.
-            has_room = self._executor.has_room() and not self._next_to_record()
-        states = self._planner.states
-        if self._is_too_late or not has_room or (states.has_states and states.has_turn):
-            return False
+        """Add an attempt to the pending ones, and return whether that was possible."""
         left_s = self._budget.end_s - time.time()
-        if self._is_simulated:
-            attempt = self._planner.next_attempt()
-        else:
-            attempt = self._planner.next_attempt(left_for_load_s(left_s, self._besides_load_s))
+        for_load_s = inf if self._is_simulated else left_for_load_s(left_s, self._besides_load_s)
+        attempt = self._planner.next_attempt(for_load_s, self._has_room_for)
         if attempt is None:
             return False
-        self._is_too_late = left_s <= 0 and not attempt.is_first
-        if not self._is_too_late:
-            self._pending.append(_Pending(attempt))
-        return not self._is_too_late
+        if attempt.is_needed:
+            self._budget = self._budget.with_time_for_a_control(time.time())
+        elif left_s <= 0 and not attempt.is_first:
+            self._is_too_late = True
+            return False
+        self._pending.append(_Pending(attempt))
+        return True
+
+    def _has_room_for(self, claim: Claim) -> bool:
+        executor = self._executor
+        if claim.is_needed or self._is_too_late:
+            return claim.is_needed
+        if self._is_quick:
+            return len(self._pending) < max(_QUICK_SEEDS_AHEAD, 2 * executor.jobs)
+        # What an ended seed has left of the list of faults is due once that is recorded.
+        if self._next_to_record() or any(task.started_s is None for task in self._pending):
+            return False
+        return executor.has_room_for_short_call() if claim.is_short else executor.has_room()
 
     def _start(self, seed: _Pending) -> None:
         budget, number = self._budget, seed.attempt.number
@@ -295,9 +280,10 @@ class SearchLoop:
         end_s = budget.end_of(min((seed.attempt.number for seed in self._pending), default=1))
         if self._is_simulated:  # they cut themselves off, and a stop would leave them unchecked
             return end_s + budget.cleanup_s
-        # Extra time is only for a seed to show, and for the control without which none passes.
-        has_control = any(seed.attempt.kind == DISK_CONTROL for seed in self._pending)
-        is_needed = has_control or not self._recorder.seeds
+        # Extra time is only for a seed to show, and for a run without which none passes.
+        is_needed = not self._recorder.seeds or any(
+            seed.attempt.is_needed for seed in self._pending
+        )
         return max(budget.cut_s, end_s) if is_needed else budget.cut_s
 
     def _stop_wait_s(self, *, has_stopped: bool) -> float:
@@ -320,9 +306,9 @@ class SearchLoop:
             return
         recording, result = result.recording, self._runner.receive(replace(result, recording=None))
         took_s = time.time() - (seed.started_s or 0.0)  # with the start of its process
-        if seed.attempt.state:
-            self._waiting.learn(seed.attempt.state, result.record, took_s, seed.standing)
-        if seed.attempt.state and result.record.state == UNCHECKED:  # it cannot tell its wait
+        seed.took_s += took_s
+        self._waiting.learn(seed.attempt, result.record, took_s, seed.standing)
+        if seed.attempt.is_short and result.record.state == UNCHECKED:  # it cannot tell its wait
             until_cut_s = took_s - max(0.0, time.time() - self._budget.cut_s)
             result = result.with_record(waited_s=max(0.0, until_cut_s - self._waiting.slowest_s))
         record, scenario = result.record, seed.attempt.scenario
@@ -334,7 +320,7 @@ class SearchLoop:
         # One setup that times out is bad luck. If none has ever worked, it is the system's fault.
         may_work = bool(self._recorder.seeds) or not seed.attempt.is_second_try
         cannot_start = record.state == NOT_STARTED and not (record.may_start_later and may_work)
-        is_lost = record.state == ERROR and not seed.attempt.state
+        is_lost = record.state == ERROR and not seed.attempt.is_short
         is_finding = self._stop_at_first and any(
             result.record.is_failure for result in seed.results
         )
@@ -345,18 +331,17 @@ class SearchLoop:
             if self._recorder.is_new_failure(received.record):
                 seed.results[index] = self._recorder.announce(received)
                 self._unconfirmed.append(seed.results[index])
-        is_usual = scenario.nemesis != [NO_NEMESIS] and not seed.attempt.is_recorded
-        if not self._is_simulated and record.state == COUNTED and is_usual:
+        if not self._is_simulated and record.state == COUNTED and seed.attempt.has_usual_ending:
             self._besides_load_s.append(besides_load_s(scenario, record.facts, took_s))
         budget = self._budget
         end_s = budget.end_of(seed.attempt.number) if self._is_simulated else budget.end_s
         if not is_lost and (again := second_try(result, end_s - time.time())):
             seed.attempt, seed.started_s, seed.has_ended = again, None, False
             seed.standing = "works"
-        elif seed.attempt.is_recorded:
-            self._planner.states.take_recording(None if seed.is_last else recording, result.took_s)
-        elif seed.attempt.state:
-            self._planner.states.survey.learn(*(result.record for result in seed.results))
+        else:
+            # Only its source gets a recording, which is large, and of no use once the search stops.
+            last = replace(seed.results[-1], recording=None if seed.is_last else recording)
+            self._planner.end(seed.planned, [*seed.results[:-1], last], seed.took_s)
 
     def _result_of_error(self, end: CallEnd) -> AttemptResult:
         attempt, error, note = end.task.attempt, end.error, end.note
@@ -375,7 +360,7 @@ class SearchLoop:
                 error = note.crash(scenario.system, error.exit_code)
             else:
                 error = WorkerDied(f"{error} while it ran seed {scenario.seed}")
-        if not attempt.state:  # the error of a crash state is left to the judge
+        if not attempt.is_short:  # the error of a short run is left to the judge
             self._note(error)
         return without_results(attempt, ERROR, str(error))
 

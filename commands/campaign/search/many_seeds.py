@@ -24,11 +24,13 @@ from reprise.commands.campaign.run.real_worlds import Say, ignore
 from reprise.commands.campaign.search.accounts import accepted_in, causes_in
 from reprise.commands.campaign.search.attempt import Attempt
 from reprise.commands.campaign.search.budget import budget_from
-from reprise.commands.campaign.search.checklist import ChecklistProgress
 from reprise.commands.campaign.search.loop import SearchLoop
-from reprise.commands.campaign.search.planner import PLAIN, Planner, SearchMode
+from reprise.commands.campaign.search.mode import PLAIN, SearchMode
+from reprise.commands.campaign.search.planner import Planner
 from reprise.commands.campaign.search.recorder import SearchRecorder
 from reprise.commands.campaign.search.runner import AttemptRunner
+from reprise.commands.campaign.search.sources.checklist import ChecklistProgress
+from reprise.commands.campaign.search.sources.source import Source
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.systems.testbed import OF_REAL_RUNS
 from reprise.harness.checkers.checker import Valid
@@ -111,14 +113,14 @@ def search(
     workers: RemoteWorkers | None = None,
     runner: AttemptRunner | None = None,
     say: Say = ignore,
-    planner: Planner | None = None,
+    only: Source | None = None,
 ) -> SearchResult:
     """Run until `seeds` runs are made, `budget_s` seconds have passed, or a run is invalid.
 
     `progress(done, not_valid)` is called after each seed. `keep(attempt)` stores a run that is
     needed and that the `runner` has not stored, and returns its folder. With a `memory` an earlier
-    search continues. `workers` replace the `jobs` processes of this machine, and a `planner` the
-    usual one.
+    search continues. `workers` replace the `jobs` processes of this machine, and `only` one
+    source the usual ones.
 
     Ctrl-C ends the search; the result covers the runs made so far, if there are any. Raises
     NotDeterministic, WorkerDied and the errors of an invalid plan, unless it has a finding.
@@ -132,8 +134,15 @@ def search(
             progress(len(recorder.seeds), recorder.not_valid)
 
     runner, earlier = runner or AttemptRunner(), memory.records
-    planner = planner or Planner(
-        scenario, seeds, mode, earlier, runner.subject, listed=memory.listed, budget_s=budget_s
+    planner = Planner(
+        scenario,
+        seeds,
+        mode,
+        earlier,
+        runner.subject,
+        listed=memory.listed,
+        budget_s=budget_s,
+        only=only,
     )
     recorder = SearchRecorder(planner, runner, earlier, keep=keep, on_record=on_record, say=say)
     executor = executor_for(
@@ -192,7 +201,7 @@ def _result(
         losses_that_matter=loop.losses_that_matter,
         wall_s=wall_s,
         cpu_s=sum(record.cpu_s for record in seeds),
-        disk_control_s=planner.states.spent_s.get(DISK_CONTROL, 0.0),
+        disk_control_s=planner.spent_s.get(DISK_CONTROL, 0.0),
         interrupted=loop.interrupted,
         not_started=loop.not_started,
         error=loop.error,

@@ -12,7 +12,7 @@ from statistics import median
 from typing import Final, Literal
 
 from reprise.commands.campaign.judge.run_record import CONTROL, RunRecord
-from reprise.commands.campaign.systems.crash_states.states import StateOrder
+from reprise.commands.campaign.search.attempt import Attempt
 from reprise.harness.checkers.run.cut_off import STUCK_MIN_S
 
 WaitStatus = Literal["works", "waits", "must end"]
@@ -33,15 +33,19 @@ class WaitingStates:
         self.may_end_well = False
         """Whether one that has waited has passed, or has had only causes that are known."""
 
-    def learn(self, state: StateOrder, record: RunRecord, took_s: float, was: WaitStatus) -> None:
-        """Take a state that has ended."""
+    def learn(self, attempt: Attempt, record: RunRecord, took_s: float, was: WaitStatus) -> None:
+        """Take an attempt that has ended."""
+        if not (state := attempt.state):
+            return
         if record.outcome == "passed":
             self._passed_s.append(took_s / state.cost)
             self.slowest_s = max(self.slowest_s, took_s)
         self.may_end_well |= was == "waits" and record.outcome in ("passed", "masked")
 
-    def standing(self, state: StateOrder, ran_s: float, waiting: int) -> WaitStatus:
-        """Judge a state that has run so long, while so many others are `waiting`."""
+    def standing(self, attempt: Attempt, ran_s: float, waiting: int) -> WaitStatus:
+        """Judge an attempt that has run so long, while so many others are `waiting`."""
+        if not (state := attempt.state):
+            return "works"
         usual_s = state.cost * median(self._passed_s) if self._passed_s else ran_s
         # One that is cut off after a shorter wait would raise no doubt.
         if ran_s < _FAR_LONGER * usual_s + STUCK_MIN_S:

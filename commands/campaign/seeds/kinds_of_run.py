@@ -103,11 +103,8 @@ TRANSACTIONS_AT_FULL_SPEED: Final = 6
 """How many times its share `FULL_SPEED` has if only transactions are searched on a single node:
 isolation fails under contention.
 """
-SINGLE_LISTS_EVERY, CLUSTER_LISTS_EVERY = 2, 3
 CLUSTER_LIST_LENGTH: Final = 0.8
-"""One of so many seeds works at the list of faults, in a cluster with this part of its seconds.
-Most bugs of a cluster need a sequence of faults, which only random episodes have.
-"""
+"""In a cluster, a seed with planned faults has this part of its seconds."""
 SHORT_LISTED_SEEDS: Final = 2
 """After so many seeds, the planned faults of an application get `LATER_FAULTS_S` in any world. The
 first ones find most bugs, and a short run is quick to confirm; later ones save starts and endings.

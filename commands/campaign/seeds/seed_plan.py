@@ -13,7 +13,7 @@ from collections import deque
 from collections.abc import Mapping, Sequence
 from collections.abc import Set as AbstractSet
 from math import ceil, inf
-from typing import Any, Final, NamedTuple, TypeVar
+from typing import Any, Final, Literal, NamedTuple, TypeVar
 
 from msgspec.structs import replace
 
@@ -52,7 +52,6 @@ from reprise.nemesis.episodes.listed_faults import (
     is_at_event,
     needs_transfer,
 )
-from reprise.nemesis.episodes.planned_fault_order import beside_crash_states
 from reprise.nemesis.episodes.planned_faults import PLANNED_FAULTS, SeenSites
 from reprise.nemesis.episodes.program_schedule import MESSAGES, possible_openings
 from reprise.nemesis.episodes.schedule import EPISODES
@@ -60,6 +59,7 @@ from reprise.nemesis.timed import TIMED
 from reprise.workloads.antithesis import TEST_COMMANDS
 
 Item = TypeVar("Item")
+ListRank = Literal["first", "early", "usual"]
 
 LOAD_MIN_S: Final = 2.0
 """No seed is made shorter than this to fit the budget."""
@@ -158,28 +158,22 @@ def plan_seed(
     return replace(plan, concurrency=given.concurrency) if "concurrency" in chosen else plan
 
 
-def listed_faults(
-    given: Scenario, system: System, seen: SeenSites, *, has_states: bool = False
-) -> dict[str, float]:
+def listed_faults(given: Scenario, system: System, seen: SeenSites) -> dict[str, float]:
     """Return the list of faults of a search in its order, with the seconds that each costs."""
     if given.faults or not draws_its_kind(given):
         return {}
     plan = replace(given, nemesis=[EPISODES, *given.nemesis], drawn=Drawn(kind=PLANNED_FAULTS))
     planned_faults = everyday_list(resolve(plan, system), seen)
-    planned_faults = beside_crash_states(planned_faults) if has_states else planned_faults
     return {planned.name: planned.cost_s for planned in planned_faults}
 
 
-def listed_seeds(given: Scenario, system: System) -> tuple[int, int]:
-    """Return the number of the first seed that works at the list of faults, and the step to the
-    next. The first episodes of a cluster find more in a minute than its list does, but only the
-    list has the rollback that a system may ask for.
+def list_rank(given: Scenario, system: System) -> ListRank:
+    """Return how much the list of faults promises beside random episodes. Those of a cluster find
+    more in its first minute, but only the list has the rollback that a system may ask for.
     """
     if is_application(system):
-        return 0, 1
-    if _is_single(given, system):
-        return 1, kinds.SINGLE_LISTS_EVERY
-    return 1 if system.on_old_disk else FIXED_TURNS, kinds.CLUSTER_LISTS_EVERY
+        return "first"
+    return "early" if _is_single(given, system) or system.on_old_disk else "usual"
 
 
 def draws_its_kind(given: Scenario) -> bool:

@@ -12,7 +12,7 @@ from typing import Any, Protocol
 from reprise.cluster.systems.system import System
 from reprise.commands.campaign.run.outcome import Finished
 from reprise.commands.campaign.seeds.recording_plan import RecordingPlan
-from reprise.commands.campaign.seeds.seed_plan import SeedPosition
+from reprise.commands.campaign.seeds.seed_plan import ListRank, SeedPosition
 from reprise.commands.campaign.systems.supported_workloads import ClientProbe
 from reprise.harness.errors import UserMistake
 from reprise.harness.scenario import Scenario
@@ -42,11 +42,9 @@ class Searching(Protocol):
         draw their kind of run too.
         """
 
-    def everyday_faults(
-        self, scenario: Scenario, seen: SeenSites, *, has_states: bool = False
-    ) -> Mapping[str, float]:
+    def everyday_faults(self, scenario: Scenario, seen: SeenSites) -> Mapping[str, float]:
         """Return the list that a search works through once its runs have `seen` these crash sites,
-        with the seconds of each planned fault. It is shorter if the search `has_states`.
+        with the seconds of each planned fault.
         """
         return {}
 
@@ -56,9 +54,9 @@ class Searching(Protocol):
         """Return the runs that a search records for their crash states, if it has any."""
         return None
 
-    def listed_seeds(self, scenario: Scenario) -> tuple[int, int]:
-        """Return the number of the first seed that works at that list, and the step to the next."""
-        return 0, 1
+    def list_rank(self, scenario: Scenario) -> ListRank:
+        """Return how much the list of faults promises beside seeds with random faults."""
+        return "usual"
 
     def went_through(
         self,

@@ -15,9 +15,10 @@ from reprise.commands.campaign.project.systems import SystemLoader, with_options
 from reprise.commands.campaign.run.outcome import Finished
 from reprise.commands.campaign.seeds.recording_plan import RecordingPlan, plan_recordings
 from reprise.commands.campaign.seeds.seed_plan import (
+    ListRank,
     SeedPosition,
+    list_rank,
     listed_faults,
-    listed_seeds,
     plan_seed,
 )
 from reprise.commands.campaign.subjects.searching import Searching
@@ -64,18 +65,16 @@ class SystemSearching(Searching):
             return ()
         return faults_left_out(scenario, self.system(scenario), profiles=profiles)[0]
 
-    def everyday_faults(
-        self, scenario: Scenario, seen: SeenSites, *, has_states: bool = False
-    ) -> Mapping[str, float]:
-        return listed_faults(scenario, self.system(scenario), seen, has_states=has_states)
+    def everyday_faults(self, scenario: Scenario, seen: SeenSites) -> Mapping[str, float]:
+        return listed_faults(scenario, self.system(scenario), seen)
 
     def recording_plan(
         self, scenario: Scenario, workloads: Collection[str]
     ) -> RecordingPlan | None:
         return plan_recordings(scenario, self.system(scenario), workloads)
 
-    def listed_seeds(self, scenario: Scenario) -> tuple[int, int]:
-        return listed_seeds(scenario, self.system(scenario))
+    def list_rank(self, scenario: Scenario) -> ListRank:
+        return list_rank(scenario, self.system(scenario))
 
     def went_through(
         self,

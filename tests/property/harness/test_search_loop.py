@@ -26,7 +26,8 @@ from reprise.commands.campaign.run.worker_process import WorkerDied
 from reprise.commands.campaign.search import job, loop, many_seeds, runner
 from reprise.commands.campaign.search.attempt_result import result_of
 from reprise.commands.campaign.search.determinism_check import NotDeterministic
-from reprise.commands.campaign.search.planner import Planner, SearchMode
+from reprise.commands.campaign.search.mode import SearchMode
+from reprise.commands.campaign.search.planner import Planner
 from reprise.commands.cli import search as command
 from reprise.harness.checkers.run.shared_data import DISTURBED
 from reprise.harness.checkers.run.unused_disks import NEEDS_CONTROL

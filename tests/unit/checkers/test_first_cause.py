@@ -8,8 +8,8 @@ from reprise.cluster.reference.encryption.registry import StateStoreRegistry
 from reprise.cluster.trace import FalseClaim, Installed, Started, Stopped
 from reprise.commands.campaign.nightly.observer import causes_in
 from reprise.commands.campaign.reference.simulation import simulate
+from reprise.commands.campaign.search.attempt import Attempt
 from reprise.commands.campaign.search.attempt_result import result_of
-from reprise.commands.campaign.search.planner import Attempt
 from reprise.commands.cli import main
 from reprise.harness.checkers.acceptance import Acceptance
 from reprise.harness.checkers.checker import Run, Verdict

@@ -10,7 +10,7 @@ import click
 import pytest
 
 from reprise.commands.campaign.search import job
-from reprise.commands.campaign.search.planner import SearchMode
+from reprise.commands.campaign.search.mode import SearchMode
 from reprise.commands.cli import main
 from reprise.commands.cli.options import (
     CommandRequest,

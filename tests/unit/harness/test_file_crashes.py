@@ -13,7 +13,7 @@ from reprise.cluster.worlds.world import DiskCrash
 from reprise.commands.campaign.judge.run_record import RunRecord
 from reprise.commands.campaign.judge.verdict import judge
 from reprise.commands.campaign.search.attempt_result import AttemptResult
-from reprise.commands.campaign.search.file_crashes import FileCrashes
+from reprise.commands.campaign.search.sources.file_crashes import FileCrashes
 from reprise.harness.checkers.checker import Run
 from reprise.harness.checkers.run.episode_facts import SITES_SEEN
 from reprise.harness.checkers.run.rejoin import Rejoin

@@ -25,7 +25,7 @@ from reprise.commands.campaign.search.attempt import Attempt
 from reprise.commands.campaign.search.determinism_check import NotDeterministic
 from reprise.commands.campaign.search.job import run_seeds
 from reprise.commands.campaign.search.many_seeds import SearchResult, SearchState, search
-from reprise.commands.campaign.search.planner import PLAIN, SearchMode
+from reprise.commands.campaign.search.mode import PLAIN, SearchMode
 from reprise.commands.campaign.search.reruns import confirm
 from reprise.commands.campaign.search.runner import AttemptOrder, AttemptRunner
 from reprise.commands.cli.options import known

@@ -12,7 +12,7 @@ from reprise.cluster.trace import Event, Fault
 from reprise.cluster.worlds.disks.mounted.device import Device, DeviceFault
 from reprise.cluster.worlds.system.node import started
 from reprise.cluster.worlds.tape import Stream
-from reprise.commands.campaign.search.planner import MIXED, fresh_attempt
+from reprise.commands.campaign.search.mode import MIXED, fresh_attempt
 from reprise.commands.campaign.systems.faults import episode_scope, faults_left_out, system_faults
 from reprise.commands.campaign.systems.resolved_run import resolve
 from reprise.commands.campaign.systems.search_coverage import left_out

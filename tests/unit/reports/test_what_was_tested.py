@@ -7,7 +7,7 @@ import pytest
 
 from reprise.commands.campaign.judge.run_record import RunRecord
 from reprise.commands.campaign.nightly.list_progress import list_progress
-from reprise.commands.campaign.search.checklist import Checklist
+from reprise.commands.campaign.search.sources.checklist import Checklist
 from reprise.commands.cli.output import print_summary
 from reprise.commands.cli.tested_lines import PASS_LINES, with_fewer_ticks
 from reprise.commands.cli.wrapping import WIDTH
@@ -140,7 +140,7 @@ def test_damaged_progress_is_refused_with_what_to_do(tmp_path):
 
 def test_the_next_night_knows_which_draws_have_brought_a_snapshot_transfer(tmp_path):
     """A recorded life has found that out."""
-    make = partial(Checklist, lambda _: {"system: kill": 1}, first=1, every=1, is_repeatable=False)
+    make = partial(Checklist, lambda _: {"system: kill": 1}, is_repeatable=False)
     tonight, facts = make(), {"everyday_faults_done": {"system follower: snapshot transfer": 1}}
     tonight.learn_from_recording(1, RunRecord(0, True, "", facts, 0.0))
 

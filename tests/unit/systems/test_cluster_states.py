@@ -21,16 +21,15 @@ from reprise.commands.campaign.judge.run_record import (
     CONTROL,
     CRASH_STATE,
     RECORDING,
-    SEED,
     RunRecord,
 )
 from reprise.commands.campaign.judge.second_tries import after_second_try
 from reprise.commands.campaign.judge.verdict import judge
-from reprise.commands.campaign.search.checklist import AGES
-from reprise.commands.campaign.search.planner import Planner, SearchMode
-from reprise.commands.campaign.search.state_turns import OnlyStates, StateTurns
+from reprise.commands.campaign.search.attempt_result import AttemptResult
+from reprise.commands.campaign.search.mode import OnlyStates, SearchMode
+from reprise.commands.campaign.search.planner import Planner
+from reprise.commands.campaign.search.sources.checklist import AGES
 from reprise.commands.campaign.seeds.recording_plan import plan_recordings
-from reprise.commands.campaign.seeds.seed_plan import listed_faults
 from reprise.commands.campaign.systems.crash_states import aimed_run, resumed_run
 from reprise.commands.campaign.systems.crash_states.crash_variants import goal_of, variant_and_kind
 from reprise.commands.campaign.systems.crash_states.moments import moments_by_kind
@@ -41,6 +40,7 @@ from reprise.commands.campaign.systems.crash_states.recording import (
 from reprise.commands.campaign.systems.crash_states.states import PlannedCrash, build_states
 from reprise.commands.campaign.systems.crash_states.survey import Survey
 from reprise.harness.checkers.acceptance import Sighting
+from reprise.harness.checkers.run.episode_facts import SITES_SEEN
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.history.operation import Operation
 from reprise.harness.records.fix_evidence import missing_evidence
@@ -66,6 +66,7 @@ STAGES = [
     RecordingStage(CATCHING_UP, 3000 * MS, 4000 * MS, "n3", ("snapshots installed",)),
 ]
 BUG = Cause("nodes", "differs")
+AT_LOG = "at write of log while serving"
 INSTALL = "return of a follower: create snap* | write snap*"
 
 
@@ -120,6 +121,28 @@ def life_with(*, obstacle="", zeros=True, **of_disks):
         first_start_ns=0,
         obstacle=obstacle,
     )
+
+
+def exploration(*, power, ages=None, given=GIVEN):
+    mode = SearchMode(only_states=OnlyStates(power=power))
+    return Planner(given, None, mode, (), listed={AGES: ages} if ages else None)
+
+
+def long_search(budget_s, listed=None):
+    """Its first seed has begun."""
+    mode = SearchMode(profiles=True, is_long=True)
+    planner = Planner(GIVEN, None, mode, (), listed=listed, budget_s=budget_s)
+    planner.next_attempt()
+    return planner
+
+
+def next_of(states, left_s=inf):
+    return states.claim(left_s) and states.next_attempt(left_s)
+
+
+def recorded(states, attempt, recording, took_s=20.0):
+    record = RunRecord(0, True, "", {}, 0.0, kind=RECORDING)
+    states.end([AttemptResult(attempt, record, [], took_s=took_s, recording=recording)])
 
 
 def state_at(at_ms, loss="kill", **more):
@@ -245,12 +268,12 @@ def test_kills_and_whole_losses_come_before_partial_losses_and_second_lives(zero
 
 def test_the_second_recording_comes_before_the_dear_states_of_the_first():
     """None of these is forgotten, or tried twice."""
-    turns, ways = StateTurns(PLAN, None, OnlyStates(power=False)), []
-    for number in range(9):
-        if turns.next_recording(number, number, inf):
-            turns.take_recording(life_with(), 20)
+    turns, ways = exploration(power=False).states, []
+    while attempt := next_of(turns):
+        if attempt.is_recorded:
+            recorded(turns, attempt, life_with())
             ways.append("recording")
-        while turns.has_states and (attempt := turns.next_state()):
+        else:
             turns.survey.learn(ended(attempt.state))
             ways += ways_of([attempt.state] if attempt.goals else [])
 
@@ -261,12 +284,13 @@ def test_the_second_recording_comes_before_the_dear_states_of_the_first():
 
 def test_an_exploration_without_a_budget_tries_dear_states_only_in_its_first_minutes():
     """It tries the others however long they take."""
-    turns, orders = StateTurns(replace(PLAN, draws={}), None, OnlyStates(power=True)), []
-    turns.next_recording(1, 1, inf)
-    turns.take_recording(life_with(), 20)
-    turns.spend(300.0, [RECORDING])
+    undrawn = replace(GIVEN, options={name: values[0] for name, values in Etcd.draws.items()})
+    planner, orders = exploration(power=True, given=undrawn), []
+    turns = planner.states
+    recorded(turns, recording := next_of(turns), life_with())
+    planner.spend(300.0, [recording])
 
-    while attempt := turns.next_state():
+    while attempt := next_of(turns):
         turns.survey.learn(ended(attempt.state))
         orders += [attempt.state] if attempt.goals else []
 
@@ -275,16 +299,17 @@ def test_an_exploration_without_a_budget_tries_dear_states_only_in_its_first_min
 
 def test_a_recording_that_is_stuck_before_its_control_is_made_again_without_that_stage():
     """A gap names the stage."""
-    turns = StateTurns(PLAN, 180.0)
-    _, first = turns.next_recording(1, 1, 180.0)
-    turns.take_recording(replace(life_with(), scenario=first.scenario, stages=STAGES[:1]), 100.0)
+    turns = long_search(180.0).states
+    first = next_of(turns, 180.0)
+    recorded(turns, first, replace(life_with(), scenario=first.scenario, stages=STAGES[:1]), 100.0)
 
-    turn, second = turns.next_recording(2, 2, 80.0)
+    second = next_of(turns, 80.0)
     names = [fault.value["stage"] for fault in second.scenario.faults]
     stages = [*STAGES, *(RecordingStage(name, 9000 * MS, 9000 * MS) for name in names)]
-    turns.take_recording(replace(life_with(), scenario=second.scenario, stages=stages), 20.0)
+    recorded(turns, second, replace(life_with(), scenario=second.scenario, stages=stages))
 
-    assert (turn, NEW_LEADER in names, turns.has_states) == (0, False, True)
+    assert (second.goals, NEW_LEADER in names) == (("recording 1",), False)
+    assert next_of(turns).state
     assert turns.survey.gaps == [
         f"the crash states lack {NEW_LEADER}: the nodes did not recover in the stage '{NEW_LEADER}'"
     ]
@@ -446,7 +471,7 @@ def test_stages_that_a_recording_has_dropped_are_a_gap_until_another_has_them(ev
 
 
 @pytest.mark.parametrize(
-    ("recorded", "power", "losses", "gap"),
+    ("of_life", "power", "losses", "gap"),
     [
         (
             {"mapped": True},
@@ -458,14 +483,14 @@ def test_stages_that_a_recording_has_dropped_are_a_gap_until_another_has_them(ev
         ({"obstacle": "n1 writes elsewhere"}, True, set(), "no crash states: n1 writes elsewhere"),
     ],
 )
-def test_states_that_may_be_untrue_are_left_out_and_the_list_stays(recorded, power, losses, gap):
+def test_states_that_may_be_untrue_are_left_out_and_the_list_stays(of_life, power, losses, gap):
     """A gap says why."""
-    turns = StateTurns(PLAN, None, OnlyStates(power=power))
-    turns.survey.take(life_with(**recorded))
+    turns = exploration(power=power).states
+    turns.survey.take(life_with(**of_life))
 
     assert {order.state.crash.loss for order in tried(turns.survey)} == losses
     assert gap in turns.counts([]).gaps[0]
-    assert not turns.replace_planned_faults
+    assert not turns.tries("system leader: kill at write of log while serving")
 
 
 @pytest.mark.parametrize(
@@ -494,19 +519,18 @@ def test_a_search_of_a_cluster_without_crash_states_says_why_before_other_gaps(c
 @pytest.mark.slow
 def test_short_nights_try_all_kinds_before_any_twice():
     """Each has time for half of them. The counts tell tonight's kinds from earlier ones."""
-    progress, nights, mode = {}, [], SearchMode(profiles=True, is_long=True)
+    progress, nights = {}, []
     kinds = len(moments_by_kind(life_with()))
     for _ in range(3):
-        planner = Planner(GIVEN, None, mode, (), listed=progress, budget_s=600)
-        turn, _ = planner.states.next_recording(1, 1, 600)
-        planner.states.take_recording(life_with(), 20)
+        planner = long_search(600, progress)
+        recorded(planner.states, recording := next_of(planner.states), life_with())
         records = [*tried(planner.states.survey, most=kinds).values()]
-        nights.append((turn, {record.goals[0] for record in records}))
+        nights.append((recording.goals[0], {record.goals[0] for record in records}))
         progress = msgspec.json.decode(msgspec.json.encode(planner.for_next_night(records)))
         counts = planner.states.counts(records)
 
     (first_turn, first), (second_turn, second), _ = nights
-    assert (first_turn, second_turn, first & second) == (0, 0, set())
+    assert (first_turn, second_turn, first & second) == ("recording 1", "recording 1", set())
     assert first | second <= progress[AGES].keys()
     assert counts.kinds_tried == counts.kinds == kinds >= counts.kinds_tried_earlier > 0
     phrase = states_phrase(Summary(crash_states=msgspec.to_builtins(counts)))
@@ -519,12 +543,11 @@ def test_a_night_begins_with_the_recording_and_the_crashes_that_are_oldest():
     ages = dict.fromkeys(goals[1:], 1) | {goals[-1]: 9}
     ages |= {goal.replace("kill", "second life", 1): 1 for goal in goals}
     ages |= {"recording 1": 1, "recording 2": 5, "recording 3": 2}
-    turns = StateTurns(PLAN, None, OnlyStates(power=False), ages)
+    turns = exploration(power=False, ages=ages).states
 
-    turn, _ = turns.next_recording(1, 1, inf)
-    turns.take_recording(life_with(), 20)
+    recorded(turns, recording := next_of(turns), life_with())
 
-    assert turn == 1
+    assert recording.goals == ("recording 2",)
     assert [order.goals[0] for order in tried(turns.survey)][:2] == [goals[0], goals[-1]]
 
 
@@ -537,43 +560,24 @@ def test_lives_vary_all_draws_together_and_then_the_workload():
     assert [life.workload for life in lives] == ["append", "append", "append", "register"]
 
 
-def test_states_get_half_of_a_budget_and_come_before_the_next_recording():
-    """Random episodes keep the rest."""
-    turns = StateTurns(PLAN, 180.0)
-    assert turns.next_recording(1, 1, 180.0)
-    assert not turns.next_recording(2, 2, 180.0)
-    turns.take_recording(life_with(), 20.0)
-    assert not turns.next_recording(2, 2, 160.0)
+def test_the_cheap_states_of_a_recording_come_before_the_next_recording():
+    """None is tried while a recording is under way."""
+    turns = long_search(180.0).states
+    recording = next_of(turns)
+    assert (recording.is_recorded, next_of(turns)) == (True, None)
 
-    turns.spend(99.0, [RECORDING, *[CRASH_STATE] * 8, SEED])
-    turns.survey.learn(ended(turns.next_state().state))
-    turns.spend(2.0, [CONTROL])
+    recorded(turns, recording, life_with())
+    turns.survey.learn(ended(next_of(turns).state))
 
-    assert turns.has_states
-    assert turns.next_state() is None
+    assert next_of(turns).state.kind == CRASH_STATE
 
 
 def test_a_short_search_says_that_it_has_no_states_and_keeps_its_list():
     """The recording alone would take its share."""
-    turns = StateTurns(PLAN, 60.0)
+    turns = long_search(60.0).states
 
-    assert (turns.next_recording(1, 1, inf), turns.replace_planned_faults) == (None, False)
+    assert (turns.claim(inf), turns.tries(f"system: kill {AT_LOG}")) == (None, False)
     assert turns.counts([]).gaps == ["no crash states: they need --budget 70s or more"]
-
-
-@pytest.mark.parametrize(("budget_s", "begin_s"), [(120.0, 60), (180.0, 20)])
-def test_the_first_minute_belongs_to_the_seeds_unless_the_search_is_long(budget_s, begin_s):
-    """The recording is one of them."""
-    turns = StateTurns(PLAN, budget_s)
-    assert turns.next_recording(1, 1, budget_s)
-    turns.spend(20.0, [RECORDING, SEED])
-    turns.take_recording(life_with(), 20.0)
-
-    for _ in range(begin_s - 20):
-        assert not turns.has_states
-        turns.spend(1.0, [SEED])
-
-    assert turns.has_states
 
 
 @pytest.mark.parametrize(("most", "is_thin"), [(4, True), (inf, False)])
@@ -587,21 +591,26 @@ def test_a_search_is_thin_until_each_kind_was_tried(most, is_thin):
     assert (verdict.valid, bool(verdict.thin)) == (True, is_thin)
 
 
-def test_beside_states_the_list_keeps_few_entries_for_each_kind_of_file():
-    """Those that need living peers stay."""
-    places = {
-        f"at {operation} of {file} while {phase}": 1
-        for operation in ("create", "write", "fsync")
-        for file in ("log", "snap")
-        for phase in ("serving", "starting", "installing a snapshot")
-    }
-    seen = {"system follower": places, "system leader": places}
-    whole, short = (listed_faults(GIVEN, Etcd(), seen, has_states=flag) for flag in (False, True))
+def test_a_crash_at_a_file_is_listed_only_if_no_recording_has_it():
+    """Until the recordings have ended, they are expected to. Errors of the disk always stay."""
+    planner = long_search(600.0)
+    sites = [AT_LOG, "at create of snap* while starting", "at truncate of log while starting"]
+    seen = {SITES_SEEN: {"system follower": dict.fromkeys(sites, 1)}}
+    planner.checklist.reserve(99, [])
+    planner.checklist.learn(99, RunRecord(99, True, "", seen, 0.0))
 
-    of_log = [name for name in short if "of log" in name and "large" not in name]
-    faults = sorted(name.split(": ")[1].split(" at ")[0] for name in of_log if "follower" in name)
-    assert faults == ["failing disk", "full disk", "partition", "power loss", "power loss"]
-    assert {name for name in whole if " while " not in name} < {*short} < {*whole}
+    def at_files():
+        faults = planner.checklist.table()["system follower"]
+        return {fault for fault in faults if " while " in fault and " at " in fault}
+
+    assert at_files() == {f"full disk {AT_LOG}"}
+    while planner.states.counts([]).recordings_missing:
+        if (attempt := next_of(planner.states)).is_recorded:
+            recorded(planner.states, attempt, life_with())
+        else:
+            planner.states.survey.learn(ended(attempt.state))
+
+    assert at_files() == {f"full disk {AT_LOG}", f"kill {sites[2]}", f"power loss {sites[2]}"}
 
 
 def accepted(order):

@@ -14,8 +14,9 @@ from reprise.cluster.worlds.tape import Stream
 from reprise.cluster.worlds.world import AwaitedEvent, DiskCrash
 from reprise.commands.campaign.judge.run_record import TRIAL, RunRecord
 from reprise.commands.campaign.search.attempt_result import AttemptResult
-from reprise.commands.campaign.search.checklist import MISSES_MAX
-from reprise.commands.campaign.search.planner import Planner, SearchMode
+from reprise.commands.campaign.search.mode import SearchMode
+from reprise.commands.campaign.search.planner import Planner
+from reprise.commands.campaign.search.sources.checklist import MISSES_MAX
 from reprise.commands.campaign.seeds.kinds_of_run import WITH_EVENTS
 from reprise.commands.campaign.systems.faults import planned_faults_of
 from reprise.commands.campaign.systems.resolved_run import resolve
@@ -154,7 +155,7 @@ def test_the_next_seed_takes_the_crashes_after_the_kinds_that_were_seen():
         "system: kill after the event leader",
         "system: kill after the event committed",
     )
-    rest = search.next_attempt().scenario.drawn.entries
+    rest = max(search.next_attempt().scenario.drawn.entries for _ in range(2))
     assert rest, "the list has kept its turn"
     assert not any(map(is_at_event, rest))
 

@@ -17,8 +17,14 @@ from reprise.commands.campaign.judge.goals import Goal, Goals
 from reprise.commands.campaign.judge.run_record import RunRecord
 from reprise.commands.campaign.judge.verdict import judge
 from reprise.commands.campaign.search.attempt_result import AttemptResult
-from reprise.commands.campaign.search.checklist import AGES, MISSES_MAX, TRIES_MAX, Checklist
-from reprise.commands.campaign.search.planner import Planner, SearchMode
+from reprise.commands.campaign.search.mode import SearchMode
+from reprise.commands.campaign.search.planner import Planner
+from reprise.commands.campaign.search.sources.checklist import (
+    AGES,
+    MISSES_MAX,
+    TRIES_MAX,
+    Checklist,
+)
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.systems.faults import everyday_list, planned_faults_of
 from reprise.commands.campaign.systems.resolved_run import resolve
@@ -56,9 +62,7 @@ def planner(earlier=(), listed=None, cores=1, **fields):
 
 
 def checklist_of(*entries, **more):
-    return Checklist(
-        lambda _: dict.fromkeys(entries, 1), first=0, every=1, is_repeatable=False, **more
-    )
+    return Checklist(lambda _: dict.fromkeys(entries, 1), is_repeatable=False, **more)
 
 
 def facts_of(*entries, faults=(*ALL_FAULTS, "kill", "power"), **completion):
@@ -243,26 +247,6 @@ def test_the_places_of_one_seed_are_entries_of_the_next():
     assert f"system: kill {RENAME}" in seeds[1].drawn.entries[:3]
 
 
-@pytest.mark.parametrize(("system", "nodes", "every"), [("redis", 1, 2), ("etcd", 3, 3)])
-def test_most_seeds_of_a_cluster_are_left_to_random_episodes(system, nodes, every):
-    """However long its list is."""
-    places = {f"at write of {name} while serving": 1 for name in "abcdefghijklmnopqrstuvwxyz"}
-    seen = dict.fromkeys(("system", "system leader"), places)
-    search = planner(listed={"places_seen": seen}, system=system, workload="set", nodes=nodes)
-
-    kinds = [search.next_attempt().scenario.kind for _ in range(12)]
-
-    assert kinds.count(PLANNED_FAULTS) == 12 / every
-
-
-@pytest.mark.parametrize(("progress", "first"), [(None, 5), ({}, 1)])
-def test_the_list_of_a_cluster_begins_at_once_only_in_a_night(progress, first):
-    """A short search finds more with episodes, and short nights must still get through the list."""
-    search = planner(listed=progress, system="etcd", workload="set", nodes=3)
-
-    assert [search.next_attempt().scenario.kind for _ in range(6)].index(PLANNED_FAULTS) == first
-
-
 def test_after_its_list_an_application_gets_episodes_and_random_entries():
     """These come in other combinations than on the list, and all under a light load."""
     search, seeds = planner(), []
@@ -352,7 +336,7 @@ def test_kinds_of_message_are_carried_to_the_next_seed_behind_untried_entries():
 
     checklist.learn(0, record_of(facts_of("a: messages", messages=["SET"], messages_left=1)))
 
-    assert [*checklist.due(1, DRAW)] == ["b: kill", "a: messages"]
+    assert [*checklist.due(DRAW)] == ["b: kill", "a: messages"]
     assert checklist.hand_out(1, ["a: messages"]) == {"a: messages": ("SET",)}
 
 
@@ -440,12 +424,12 @@ def test_an_entry_that_is_never_judged_makes_room_in_the_end():
     """An accepted cause may mask each of its runs."""
     checklist = checklist_of("a: kill")
     for number in range(TRIES_MAX):
-        assert checklist.due(number, DRAW)
+        assert checklist.due(DRAW)
         assert not checklist.is_repeating
         checklist.hand_out(number, ["a: kill"])
         checklist.learn(number, record_of(facts_of("a: kill"), valid="unknown"))
 
-    assert checklist.due(TRIES_MAX, DRAW)
+    assert checklist.due(DRAW)
     assert checklist.is_repeating
     assert checklist.table() == {"a": {"kill": "never completed"}}
 
@@ -553,7 +537,7 @@ def test_a_fault_that_has_missed_once_comes_again_and_one_in_a_run_without_verdi
         checklist.learn(number, record_of(facts_of(entry, faults=faults), valid=valid))
 
     assert checklist.table() == {"a": {"kill": "not yet", "long pause": "not yet"}}
-    assert len(checklist.due(2, DRAW)) == 2
+    assert len(checklist.due(DRAW)) == 2
     assert not checklist.is_repeating
 
 
@@ -620,7 +604,7 @@ def test_the_entries_of_a_failed_run_come_again_on_the_next_night():
 
     second = checklist_of("a: kill", "a: clean stop", earlier=first.for_next_search())
 
-    assert [*second.due(0, DRAW)] == ["a: clean stop", "a: kill"]
+    assert [*second.due(DRAW)] == ["a: clean stop", "a: kill"]
 
 
 def test_misses_on_two_nights_do_not_make_the_second_thin():
@@ -673,7 +657,7 @@ def test_entries_of_earlier_nights_wait_behind_new_ones_and_the_oldest_comes_fir
     ages = {"a: kill": 1, "a: clean stop": 3}
     checklist = checklist_of("a: kill", "a: clean stop", "a: long pause", earlier={AGES: ages})
 
-    assert [*checklist.due(0, DRAW)] == ["a: long pause", "a: clean stop", "a: kill"]
+    assert [*checklist.due(DRAW)] == ["a: long pause", "a: clean stop", "a: kill"]
     assert [*checklist.table()["a"].values()] == ["tried earlier", "tried earlier", "not yet"]
 
 
@@ -683,24 +667,8 @@ def test_a_night_that_has_ended_the_list_goes_on_with_the_oldest_entries():
     ages = {"a: kill": 1, "a: clean stop": 3}
     checklist = checklist_of("a: kill", "a: clean stop", earlier={**done, AGES: ages})
 
-    assert [*checklist.due(0, DRAW)] == ["a: clean stop", "a: kill"]
+    assert [*checklist.due(DRAW)] == ["a: clean stop", "a: kill"]
     assert not checklist.is_repeating
-
-
-@pytest.mark.parametrize(("left_s", "listed_seeds"), [(500, 2), (200, 4)])
-def test_in_the_second_half_of_a_long_search_each_seed_works_at_the_list(left_s, listed_seeds):
-    """Or the budget that a thin search advises would not do."""
-    scenario = Scenario(workload="set", system="etcd", world="local", nodes=3, time_limit_s=5)
-    search = Planner(scenario, None, SearchMode(profiles=True), (), budget_s=600)
-    for _ in range(5):
-        search.next_attempt()
-
-    kinds = []
-    for _ in range(4):
-        kinds.append((attempt := search.next_attempt(left_s)).scenario.kind)
-        finish(search, attempt, 1)
-
-    assert kinds.count(PLANNED_FAULTS) == listed_seeds
 
 
 AFTER_A_VOTE = ListedFault(

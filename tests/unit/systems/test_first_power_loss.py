@@ -3,7 +3,8 @@
 import pytest
 
 from reprise.commands.campaign.search.attempt_result import AttemptResult
-from reprise.commands.campaign.search.planner import Planner, SearchMode
+from reprise.commands.campaign.search.mode import SearchMode
+from reprise.commands.campaign.search.planner import Planner
 from reprise.commands.campaign.systems.faults import untrusted_nodes
 from reprise.commands.campaign.systems.resolved_run import resolve
 from reprise.harness.checkers.run.episode_facts import FIRST_FILES_LOST
@@ -20,7 +21,7 @@ LOST = {"counts": {FIRST_FILES_LOST: 1}}
 
 
 def long_search(earlier=(), **fields):
-    mode = SearchMode(profiles=True, is_long=True, lists_early=True)
+    mode = SearchMode(profiles=True, is_long=True)
     return Planner(Scenario(**ETCD | fields), None, mode, earlier)
 
 

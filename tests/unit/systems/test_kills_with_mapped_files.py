@@ -9,10 +9,10 @@ from msgspec.structs import replace
 from reprise.cluster.worlds.disks.crash_images.complete_times import complete_times, latest_within
 from reprise.cluster.worlds.disks.mounted.held_changes import BEGINNING, HeldChanges
 from reprise.cluster.worlds.disks.recorded_operations import FileOperation, FileRecording
-from reprise.commands.campaign.search.state_turns import OnlyStates, StateTurns
-from tests.unit.systems.test_cluster_states import MS, PLAN, life_with, tried
+from tests.unit.systems.test_cluster_states import MS, exploration, life_with, tried
 from tests.unit.worlds.test_recorded_volume import Disk
 
+KILL_AT_LOG = "system leader: kill at write of log while serving"
 UNLINK, SET_ATTRIBUTES, OPEN, READ, WRITE, FSYNC = 10, 4, 14, 15, 16, 20
 
 
@@ -56,7 +56,7 @@ def mapped_life(rounds_ms):
 
 
 def kills_of(life):
-    turns = StateTurns(PLAN, None, OnlyStates(power=False))
+    turns = exploration(power=False).states
     turns.survey.take(pickle.loads(pickle.dumps(life)))
     return [order.state.crash for order in tried(turns.survey)], turns
 
@@ -70,7 +70,7 @@ def test_a_kill_moves_to_a_known_time_between_the_same_changes():
     assert not life.mapped_file()
     assert len({kill.kind for kill in kills}) > 3
     assert all(5 * MS <= kill.at_ns % (50 * MS) <= 40 * MS for kill in kills)
-    assert turns.replace_planned_faults
+    assert turns.tries(KILL_AT_LOG)
 
 
 def test_a_kind_without_a_known_time_is_left_to_real_kills():
@@ -85,7 +85,7 @@ def test_a_kind_without_a_known_time_is_left_to_real_kills():
             "(if it holds no data, name it in files_without_data)"
         )
     ]
-    assert not turns.replace_planned_faults
+    assert not turns.tries(KILL_AT_LOG)
 
 
 def test_the_gap_names_a_second_mapped_file_too():

@@ -18,7 +18,7 @@ from reprise.cluster.systems.services import further_nodes
 from reprise.cluster.systems.system import System
 from reprise.cluster.worlds.tape import Stream
 from reprise.commands.campaign.search.joint_workloads import WorkloadTurns, joined
-from reprise.commands.campaign.search.planner import SearchMode, fresh_attempt
+from reprise.commands.campaign.search.mode import SearchMode, fresh_attempt
 from reprise.commands.campaign.seeds.seed_plan import SeedPosition, in_turns, plan_seed
 from reprise.commands.campaign.shrink.smaller_scenarios import smaller_scenarios
 from reprise.commands.campaign.subjects.catalogue import subject_of

@@ -5,7 +5,6 @@ from pathlib import Path
 import pytest
 
 from reprise.cluster.systems.attributes import check_values
-from reprise.commands.campaign.search.planner import Planner, SearchMode
 from reprise.commands.campaign.seeds.seed_plan import SeedPosition
 from reprise.commands.campaign.systems.faults import everyday_list
 from reprise.commands.campaign.systems.resolved_run import resolve
@@ -13,7 +12,7 @@ from reprise.harness.scenario import Drawn, Scenario
 from reprise.nemesis.episodes.planned_fault_steps import draw_planned_fault
 from reprise.nemesis.episodes.planned_faults import PLANNED_FAULTS
 from reprise.nemesis.episodes.steps import check_steps
-from tests.unit.systems.test_everyday_faults import DRAW, facts_of, finish, listed, planner
+from tests.unit.systems.test_everyday_faults import DRAW, facts_of, listed, planner
 
 RAFT = str(Path(__file__).parents[3] / "examples/raft_store/system.py")
 STORE = {"system": RAFT, "workload": "register", "nodes": 3}
@@ -90,20 +89,6 @@ def test_the_seed_that_transfers_a_large_state_has_large_values():
     )
 
     assert plan.options["value_bytes"] == 16384
-
-
-@pytest.mark.parametrize(("lists_early", "numbers"), [(False, [5, 7]), (True, [2, 4, 7])])
-def test_a_long_budget_begins_the_list_of_a_cluster_after_its_first_recording(lists_early, numbers):
-    """A short one has time only for the first episodes."""
-    mode = SearchMode(profiles=True, is_long=True, lists_early=lists_early)
-    search = Planner(Scenario(**ETCD, world="local"), None, mode, ())
-    with_entries = []
-    for _ in range(8):
-        attempt = search.next_attempt()
-        finish(search, attempt)
-        with_entries += [attempt.number] if attempt.scenario.kind == PLANNED_FAULTS else []
-
-    assert with_entries == numbers
 
 
 @pytest.mark.parametrize(

@@ -16,7 +16,7 @@ from reprise.commands.campaign.run.executor import idle_share
 from reprise.commands.campaign.search import job
 from reprise.commands.campaign.search.budget import besides_load_s, budget_from, left_for_load_s
 from reprise.commands.campaign.search.many_seeds import SearchState
-from reprise.commands.campaign.search.planner import SearchMode
+from reprise.commands.campaign.search.mode import SearchMode
 from reprise.commands.cli import main
 from reprise.commands.cli.output import cause_lines, print_summary
 from reprise.harness.checkers.acceptance import MASKED
@@ -51,7 +51,7 @@ def cut_off(valid: Any = "unknown", waited_s: float = 0.0, **more: Any) -> dict[
 @pytest.fixture
 def found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
     """A function that searches a system whose runs end with these verdicts; None: it did
-    not start. A dict has the fields of its results.
+    not start. A dict has the fields of its results, and a function gets the scenario.
     """
 
     def searched(*verdicts: Any, **options: Any) -> tuple[Summary, list[int]]:
@@ -62,6 +62,7 @@ def found(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Any:
                 raise RunFailed("it did not start")
             if valid == "Ctrl-C":
                 raise KeyboardInterrupt
+            valid = valid(scenario) if callable(valid) else valid
             folder = store.create("set", start_time)
             folder.write_scenario("")
             (folder.path / "seed").write_text(str(scenario.seed))
@@ -381,7 +382,10 @@ def test_a_seed_at_full_speed_does_not_make_up_for_them(found) -> None:
     single = msgspec.structs.replace(SCENARIO, nodes=1)
     mode = SearchMode(profiles=True, workloads=("counter+register+set",))
 
-    runs = [True, *[cut_off()] * 3, True, *[cut_off()] * 5]
+    def passes_at_full_speed(scenario: Scenario) -> Any:
+        return scenario.kind == "full speed" or cut_off()
+
+    runs = [True, *[passes_at_full_speed] * 4, *[cut_off()] * 5]
 
     summary, _ = found(*runs, scenario=single, mode=mode)
 

@@ -64,7 +64,7 @@ def test_a_search_names_the_waits_of_its_seeds_and_states_among_its_gaps():
 
 
 def state(kind=CRASH_STATE, cost=1.0):
-    return SimpleNamespace(kind=kind, cost=cost)
+    return SimpleNamespace(state=SimpleNamespace(kind=kind, cost=cost))
 
 
 def after_passes_of(*times_s):

@@ -25,7 +25,7 @@ from reprise.cluster.reference.bugs.catalogue import get
 from reprise.commands.campaign.run.cutting_off import OutOfTime
 from reprise.commands.campaign.run.executor import RemoteWorkers, executor_for
 from reprise.commands.campaign.search.attempt import Attempt, finish
-from reprise.commands.campaign.search.planner import MIXED, fresh_attempt
+from reprise.commands.campaign.search.mode import MIXED, fresh_attempt
 from reprise.harness.scenario import Scenario
 
 BLIND_SEEDS = 200

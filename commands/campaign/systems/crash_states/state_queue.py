@@ -27,9 +27,15 @@ class Turn(NamedTuple):
     is_dear: bool = False
     rank: int = 0
 
+    @property
+    def is_repeat(self) -> bool:
+        """Whether this search has tried its goal, at another moment."""
+        return self == REPEAT
+
 
 NEW_AND_CHEAP: Final = Turn(float("-inf"))
-"""The earliest of all turns."""
+REPEAT: Final = Turn(float("inf"))
+"""The earliest of all turns, and the latest."""
 
 
 class QueuedCrash(NamedTuple):

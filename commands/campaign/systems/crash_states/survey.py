@@ -13,12 +13,12 @@ from __future__ import annotations
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
 from itertools import takewhile
-from math import inf
 from typing import Final
 
 from msgspec.structs import replace
 
 from reprise.cluster.trace import Started, Stopped
+from reprise.cluster.worlds.disks.file_kinds import ONLY, is_of_kind
 from reprise.commands.campaign.judge.goals import Ages, Goal, turn_by_age
 from reprise.commands.campaign.judge.run_record import (
     CONTROL,
@@ -44,11 +44,13 @@ from reprise.commands.campaign.systems.crash_states.crash_variants import (
 from reprise.commands.campaign.systems.crash_states.recording import ClusterRecording
 from reprise.commands.campaign.systems.crash_states.state_queue import (
     NEW_AND_CHEAP,
+    REPEAT,
     QueuedCrash,
     StateQueue,
     Turn,
 )
 from reprise.commands.campaign.systems.crash_states.states import PlannedCrash, StateOrder
+from reprise.harness.planned_fault_names import TOP_FOLDER, FileSite
 from reprise.harness.records.cluster_states import ClusterCrash, StateCounts
 from reprise.harness.scenario import Scenario, StateAim
 from reprise.nemesis.episodes.recording_stages import CRASH_OF_ALL, STAGE
@@ -76,6 +78,9 @@ class Survey:
         self._unproven: StateQueue | None = None
         """The recording whose control is under way."""
         self._under_way: Counter[str] = Counter()
+        self._lacks_kills = False
+        self._paths: defaultdict[str, set[str]] = defaultdict(set)
+        """By the kind of operation: the files on which the recordings with states have made it."""
         self._gaps: dict[str, None] = {}
         self._stages: dict[str, str] = {}
         """Each stage -> why no recording has it; empty if one has."""
@@ -109,6 +114,23 @@ class Survey:
         turns = (queue.planned[0].turn for queue in self._queues if queue.planned)
         return bool(self._unproven) or any(turn[:2] == NEW_AND_CHEAP[:2] for turn in turns)
 
+    @property
+    def next_turn(self) -> Turn | None:
+        """That of the next state; None if there is none for now."""
+        ready = [queue for queue in self._queues if queue.planned and queue is not self._unproven]
+        return min((queue.planned[0].turn for queue in ready), default=None)
+
+    def can_try(self, crash: str) -> bool:
+        """Return whether each kind of moment gets a variant with the name of this `crash`."""
+        if crash == KILL.name:
+            return not self._lacks_kills
+        return crash == POWER_LOSS.name and self._has_power
+
+    def has_moment_at(self, site: FileSite) -> bool:
+        """Return whether a recording has made this operation on such a file, in any phase."""
+        paths = self._paths.get(site.operation, ())
+        return any(is_of_kind(path, ONLY + site.files) for path in paths)
+
     def was_tried(self, goal: str) -> bool:
         """Return whether this search or an earlier night has tried `goal`."""
         return goal in self._earlier or self._goals[goal].is_in(self.covered)
@@ -125,6 +147,9 @@ class Survey:
             self._queues.append(
                 StateQueue(recording, [QueuedCrash(NEW_AND_CHEAP, "", control), *planned])
             )
+            for disk in recording.disks.values():
+                for operation in disk.recording.operations[disk.recording.start :]:
+                    self._paths[operation.kind].add(operation.path or TOP_FOLDER)
 
     def note_stages(self, recording: ClusterRecording) -> None:
         """Count a recording, and name the stages that it lacks until another has them."""
@@ -256,6 +281,7 @@ class Survey:
         aim = recording.scenario.drawn.states
         choice = CrashChoice(recording, aim.stage if aim else "", power=self._has_power)
         if choice.lacks_kills:
+            self._lacks_kills = True
             some = "some kinds of crash state have no kill"
             lack = "the crash states have no kills" if recording.mapped_file() else some
             self._gaps[f"{lack}: {recording.why_no_kill()}"] = None
@@ -278,7 +304,7 @@ class Survey:
                     )
                     yield QueuedCrash(turn, name, choice.first(kind, variant))
         for name, kind, variant in further * (_FURTHER_ROUNDS if goes_further else 0):
-            yield QueuedCrash(Turn(inf), name, choice.any(kind, variant))
+            yield QueuedCrash(REPEAT, name, choice.any(kind, variant))
 
     def _order_from(self, queue: StateQueue) -> StateOrder | None:
         """Take the next state of `queue`; None if that has given an equal one before."""

@@ -1,4 +1,4 @@
-"""The planner of ``explore --phase cluster`` and ``rejoin``: a search that only crashes one node of
+"""The source of ``explore --phase cluster`` and ``rejoin``: a search that only crashes one node of
 a running cluster at its file operations.
 
 A run without crashes shows the *crash sites*: the file operations of the leader and of a follower
@@ -11,7 +11,6 @@ from __future__ import annotations
 
 from collections import Counter, deque
 from collections.abc import Mapping, Sequence
-from math import inf
 from pathlib import Path
 from typing import Any, Final, NamedTuple, cast
 
@@ -28,13 +27,13 @@ from reprise.commands.campaign.judge.run_record import DISK_CONTROL, RunRecord
 from reprise.commands.campaign.search.attempt import Attempt
 from reprise.commands.campaign.search.attempt_result import AttemptResult
 from reprise.commands.campaign.search.many_seeds import SearchResult
-from reprise.commands.campaign.search.planner import PLAIN, Planner
+from reprise.commands.campaign.search.policy import Claim, Work
+from reprise.commands.campaign.search.sources.source import Answer, Source
 from reprise.harness.checkers.run.episode_facts import PLANNED_FAULT, SITES_SEEN
 from reprise.harness.checkers.run.rejoin import Rejoin
 from reprise.harness.errors import RunFailed
 from reprise.harness.generator import SECOND_NS
 from reprise.harness.planned_fault_names import SERVING, STARTING, FileSite, site_from
-from reprise.harness.records.coverage import Cell
 from reprise.harness.scenario import At, ExactFault, Scenario
 from reprise.harness.store import open_run
 from reprise.nemesis.disk_crash import REJOIN, arguments_of
@@ -70,7 +69,7 @@ class _FileCrash(NamedTuple):
         return f"{self.target}: {self.crash.operation} {self.crash.number} of {self.crash.path}"
 
 
-class FileCrashes(Planner):
+class FileCrashes(Source):
     """Plans the runs with one crash each for `scenario`. With `restart` the crash sites are those
     of a start.
     """
@@ -78,35 +77,34 @@ class FileCrashes(Planner):
     def __init__(
         self, scenario: Scenario, budget_s: float, *, restart: bool, power: bool, most: int | None
     ) -> None:
-        scenario = replace(scenario, rate=RATE_HZ, time_limit_s=1.0, must_strike=False)
-        super().__init__(scenario, None, PLAIN, ())
+        self.scenario = replace(scenario, rate=RATE_HZ, time_limit_s=1.0, must_strike=False)
+        self._number = 0
         self._restart, self._power, self._most = restart, power, most
         self._rare_s = 0.0 if restart else min(RARE_S, RARE_SHARE * budget_s)
         self._watched_s = WATCHED_S
         self._planned: dict[str, _FileCrash] = {}
         self._faults = deque([self._watching()])
 
-    def next_attempt(self, left_s: float = inf) -> Attempt | None:
-        """See `Planner`."""
-        if not self._faults:
-            return None
+    def claim(self, left_s: float) -> Claim | None:
+        return Claim(Work.NEW_FAULTS, self._watched_s) if self._faults else None
+
+    def next_attempt(self, left_s: float) -> Answer:
         fault, goals = self._faults.popleft()
         scenario = replace(self.scenario, seed=self.scenario.seed + self._number, faults=[fault])
         self._number += 1
         return Attempt(self._number - 1, scenario, goals=goals)
 
-    def learn_from_seed(self, result: AttemptResult) -> tuple[Cell, ...]:
+    def learn(self, result: AttemptResult) -> None:
         """Plan a crash at each site that a run without crashes has seen."""
-        self._controls.learn(self.scenario.workload, result.record)
         if result.record.goals or result.record.valid is not True:
-            return ()
+            return
         for planned in self._crashes_at(result.record.facts.get(SITES_SEEN, {})):
             if self._watched_s == WATCHED_S or planned.crash.operation == "rename":
                 self._planned[planned.name] = planned
         if self._watched_s < self._rare_s and not self._operations()["rename"]:
             self._watched_s = self._rare_s
             self._faults.append(self._watching())
-            return ()
+            return
         counts = Counter(planned.kind for planned in self._planned.values())
 
         def rank(planned: _FileCrash) -> tuple[int, ...]:
@@ -115,11 +113,9 @@ class FileCrashes(Planner):
 
         ranked = sorted(self._planned.values(), key=rank)
         self._faults.extend(map(self._crashing, ranked[: self._most]))
-        return ()
 
-    def goals(self, attempts: Sequence[RunRecord]) -> Goals:
-        """See `Planner`."""
-        return Goals(wanted=[*map(Goal, self._planned), *self._controls.goals], facts={_FIRED: 1})
+    def add_goals(self, goals: Goals, attempts: Sequence[RunRecord]) -> Goals:
+        return replace(goals, wanted=[*goals.wanted, *map(Goal, self._planned)], facts={_FIRED: 1})
 
     def result(self, found: SearchResult) -> OperationCrashes:
         """Return what the search has covered. Raises RunFailed if it failed without a crash."""

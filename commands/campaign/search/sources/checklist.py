@@ -12,6 +12,7 @@ from __future__ import annotations
 from collections import Counter
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from copy import deepcopy
+from functools import cached_property
 from math import inf
 from typing import Any, Final
 
@@ -23,6 +24,7 @@ from reprise.cluster.worlds.tape import Stream
 from reprise.commands.campaign.judge.fact_sums import sum_facts
 from reprise.commands.campaign.judge.goals import turn_by_age
 from reprise.commands.campaign.judge.run_record import TRIAL, RunRecord
+from reprise.commands.campaign.seeds.seed_plan import ListRank
 from reprise.harness.checkers.run.episode_facts import (
     EVENTS_SEEN,
     MESSAGES_TRIED,
@@ -47,10 +49,8 @@ TRIES_MAX: Final = 5
 """A planned fault that is never completed must not keep the search from all other faults."""
 MISSES_MAX: Final = 2
 """Nor must one whose fault has no effect."""
-REPEATS_RARER: Final = 3
-"""Once the list is done, it gets so many times fewer seeds."""
 EVENT_SEEDS_FOR_EACH_CORE: Final = 2
-"""Seeds with crashes after events have a light load. This is half of those that may run at once."""
+"""This is half of the runs that a search has at once."""
 _KNOWN_SHARE: Final = 2 / 3
 """A repeatable seed knows the results of this share of the listed seeds before it. The share is
 fixed so that ``--jobs`` changes nothing, and below 1 so that seeds can run in parallel.
@@ -58,6 +58,8 @@ fixed so that ``--jobs`` changes nothing, and below 1 so that seeds can run in p
 AGES: Final = "nights since the last try"
 """The part of `ChecklistProgress` with the `Ages` of all kinds of goal."""
 _TRIES: Final = "tries"
+_ENDED_A_RUN: Final = "ended a run"
+"""The planned faults during which a run has failed. Another try would meet the same bug."""
 _TURNS: Final = "turns of the draws"
 _OF_JUDGED_RUNS: Final = (
     PLANNED_BEGUN,
@@ -83,36 +85,28 @@ class _Turn(msgspec.Struct):
 
 
 class Checklist:
-    """Hands out the planned faults that `list_with` gives for the crash sites seen, to one of
-    `every` seeds from the `first` on.
+    """Hands out the planned faults that `list_with` gives for the crash sites seen.
 
     If it `is_repeatable`, what a seed gets does not depend on how many others run beside it. It
     goes on from the progress of `earlier` searches.
 
     A planned crash at messages first gets a few kinds of message, so that it keeps no other planned
-    fault waiting, and then a seed of its own for the rest.
-
-    If every seed may take planned faults and there are several `cores`, the list has priority. A
-    planned fault at messages then gets its own seed at once, and other runs use only the cores that
-    are left.
-
-    Crashes after Raft events do not wait for a turn of the list: the next seeds take them as soon
-    as their kinds were seen, in up to half of the runs. The rest of the list then begins too.
+    fault waiting, and then a seed of its own for the rest. If the list has the first `rank` and
+    there are several `cores`, it gets its own seed at once.
     """
 
     def __init__(
         self,
         list_with: Callable[[SeenSites], Costs],
         *,
-        first: int,
-        every: int,
         is_repeatable: bool,
         cores: int = 1,
+        rank: ListRank = "usual",
         earlier: ChecklistProgress | None = None,
     ) -> None:
-        self._goes_first = every == 1 and cores > 1 and not is_repeatable
-        self._cores = cores
-        self._list_with, self._every, self._is_repeatable = list_with, every, is_repeatable
+        self.rank = rank
+        self._goes_first = rank == "first" and cores > 1 and not is_repeatable
+        self._list_with, self._is_repeatable, self._cores = list_with, is_repeatable, cores
         self._earlier = earlier or {}
         self._progress = deepcopy({**self._earlier})
         # A planned fault that was tried and has no age counts as tried in the last night.
@@ -124,37 +118,47 @@ class Checklist:
         self._numbers: list[int] = []
         self.failed: list[str] = []
         """The planned faults of the runs that were invalid. A fix must meet them again."""
-        self._turns_taken = 0
-        """How many seeds have had a turn of the list."""
-        self._is_hurried = False
-        self._next_number = first
-        self._has_planned_faults = bool(list_with({}))
+        self._open_faults: Costs | None = None
+        """Kept until a seed begins or ends, since a search asks for them several times a second."""
         self.is_repeating = False
         """Whether the planned faults that were last `due` have all had their turn."""
 
-    def due(self, number: int, draw: Stream) -> Costs | None:
-        """Return the planned faults that the seed `number` may take; None if it must wait for
+    @cached_property
+    def is_empty(self) -> bool:
+        """Whether the search has no planned faults."""
+        return not self._list_with({})
+
+    @property
+    def has_open_faults(self) -> bool:
+        """Whether a planned fault waits for a seed."""
+        return bool(self._open())
+
+    @property
+    def has_seen_events(self) -> bool:
+        """Whether a run has printed Raft events."""
+        return EVENTS_SEEN in self._progress
+
+    @property
+    def awaited(self) -> list[int]:
+        """The seeds whose results may leave planned faults open, or bring new ones."""
+        return [number for number, turn in self._turns.items() if not turn.is_repeat]
+
+    @property
+    def needs_all_cores(self) -> bool:
+        """Whether a further run would slow down a list that goes first."""
+        return self._goes_first and len(self.awaited) >= self._cores
+
+    def due(self, draw: Stream) -> Costs | None:
+        """Return the planned faults that the next seed may take; None if it must wait for
         results.
         """
-        is_urgent = self._is_hurried and not self.earlier_ages.keys() >= self._open().keys()
-        if self._has_planned_faults and (at_events := self._new_at_events()):
-            self.is_repeating = False
-            return at_events
-        is_early = EVENTS_SEEN in self._progress and not self._turns_taken
-        has_turn = number >= self._next_number or is_early
-        if not self._has_planned_faults or not (has_turn or is_urgent):
-            return {}
-        if not self._take_results(self._numbers[: int(_KNOWN_SHARE * len(self._numbers))]):
-            return None
-        if not self._open():
-            awaited = [
-                seed_number for seed_number, turn in self._turns.items() if not turn.is_repeat
-            ]
-            if awaited and not self._is_repeatable:  # other kinds of run fill the time until then
-                return None if self._goes_first and len(awaited) >= self._cores else {}
-            if not self._take_results(awaited):
+        if not (found := self.new_at_events()):
+            known = int(_KNOWN_SHARE * len(self._numbers)) if self._is_repeatable else 0
+            if not self._take_results(self._numbers[:known]):
                 return None
-        found = self._new_at_events() or self._open()
+            if not (self._open() or self._take_results(self.awaited)):
+                return None
+            found = self.new_at_events() or self._open()
         if not self._has_core_for_events():
             found = {fault: found[fault] for fault in found if not is_at_event(fault)} or found
         self.is_repeating = not found
@@ -166,47 +170,54 @@ class Checklist:
             draw,
         )
 
-    def hurry(self) -> None:
-        """Let each seed take planned faults, as long as some were never tried."""
-        self._is_hurried = True
+    def new_at_events(self) -> Costs:
+        """Return the open crashes after events that have not had their chance, also on an earlier
+        night. One that the end of its seed has cut short gets a second.
+        """
+        if not (self.has_seen_events and self._has_core_for_events()):
+            return {}
+        old = {*self._progress.get(PLANNED_MISSED, ()), *self.earlier_ages}
+        old |= {fault for fault, tries in self._progress.get(_TRIES, {}).items() if tries > 1}
+        new = {fault: cost_s for fault, cost_s in self._open().items() if fault not in old}
+        return {fault: cost_s for fault, cost_s in new.items() if is_at_event(fault)}
 
     def hand_out(self, number: int, planned_faults: Sequence[str]) -> dict[str, tuple[str, ...]]:
         """Give `planned_faults` to a seed. Return the kinds of message that were tried, for each
         of them that now gets all its remaining ones.
         """
-        self._turns[number] = _Turn(planned_faults, self.is_repeating)
+        self._turns[number], self._open_faults = _Turn(planned_faults, self.is_repeating), None
         self._numbers.append(number)
-        if planned_faults and not self.is_repeating and all(map(is_at_event, planned_faults)):
-            return {}  # the rest of the list keeps its turn
-        self._turns_taken += 1
-        # The first seed shows crash sites, so the one that crashes there does not wait long.
-        step = min(self._every, 1 + self._turns_taken)
-        self._next_number = number + step * (REPEATS_RARER if self.is_repeating else 1)
         tried = self._progress.get(MESSAGES_TRIED, {})
         whole = [] if self.is_repeating else filter(self._fills_a_seed, planned_faults)
         return {fault: tuple(sorted(tried.get(fault, ()))) for fault in whole}
 
     def reserve(self, number: int, planned_faults: Sequence[str]) -> None:
-        """Note that a seed has `planned_faults` anyway. It takes no turn of the list."""
-        self._turns[number] = _Turn(planned_faults, is_repeat=False)
+        """Note that a seed has `planned_faults` anyway. No later seed waits for its result."""
+        self._turns[number], self._open_faults = _Turn(planned_faults, is_repeat=False), None
 
     def learn(self, number: int, record: RunRecord) -> None:
         """Take the `record` of a seed. What it has not completed, or not judged, is due again."""
+        if number not in self._turns:
+            self.learn_events(record)
+            return
         turn, facts = self._turns[number], record.facts
-        if record.valid is False:
-            self.failed += facts.get(PLANNED_BEGUN, ())
+        begun = facts.get(PLANNED_BEGUN, {})
         names = (SITES_SEEN, EVENTS_SEEN, *(_OF_JUDGED_RUNS if record.is_judged else ()))
-        tries = dict.fromkeys([*turn.planned_faults[:1], *facts.get(PLANNED_BEGUN, ())], 1)
-        turn.progress = {_TRIES: tries} | {name: facts[name] for name in names if name in facts}
+        progress = {name: facts[name] for name in names if name in facts}
+        progress[_TRIES] = dict.fromkeys([*turn.planned_faults[:1], *begun], 1)
+        if record.valid is False:
+            self.failed += begun
+            progress[_ENDED_A_RUN] = dict.fromkeys([*begun][-1:], 1)
+        turn.progress = progress
         if not self._is_repeatable:
-            sum_facts(self._progress, self._turns.pop(number).progress or {})
+            self._add(self._turns.pop(number).progress or {})
 
     def learn_events(self, record: RunRecord) -> None:
         """Take the kinds of event from a run without planned faults. A repeatable search takes only
         those of a trial, which it waits for: which seeds have ended depends on the number of jobs.
         """
-        if EVENTS_SEEN in record.facts and (record.state == TRIAL or not self._is_repeatable):
-            sum_facts(self._progress, {EVENTS_SEEN: record.facts[EVENTS_SEEN]})
+        counts = EVENTS_SEEN in record.facts and (record.state == TRIAL or not self._is_repeatable)
+        self._add({EVENTS_SEEN: record.facts[EVENTS_SEEN]} if counts else {})
 
     def learn_from_recording(self, turn: int, record: RunRecord) -> None:
         """Take the snapshot transfer of a recorded seed, if it had one with the draws of `turn`."""
@@ -214,7 +225,7 @@ class Checklist:
         if record.is_judged and facts.get(PLANNED_DONE):
             self._progress.setdefault(_TURNS, {TRANSFER: turn})
             names = [name for name in (SITES_SEEN, *_OF_JUDGED_RUNS) if name in facts]
-            sum_facts(self._progress, {name: facts[name] for name in names})
+            self._add({name: facts[name] for name in names})
 
     @property
     def transfer_turn(self) -> int:
@@ -231,12 +242,16 @@ class Checklist:
 
     def _take_results(self, numbers: Iterable[int]) -> bool:
         """Let the results of these seeds count, and return whether they have all come."""
-        awaited = [earlier for earlier in numbers if earlier in self._turns and self._is_repeatable]
+        awaited = [earlier for earlier in numbers if earlier in self._turns]
         if any(self._turns[earlier].progress is None for earlier in awaited):
             return False
         for earlier in awaited:
-            sum_facts(self._progress, self._turns.pop(earlier).progress or {})
+            self._add(self._turns.pop(earlier).progress or {})
         return True
+
+    def _add(self, progress: ChecklistProgress) -> None:
+        sum_facts(self._progress, progress)
+        self._open_faults = None
 
     def _planned_faults(self, progress: ChecklistProgress) -> Costs:
         seen = {**progress.get(SITES_SEEN, {})}
@@ -245,6 +260,11 @@ class Checklist:
         return self._list_with(seen)
 
     def _open(self) -> Costs:
+        if self._open_faults is None:
+            self._open_faults = self._find_open()
+        return self._open_faults
+
+    def _find_open(self) -> Costs:
         """Return the planned faults that wait for a seed, the least recently tried first."""
         taken = {fault for turn in self._turns.values() for fault in turn.planned_faults}
         tries, costs = Counter(self._progress.get(_TRIES, {})), self._planned_faults(self._progress)
@@ -263,17 +283,6 @@ class Checklist:
             fault: inf if fault in alone or self._fills_a_seed(fault) else costs[fault]
             for fault in left
         }
-
-    def _new_at_events(self) -> Costs:
-        """Return the open crashes after events that have not had their chance, also on an earlier
-        night. One that the end of its seed has cut short gets a second.
-        """
-        if EVENTS_SEEN not in self._progress or not self._has_core_for_events():
-            return {}
-        old = {*self._progress.get(PLANNED_MISSED, ()), *self.earlier_ages}
-        old |= {fault for fault, tries in self._progress.get(_TRIES, {}).items() if tries > 1}
-        new = {fault: cost_s for fault, cost_s in self._open().items() if fault not in old}
-        return {fault: cost_s for fault, cost_s in new.items() if is_at_event(fault)}
 
     def _has_core_for_events(self) -> bool:
         """The others keep the rest of the list and random episodes going."""
@@ -324,7 +333,8 @@ class Checklist:
         """Return where the next search goes on. After the last planned fault it begins anew, so
         that the crash sites of an earlier build are forgotten.
         """
-        progress = self._all_progress()
+        progress = {**self._all_progress()}
+        progress.pop(_ENDED_A_RUN, None)
         for planned in self.failed:
             progress.get(PLANNED_DONE, {}).pop(planned, None)
         return (
@@ -349,7 +359,9 @@ def _is_settled(planned: str, progress: ChecklistProgress) -> bool:
 
 
 def _may_come(planned: str, progress: ChecklistProgress) -> bool:
-    return not _is_settled(planned, progress) and _count(progress, _TRIES, planned) < TRIES_MAX
+    if _is_settled(planned, progress) or _count(progress, _ENDED_A_RUN, planned):
+        return False
+    return _count(progress, _TRIES, planned) < TRIES_MAX
 
 
 def _state(planned: str, progress: ChecklistProgress) -> str:
