@@ -213,6 +213,13 @@ class ProgramAuthor(Author):
             steps += self.with_those_out() if in_parts else ["await-calm"]
         return steps
 
+    def losses_in_syncs(self) -> Steps:
+        """All nodes lose power while they sync, again and again: one loss may well keep what was
+        acknowledged too early.
+        """
+        steps = ["await-writes 3", *self.in_sync("all"), "await-calm"] * TURNS
+        return steps[:-1]
+
     def interrupted_failovers(self) -> Steps:
         """A failover is cut short before one of the syncs with which a node takes part: one that
         has missed writes, or the bare majority that has them and restarts. What is half stored
@@ -417,6 +424,7 @@ def possible_openings(scope: Scope) -> set[str]:
     has_peers = len(scope.nodes) > 1 or scope.among_services
     planned = ["between_rounds"] if has_peers and "cut" in scope.verbs else []
     planned += ["torn_writes"] if {"power", "arm"} <= {*scope.verbs} else []
+    planned += ["losses_in_syncs"] if "power" in scope.verbs else []
     drawn = {*program_openings(scope)}
     planned += ["lagging_followers"] if "bare_majorities" in drawn and "cut" in scope.verbs else []
     planned += ["failing_maintenance"] if "failing_disk" in drawn and scope.maintenance else []

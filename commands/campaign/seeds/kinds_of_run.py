@@ -137,6 +137,10 @@ CLUSTER_EPISODES: Final = (
     "elections",
     "late_messages",
 )
+FIRST_ON_ONE_NODE: Final = ("losses_in_syncs",)
+"""Every seed of `ONE_NODE` begins so. The list of faults and the crash states are for the usual
+number of nodes, so nothing else aims at the syncs of a node that has no peer to repair it.
+"""
 FIRST_WITH_EVENTS: Final = ("leader_cut_off", "late_messages", "elections", "idle_clients")
 SINGLE_EPISODES: Final = (
     "all_maintenance",

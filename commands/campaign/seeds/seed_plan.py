@@ -332,6 +332,8 @@ def _with_faults(
     possible = possible_openings(scope)
     names = _rotated([name for name in order if name in possible], given, position)
     first = _first_episodes(names, turn)
+    if kind == kinds.ONE_NODE:
+        first = (*(name for name in kinds.FIRST_ON_ONE_NODE if name in possible), *first)
     if "acknowledged" in position.events and scope.fails_over:
         earliest = tuple(name for name in kinds.FIRST_WITH_EVENTS if name in possible)
         first = _first_episodes(names, turn - 1) if turn else earliest

@@ -360,8 +360,9 @@ def test_the_next_seed_is_planned_with_the_result_of_the_one_that_has_ended(tmp_
     planned, known, next_attempt = [], [], Planner.next_attempt
 
     def plan(planner, *arguments):
-        planned.append(len(known))
-        return next_attempt(planner, *arguments)
+        attempt = next_attempt(planner, *arguments)
+        planned.extend([len(known)] if attempt else [])
+        return attempt
 
     monkeypatch.setattr(Planner, "next_attempt", plan)
     monkeypatch.setattr(Planner, "learn_from_seed", lambda _, result: known.append(result) or ())
