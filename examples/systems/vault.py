@@ -17,6 +17,15 @@ from web import Connection
 
 from reprise import Node, System, decoding
 
+_RAFT_TIMERS = {
+    "performance_multiplier": "1",
+    # By default autopilot looks every 2 s at who has caught up, and promotes every 10 s.
+    "autopilot_update_interval": "200ms",
+    "autopilot_reconcile_interval": "200ms",
+}
+_AUTOPILOT = {"server_stabilization_time": "1s"}
+"""By default a node must be healthy for 10 s before it may vote."""
+
 
 class Client(Connection):
     """Registers are secrets; a set is the secrets below ``set/``."""
@@ -81,7 +90,7 @@ class Vault(System):
 
     def command(self, node: Node) -> list[Any]:
         """Start a server, which is sealed."""
-        raft = {"path": str(node.data), "node_id": node.name, "performance_multiplier": "1"}
+        raft = {"path": str(node.data), "node_id": node.name, **_RAFT_TIMERS}
         kinds = {"raft": raft, "file": {"path": str(node.data)}}
         storage = self.options["storage"]
         settings = {
@@ -101,6 +110,9 @@ class Vault(System):
             self._keys = client.ask("PUT", "sys/init", secret_shares=1, secret_threshold=1)
         elif not status["initialized"]:
             leader = self._active(node.peers) if node.rejoined else first
+            self.client(leader).ask(
+                "POST", "sys/storage/raft/autopilot/configuration", **_AUTOPILOT
+            )
             address = f"http://{leader.address}:{leader.port}"
             client.ask("PUT", "sys/storage/raft/join", leader_api_addr=address)
         if status["sealed"]:

@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import http.client
+import socket
 from collections.abc import Mapping
+from contextlib import suppress
 
 from reprise import Node
 
@@ -34,5 +36,10 @@ class Connection:
         return answer.status, data
 
     def close(self) -> None:
-        """Close the connection."""
+        """Close the connection, also while another thread waits for an answer. The server would
+        otherwise go on with a request that was given up, and Vault does not fail over meanwhile.
+        """
+        if connected := self._http.sock:
+            with suppress(OSError):
+                connected.shutdown(socket.SHUT_RDWR)
         self._http.close()
