@@ -8,12 +8,13 @@ a transaction open does not swallow their writes. Their keys differ in names and
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Any, Final
 
 import msgspec
 from msgspec.structs import replace
 
+from reprise.cluster.worlds.run_signals import RunSignals
 from reprise.cluster.worlds.world import World
 from reprise.harness.checkers.checker import Checker
 from reprise.harness.checkers.run.joint import ForEachWorkload, OfWorkloads
@@ -31,7 +32,7 @@ from reprise.harness.generator import (
     phases,
 )
 from reprise.harness.generator.context import mask_of
-from reprise.harness.history.joint import plain_name, qualified
+from reprise.harness.history.joint import plain_name, qualified, workload_of
 from reprise.harness.history.operation import BESIDE_THE_LOAD, NEMESIS, Operation
 from reprise.harness.runner.client import Client
 from reprise.harness.runner.test import Workload
@@ -61,9 +62,11 @@ def threads_each(concurrency: int, nodes: int) -> int:
     return -(-concurrency // nodes) * nodes + nodes
 
 
-def joined(parts: Sequence[JointPart], threads: int, burst: int) -> Workload:
+def joined(
+    parts: Sequence[JointPart], threads: int, burst: int, signals: RunSignals | None
+) -> Workload:
     """Return the workload that runs `parts` at once, each on so many `threads`. The load stays with
-    one part for `burst` operations.
+    one part for `burst` operations, and prefers those for whose operations the `signals` wait.
     """
     names = [part.workload.name for part in parts]
 
@@ -71,12 +74,18 @@ def joined(parts: Sequence[JointPart], threads: int, burst: int) -> Workload:
         loads = [getattr(part.workload, field) for part in parts]
         return [_qualified(name, load) for name, load in zip(names, loads, strict=True)]
 
+    def awaited() -> list[int]:
+        kinds = signals.awaited_kinds if signals else ()
+        # The first part has the operations beside the load.
+        wanted = {names[0] if f in BESIDE_THE_LOAD else workload_of(f) for f in kinds}
+        return [position for position, name in enumerate(names) if name in wanted]
+
     checkers, stimuli = _checkers(parts)
     return Workload(
         name="+".join(names),
         client=_JointClient([part.workload.client for part in parts], threads),
         generator=SharedLoad(
-            tuple(of_each("generator")), tuple(part.threads for part in parts), burst
+            tuple(of_each("generator")), tuple(part.threads for part in parts), burst, awaited
         ),
         readers=any_of(*of_each("readers")),
         final_generator=any_of(*of_each("final_generator")),
@@ -154,17 +163,24 @@ class _Qualified(msgspec.Struct, frozen=True):
 class SharedLoad(msgspec.Struct, frozen=True):
     """Takes `burst` operations from one of `loads`, then draws another. One whose `threads` are all
     busy is passed over. `left` operations are still to come from the load at `position`.
+
+    The draw is only among the positions that are `awaited`, if there are any: the run stands still
+    until these loads have come to a rare operation.
     """
 
     loads: tuple[Generator, ...]
     threads: tuple[range, ...]
     burst: int
+    awaited: Callable[[], Sequence[int]] = tuple
     position: int = 0
     left: int = 0
 
     def operation(self, context: Context) -> Answer:
         count = len(self.loads)
-        first = self.position if self.left else context.random.below(count)
+        first = self.position
+        if not self.left:
+            among = self.awaited() or range(count)
+            first = among[context.random.below(len(among))]
         for position in [*range(first, count), *range(first)]:
             own = self.threads[position]
             if not context.free & mask_of([*own]):
@@ -175,14 +191,14 @@ class SharedLoad(msgspec.Struct, frozen=True):
             if answer is not None and answer is not PENDING:
                 loads = (*self.loads[:position], answer[1], *self.loads[position + 1 :])
                 left = (self.left or self.burst) - 1
-                return answer[0], SharedLoad(loads, self.threads, self.burst, position, left)
+                return answer[0], replace(self, loads=loads, position=position, left=left)
         return PENDING
 
     def update(self, context: Context, event: Operation) -> Generator:
         if event.process == NEMESIS:
             return self
         loads = tuple([load.update(context, event) for load in self.loads])
-        return SharedLoad(loads, self.threads, self.burst, self.position, self.left)
+        return replace(self, loads=loads)
 
 
 class _JointClient:

@@ -73,7 +73,7 @@ class RunSignals(msgspec.Struct):
     """How many backups were restored so far."""
     spent: TimeSpent = msgspec.field(default_factory=TimeSpent)
     awaited_kinds: frozenset[str] = frozenset()
-    """The operations of promises that an episode waits for. The load prefers them."""
+    """The operations that an episode waits for. The load prefers them, or their workloads."""
 
 
 def signals_of(world: World) -> RunSignals:

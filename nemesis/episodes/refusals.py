@@ -30,7 +30,7 @@ READS: Final = ("read", "txn", "dequeue")
 """A correct system may refuse all other operations again and again."""
 _LEFT_TO_THE_ENDING: Final = ("cas", "delete", SPARE_DELETE, "compact", "acquire", "release")
 _RARE_KIND_NS: Final = SECOND_NS // 2
-"""How long an episode waits for a client to try one of these. It cannot ask for them."""
+"""How long an episode waits for a client to try one of these. It can ask only for workloads."""
 
 
 class Refused(NamedTuple):

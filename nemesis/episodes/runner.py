@@ -59,7 +59,13 @@ from reprise.nemesis.episodes.replica_steps import ReplicaSteps
 from reprise.nemesis.episodes.rollback_steps import RollbackSteps
 from reprise.nemesis.episodes.steps import EPISODE, FULL, check_steps
 from reprise.nemesis.episodes.version_steps import VersionSteps
-from reprise.nemesis.episodes.waits import REACTION_NS, ClientProgress, FailoverTimeout, wait_until
+from reprise.nemesis.episodes.waits import (
+    REACTION_NS,
+    ClientProgress,
+    FailoverTimeout,
+    wait_no_longer,
+    wait_until,
+)
 from reprise.nemesis.episodes.work_steps import WorkSteps
 from reprise.nemesis.fault_arguments import Arguments, FaultKind
 from reprise.nemesis.package import ListedNemesis
@@ -438,7 +444,7 @@ class _Runner:
             return is_excused() or not await cast("ReadyChecks", self._world).not_ready(nodes)
 
         if time_ms:
-            await outage(self._world, wait_until(self._world, is_over, int(time_ms) * MS_NS))
+            await outage(self._world, wait_no_longer(self._world, is_over, int(time_ms) * MS_NS))
             return
         late = await outage(self._world, until_ready(self._world, nodes, is_excused))
         self._episode.done["not_ready"] = dict(late)

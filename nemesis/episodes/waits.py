@@ -33,6 +33,20 @@ async def wait_until(
         await world.sleep(poll_ns)
 
 
+async def wait_no_longer(world: World, holds: Callable[[], object], limit_ns: int) -> bool:
+    """Like `wait_until`, but the limit also holds while an answer of `holds` is outstanding: a node
+    that does not serve may let its ready check hang for seconds.
+    """
+    answers: list[bool] = []
+
+    async def ask() -> None:
+        answers.append(await wait_until(world, holds, limit_ns))
+
+    world.spawn(ask())
+    await wait_until(world, lambda: answers, limit_ns)
+    return any(answers)
+
+
 class FailoverTimeout:
     """How long to wait for a new leader or a first write.
 

@@ -518,7 +518,7 @@ def _joint_load(
         promises |= load.promises
         aside |= dict.fromkeys(load.aside)
     return _Load(
-        workload=joined(parts, period, burst),
+        workload=joined(parts, period, burst, clients.signals),
         threads=len(names) * period,
         drawn=drawn,
         promises=promises,
