@@ -9,7 +9,7 @@ Needs nats-py: ``pip install 'reprise-harness[systems]'``.
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Sequence
+from collections.abc import Callable, Coroutine, Sequence
 from contextlib import aclosing, suppress
 from json import JSONDecodeError
 from typing import Any
@@ -42,6 +42,14 @@ from 2.10.0 on have the setting, but do not apply it to their Raft log (nats-ser
 """
 _PLACING_S = 0.5
 """How long the creation of a consumer may take; it never ends at a server that is down."""
+_AGAIN_S = 0.25
+"""JetStream drops a request that comes while it has no leader, so it is asked again this often."""
+_NO_WAIT: dict[str, Any] = {
+    "allow_reconnect": False,
+    "max_reconnect_attempts": 1,
+    "reconnect_time_wait": 0,
+}
+"""By default nats-py tries a refused connection again every 2 s, even if it may not reconnect."""
 _FIT = 'file=$1; shift; "$@" -t -c "$file" || sed -i /sync_interval/d "$file"'
 """Removes the setting for a release that does not know it."""
 
@@ -94,7 +102,7 @@ class Nats(Shipped):
     async def ready(self, node: Node) -> None:
         """Ask for something that only a cluster with a leader answers."""
         async with aclosing(await self.client(node)) as client:
-            await client.stream.account_info()
+            await first_answer(client.stream.account_info)
 
     async def leader(self, nodes: Sequence[Node]) -> str:
         return await named_by_most(self._leader, nodes)
@@ -129,7 +137,7 @@ class NatsClient:
         """Connect to one server, and to no other that it names."""
         url = f"nats://{node.address}:{node.port}"
         try:
-            await self._connection.connect(url, allow_reconnect=False, error_cb=_ignore, **login)
+            await self._connection.connect(url, error_cb=_ignore, **_NO_WAIT, **login)
         except BaseException:
             await self.aclose()  # nats-py leaves the socket of a failed greeting open
             raise
@@ -252,6 +260,22 @@ class NatsClient:
             raise BadReply(error.doc, "it is no acknowledgement") from error
         with decoding(acknowledgement):
             return int(acknowledgement.seq)
+
+
+async def first_answer(ask: Callable[[], Coroutine[Any, Any, object]]) -> None:
+    """Repeat a request until one is answered, and raise its error. Earlier ones are not given up,
+    so a slow server has the whole timeout of nats-py.
+    """
+    requests: list[asyncio.Task[object]] = []
+    try:
+        while not (done := [request for request in requests if request.done()]):
+            requests.append(asyncio.create_task(ask()))
+            await asyncio.wait(requests, timeout=_AGAIN_S, return_when=asyncio.FIRST_COMPLETED)
+        done[-1].result()
+    finally:
+        for request in requests:
+            request.cancel()
+        await asyncio.gather(*requests, return_exceptions=True)
 
 
 async def _ignore(error: Exception) -> None:

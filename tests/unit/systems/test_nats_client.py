@@ -9,7 +9,7 @@ import pytest
 from nats.errors import Error
 from nats.js.errors import APIError
 
-from reprise.cluster.systems.nats import NatsClient
+from reprise.cluster.systems.nats import NatsClient, first_answer
 
 
 @pytest.mark.slow
@@ -54,3 +54,34 @@ def test_a_setup_that_times_out_gives_the_last_error(error, words):
 
     with pytest.raises(TimeoutError, match=words):
         asyncio.run(client.setup(3, 0))
+
+
+@pytest.mark.slow
+def test_a_refused_connection_fails_without_a_pause(monkeypatch):
+    """Each start of a node would otherwise be noticed up to 2 s late."""
+    pauses = AsyncMock()
+    monkeypatch.setattr(asyncio, "sleep", pauses)
+    with socket.socket() as closed:
+        closed.bind(("127.0.0.1", 0))
+        node = SimpleNamespace(address="127.0.0.1", port=closed.getsockname()[1])
+        with pytest.raises(Error, match="no servers"):
+            asyncio.run(NatsClient().connect(node))
+
+    assert not any(call.args[0] for call in pauses.await_args_list)
+
+
+@pytest.mark.parametrize("answered", [0, 2])
+def test_a_request_is_repeated_until_any_is_answered(answered, monkeypatch):
+    """The first may have been dropped, or be slow. None is left behind."""
+    monkeypatch.setattr("reprise.cluster.systems.nats._AGAIN_S", 0)
+    replies = []
+
+    async def ask():
+        replies.append(reply := asyncio.get_running_loop().create_future())
+        if len(replies) == 3:
+            replies[answered].set_exception(APIError(description="no suitable peers"))
+        await reply
+
+    with pytest.raises(APIError, match="no suitable peers"):
+        asyncio.run(first_answer(ask))
+    assert all(reply.done() for reply in replies)
