@@ -120,8 +120,9 @@ class Vault(System):
 
     def ready(self, node: Node) -> None:
         """Wait until the node serves, and with Raft until it votes."""
-        self.client(node).ask("GET", "sys/mounts")
-        if self.options["storage"] == "raft" and not self.client(node).servers().get(node.name):
+        client = self.client(node)
+        client.ask("GET", "sys/mounts")
+        if self.options["storage"] == "raft" and not client.servers().get(node.name):
             raise ConnectionError("it does not vote yet")
 
     def setup(self, nodes: Sequence[Node]) -> None:

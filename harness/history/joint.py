@@ -6,6 +6,7 @@ workload, have no prefix.
 """
 
 from collections.abc import Iterable, Sequence
+from functools import lru_cache
 from typing import Final
 
 from msgspec.structs import replace
@@ -39,6 +40,9 @@ OF_CONVENTION: Final = {
 """The convention of a model of ``check`` -> the workload whose operations it reads."""
 CHOOSE_A_MODEL: Final = "choose the --model of one of them"
 
+_NAMES_MAX: Final = 1024
+"""A run has few names of operations, and takes each apart many times for each event."""
+
 BLANK: Final = Operation(process=NEMESIS, type="info", f="")
 
 
@@ -52,6 +56,7 @@ def qualified(workload: str, f: str) -> str:
     return f"{workload}/{f}"
 
 
+@lru_cache(maxsize=_NAMES_MAX)
 def workload_of(f: str) -> str:
     """Return the workload in the name of an operation, ``""`` if it has none."""
     workload = f.rpartition("/")[0]

@@ -19,8 +19,10 @@ from reprise.harness.runner.test import AFTER_FAULTS_NS, Test
 from reprise.harness.verdict import fails_so_far, safety_checkers
 
 INTERVAL_NS: Final = SECOND_NS // 2
-PAUSE_IN_CHECKS: Final = 20
-"""Clients stand still during a check, so the next one waits for so many times its duration."""
+PAUSE_IN_CHECKS: Final = 40
+"""Clients stand still during a check, so the next one waits for so many times its duration. A run
+needs about a fifth of a core, so the checks then add about a tenth.
+"""
 GROWTH: Final = 0.25
 """Each check reads the whole history, so it also waits until the run is so much older."""
 GROWN_MAX_NS: Final = 2 * SECOND_NS
