@@ -27,9 +27,9 @@ _BRIDGE = IPv4Interface(f"{BRIDGE_ADDRESS}/24")
 _HOSTS_MAX = 250
 _OWN = "/proc/thread-self/ns/net"
 _CLONE_NEWNET = 0x40000000
-_TCP = {"tcp_rto_max_ms": "1600", "tcp_retries2": "255", "tcp_syn_retries": "80"}
+_TCP = {"tcp_rto_max_ms": "1000", "tcp_retries2": "255", "tcp_syn_retries": "127"}
 """After a partition TCP sends again soon, and it still tries for minutes. Linux has the first since
-6.15.
+6.15, and allows no lower value.
 """
 
 
