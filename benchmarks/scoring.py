@@ -15,6 +15,7 @@ from __future__ import annotations
 import argparse
 from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
 from math import sqrt
 from pathlib import Path
 from statistics import NormalDist, median
@@ -26,6 +27,8 @@ from reprise.cluster.durations import seconds_in
 SEED_STEP = 1009
 ENDING_S = 5
 """So much of the budget is left for the start and the last reads of a schedule."""
+SIDE_BY_SIDE = 3
+"""Single schedules for so many bugs share the machine. That leaves two cores half idle."""
 JEPSEN_FAULTS = "kill,power,pause,partition,wrong-clock"
 
 
@@ -79,15 +82,17 @@ def score_schedules(
     """
     schedule = ["--nemesis", faults, "-o", "interval_s=5", "--rate", 200]
     schedule += ["--time-limit", seconds_in(given.budget) - ENDING_S]
+
+    def tries_of(at_once: int, bug: str) -> list[dict[str, Any]]:
+        run = [*bugs[bug], *schedule]
+        return [scheduled(bug, run, given, number, at_once) for number in range(given.searches)]
+
     for at_once in given.jepsen:
         found = 0
-        for bug, words in bugs.items():
-            run = [*words, *schedule]
-            results = [
-                scheduled(bug, run, given, number, at_once) for number in range(given.searches)
-            ]
-            found += sum(result["valid"] is False for result in results)
-            print(f"{bug:35}Jepsen, {at_once} at once: {_row(results)}", flush=True)
+        with ThreadPoolExecutor(max(1, SIDE_BY_SIDE // at_once)) as pool:
+            for bug, results in zip(bugs, pool.map(partial(tries_of, at_once), bugs), strict=True):
+                found += sum(result["valid"] is False for result in results)
+                print(f"{bug:35}Jepsen, {at_once} at once: {_row(results)}", flush=True)
         tries = len(bugs) * given.searches
         print(f"Jepsen, {at_once} at once: {found} of {tries} tries find their bug", flush=True)
 

@@ -54,13 +54,13 @@ SHARES: Final = {
     # Most bugs of an application need one fault at the right place, and the list has them all.
     Work.FAULTS_OF_AN_APPLICATION: AT_ONCE,
     # The head of the list, where only that tests a promise such as a rollback, or an event.
-    Work.FIRST_FAULTS: 8,
+    Work.FIRST_FAULTS: 24,
     # Most bugs of a store need a sequence of faults, and the first seeds have each kind once.
-    Work.FIRST_SEEDS: 4,
+    Work.FIRST_SEEDS: 12,
     # A kill or a power loss at a new kind of moment takes a second or two.
-    Work.CHEAP_STATES: 4,
+    Work.CHEAP_STATES: 12,
     # The rest of the list: each fault is new, but takes several seconds.
-    Work.NEW_FAULTS: 2,
+    Work.NEW_FAULTS: 6,
     # Other sequences and timings of faults that were all tried.
     Work.LATER_SEEDS: 1,
     # Partial losses and continued runs, at moments that have survived the plain crashes.

@@ -65,19 +65,19 @@ def test_work_that_is_due_at_once_comes_before_a_source_that_has_had_nothing():
 
 def test_sources_get_time_by_their_shares_and_not_by_their_numbers_of_runs():
     """A run that takes longer than was claimed costs its source the difference."""
-    faults, seeds = Endless(Work.NEW_FAULTS), Endless(Work.LATER_SEEDS)
-    turns = SourceTurns([faults, seeds], repeatable=False)
+    seeds, repeats = Endless(Work.LATER_SEEDS), Endless(Work.REPEATS)
+    turns = SourceTurns([seeds, repeats], repeatable=False)
 
-    assert Counter(turns_of(turns, 30)) == {faults: 20, seeds: 10}
-    assert Counter(turns_of(turns, 30, {faults: 4.0})) == {faults: 10, seeds: 20}
+    assert Counter(turns_of(turns, 30)) == {seeds: 20, repeats: 10}
+    assert Counter(turns_of(turns, 30, {seeds: 4.0})) == {seeds: 10, repeats: 20}
 
 
 def test_a_simulated_search_ignores_how_long_its_runs_took():
     """Its seeds are the same on every machine."""
-    faults, seeds = Endless(Work.NEW_FAULTS), Endless(Work.LATER_SEEDS)
-    turns = SourceTurns([faults, seeds], repeatable=True)
+    seeds, repeats = Endless(Work.LATER_SEEDS), Endless(Work.REPEATS)
+    turns = SourceTurns([seeds, repeats], repeatable=True)
 
-    assert Counter(turns_of(turns, 30, {faults: 4.0}, FAILED)) == {faults: 20, seeds: 10}
+    assert Counter(turns_of(turns, 30, {seeds: 4.0}, FAILED)) == {seeds: 20, repeats: 10}
 
 
 def test_a_source_saves_up_no_time_while_it_has_nothing():
@@ -122,7 +122,7 @@ def test_the_list_of_a_cluster_begins_after_its_first_episodes():
 
     kinds = [search.next_attempt().scenario.kind for _ in range(20)]
 
-    assert [at for at, kind in enumerate(kinds) if kind == PLANNED_FAULTS] == [4, 9, 15, 17, 19]
+    assert [at for at, kind in enumerate(kinds) if kind == PLANNED_FAULTS] == [4, 9, 15, 16, 17, 19]
 
 
 def test_a_fault_in_which_a_run_has_failed_is_not_tried_again_in_that_search():
