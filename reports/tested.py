@@ -133,7 +133,7 @@ def gap_phrases(search: Summary) -> list[str]:
     need more time.
     """
     table = table_of(search, search)
-    states = (["never completed"], ["no effect"], ["not yet", "in part"])
+    states = (["never completed"], ["no effect"], ["in part"], ["not yet"])
     of_list = [_phrase_of(table, *headings) for headings in states]
     return [*dict.fromkeys(filter(None, [*_first_gaps(search), *of_list, *table.gaps]))]
 

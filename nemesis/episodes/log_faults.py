@@ -7,11 +7,21 @@ episodes need not make clients depend on that node, and have time for several ro
 
 from __future__ import annotations
 
+import shlex
+from collections import Counter
+from collections.abc import Mapping, Sequence
 from dataclasses import replace
 from itertools import product
-from typing import Final
+from typing import Any, Final
 
-from reprise.harness.checkers.run.episode_effects import ExpectedEffect, crashed_at_its_site
+from reprise.cluster.trace import Reported
+from reprise.harness.checkers.run.abandoned_terms import tails_in
+from reprise.harness.checkers.run.episode_effects import (
+    ExpectedEffect,
+    crashed_at_its_site,
+    each_round_struck,
+    steps_with,
+)
 from reprise.harness.planned_fault_names import EventSite
 from reprise.nemesis.episodes.event_steps import AFTER_OUTAGE_MS, UNDER_LOAD_MS
 from reprise.nemesis.episodes.planned_fault_steps import (
@@ -120,6 +130,19 @@ def _interrupted_snapshots(author: PlannedFaultAuthor) -> Steps:
     return steps
 
 
+def _each_had_a_tail(done: Mapping[str, Any], events: Sequence[Reported]) -> bool:
+    """Each round releases the clients once, to give its leader a tail."""
+    return each_round_struck(done, events) and tails_in(events) >= steps_with("release", done)
+
+
+def _each_step_was_met(done: Mapping[str, Any], _events: Sequence[Reported]) -> bool:
+    """Maintenance that has worked without its crash has no such step, so nothing was missed."""
+    counts = Counter(done["counts"])
+    asked = {words[2] for words in map(shlex.split, done["steps"]) if words[0] == "maintain"}
+    worked = min((counts[f"maintenance {name}"] for name in asked), default=0)
+    return bool(counts["crash points"] + worked >= steps_with("await-crash", done))
+
+
 def _role(author: PlannedFaultAuthor) -> str:
     """The crash of a follower costs no election."""
     return author.pick("follower", "leader") if author.is_repeat else "follower"
@@ -135,7 +158,7 @@ OLD_LEADER: Final[ListedFault] = FaultTemplate(
     applies=_fails_over,
     needs=("cut", "kill", "hold-writes"),
     steps=_old_leader,
-    effect=ExpectedEffect("cut", crashed_at_its_site),
+    effect=ExpectedEffect("cut", crashed_at_its_site, in_full=_each_had_a_tail),
     cost_s=15,
     roles="none",
     at_events=("acknowledged", "voted"),
@@ -155,7 +178,7 @@ INTERRUPTED_SNAPSHOTS: Final = replace(
     applies=lambda target: _fails_over(target) and target.scope.maintenance,
     needs=("kill", "arm", "hold-writes"),
     steps=_interrupted_snapshots,
-    effect=ExpectedEffect("kill", crashed_at_its_site),
+    effect=ExpectedEffect("kill", crashed_at_its_site, in_full=_each_step_was_met),
     cost_s=10,
     at_events=("applied",),
 )

@@ -12,11 +12,12 @@ from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Any, Literal, get_args
 
+from reprise.cluster.trace import Reported
 from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.run import episode_facts as names
 from reprise.harness.checkers.run.episode_facts import COUNTS, INSTALLS, PLANNED_FAULT, SITES_SEEN
-from reprise.harness.checkers.run.fired_faults import FiredFault, fired_faults
-from reprise.harness.checkers.run.missed_faults import begun_faults, has_each_step_fired
+from reprise.harness.checkers.run.fired_faults import fired_faults
+from reprise.harness.checkers.run.missed_faults import BegunFault, begun_faults, has_each_step_fired
 from reprise.harness.checkers.traits import Traits
 from reprise.harness.history.operation import NEMESIS
 from reprise.harness.planned_fault_names import (
@@ -48,6 +49,21 @@ FiredName = Literal[
 """Names in the record of `harness.checkers.run.fired_faults`."""
 EvidenceTest = Callable[[Mapping[str, Any]], bool]
 """Looks at the completion of an episode."""
+RoundsTest = Callable[[Mapping[str, Any], Sequence[Reported]], bool]
+"""Looks at the completion of an episode, and at the Raft events that were printed during it."""
+
+
+def steps_with(verb: str, done: Mapping[str, Any]) -> int:
+    """Return how many steps of an episode have this verb."""
+    return sum(step.partition(" ")[0] == verb for step in done.get("steps", ()))
+
+
+def each_round_struck(done: Mapping[str, Any], _events: Sequence[Reported]) -> bool:
+    """An episode that has waited for several crashes or errors of a disk has had them all."""
+    crashes, errors = steps_with("await-crash", done), steps_with("await-error", done)
+    counts = Counter(done["counts"])
+    has_all = counts["crash points"] >= crashes and counts["disk errors"] >= errors
+    return crashes + errors <= 1 or has_all
 
 
 @dataclass(frozen=True)
@@ -62,6 +78,8 @@ class ExpectedEffect:
     """Whether an episode without its evidence had no target, so that another would not help."""
     needs_each_step: bool = False
     """Whether it is a sequence of faults, of which none may be missing."""
+    in_full: RoundsTest = each_round_struck
+    """Otherwise it has fired only in part."""
 
     def __post_init__(self) -> None:
         if self.fault not in get_args(FiredName) and (self.fault or not self.evidence):
@@ -149,19 +167,25 @@ def _of_planned_faults(
         if value.get("messages"):
             tried = facts[names.MESSAGES_TRIED].setdefault(value[PLANNED_FAULT], {})
             tried.update(dict.fromkeys(value["messages"], 1))
-        for fact in _facts_of_planned_fault(value, effect_of(value[PLANNED_FAULT]), begun.fired):
+        for fact in _facts_of_planned_fault(value, effect_of(value[PLANNED_FAULT]), begun, run):
             facts[fact][value[PLANNED_FAULT]] = 1
     for target, sites in facts.get(SITES_SEEN, {}).items():
         facts[SITES_SEEN][target] = dict(sites)
     return facts
 
 
+def _events_during(begun: BegunFault, run: Run) -> list[Reported]:
+    began_ns, ended_ns = begun.invocation.time_ns, (begun.completion or begun.invocation).time_ns
+    return [event for event in run.raft_events if began_ns <= event.at_ns <= ended_ns]
+
+
 def _facts_of_planned_fault(
-    done: Mapping[str, Any], effect: ExpectedEffect | None, fired: Sequence[FiredFault]
+    done: Mapping[str, Any], effect: ExpectedEffect | None, begun: BegunFault, run: Run
 ) -> list[str]:
-    """Return the facts that count a planned fault, during which these faults have `fired`."""
+    """Return the facts that count a planned fault, which has `begun` in `run`."""
     if effect is None:  # no fault of the list has this name
         return []
+    fired = begun.fired
     site = fault_and_site(target_and_fault(done[PLANNED_FAULT])[1])[1]
     has_evidence = effect.evidence is None or effect.evidence(done)
     is_at_site = not is_in_install(site) or installed()(done)
@@ -172,7 +196,8 @@ def _facts_of_planned_fault(
     if done.get("is_cut_short") or done.get("messages_left"):
         return facts
     if has_fired:
-        return [*facts, names.PLANNED_DONE]
+        is_in_part = not effect.in_full(done, _events_during(begun, run))
+        return [*facts, names.PLANNED_DONE, *[names.PLANNED_IN_PART] * is_in_part]
     void = [*facts, names.PLANNED_DONE, names.PLANNED_WITHOUT_TARGET]
     if done.get("messages"):  # its last kinds did not recur, and no kind gets a second turn
         return [*void, names.PLANNED_MISSED]

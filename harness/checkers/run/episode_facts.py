@@ -17,6 +17,10 @@ PLANNED_WITHOUT_TARGET = "everyday_faults_without_target"
 """The facts that count each planned fault. One that comes to its end is done if its fault has
 fired, or if it found no process or message to aim at. Otherwise it has missed.
 """
+PLANNED_IN_PART = "everyday_faults_done_in_part"
+"""Those among the done ones of which a round had no effect. They are not due again, since a store
+may never give that round its chance.
+"""
 MESSAGES_TRIED = "messages_tried"
 """The fact that has for each planned fault the kinds of message that have had their turn."""
 SITES_SEEN = "places_seen"

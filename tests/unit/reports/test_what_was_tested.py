@@ -66,7 +66,8 @@ def test_the_short_form_says_how_much_is_done_and_what_is_not():
     )
     assert gap_phrases(search) == [
         "no effect: worker (full disk: write of log while serving)",
-        "not yet: worker (long pause, 2 at files or children)",
+        "in part: worker (kill: child 2 while idle)",
+        "not yet: worker (long pause, power loss: rename of state while starting)",
         "no upgrade",
     ]
 
@@ -93,7 +94,7 @@ def test_the_pass_of_five_services_takes_few_lines_and_counts_what_it_leaves_out
     out = capsys.readouterr().out
     lines = out.splitlines()
     assert (len(lines) <= PASS_LINES, "gap 6" in out) == (not verbose, verbose)
-    assert verbose or "and 7 more gaps in the report" in out
+    assert verbose or "and 8 more gaps in the report" in out
     assert "1 cut off" in out
     assert max(map(len, lines)) <= WIDTH
 
