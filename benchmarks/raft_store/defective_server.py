@@ -1,8 +1,9 @@
-"""The server of examples/raft_store with one defect.
+"""The server of examples/raft_store with defects.
 
-    python -S defective_server.py ARGUMENTS_OF_THE_SERVER DEFECT
+    python -S defective_server.py ARGUMENTS_OF_THE_SERVER DEFECT[+DEFECT...]
 
 The defect ``old_disk`` is the class `OldDisk`: a subclass of the server or of its state machine.
+A server with several defects inherits from all of them, in their order.
 """
 
 # Importing pathlib would add to the system calls of every start.
@@ -18,15 +19,25 @@ from process import halt
 from server import Server, run
 
 
-def server_with(defect: str) -> type[Server]:
-    """Return the class of a server that has the defect."""
-    if defect == "none":
+def server_with(defects: str) -> type[Server]:
+    """Return the class of a server that has the defects, which are joined by ``+``."""
+    if defects == "none":
         return Server
+    classes = [*map(class_of, defects.split("+"))]
+    servers = [found for found in classes if issubclass(found, Server)]
+    machines = [found for found in classes if found not in servers]
+    server = type("DefectiveServer", (*servers, Server), {})
+    if machines:
+        server.machine_class = type("DefectiveMachine", (*machines, server.machine_class), {})
+    return server
+
+
+def class_of(defect: str) -> type:
+    """Return the subclass that is this defect."""
     name = defect.title().replace("_", "")
-    for module in ("known_defects", "further_defects", "real_defects", "operator_defects"):
-        if found := getattr(import_module(module), name, None):
-            is_server = issubclass(found, Server)
-            return found if is_server else type(name, (Server,), {"machine_class": found})
+    for group in ("known", "further", "real", "operator", "aimed"):
+        if found := getattr(import_module(f"{group}_defects"), name, None):
+            return found
     return halt(f"there is no defect {defect}")
 
 

@@ -1,7 +1,9 @@
 """Four crash-replay bugs of real Raft stores. real.toml describes them."""
 
-from machine import Changes, Command
-from process import halt
+from typing import Any
+
+from machine import Changes, Command, Machine, Outcome
+from process import halt, say
 from replica import Snapshot
 from server import Server
 
@@ -67,6 +69,43 @@ class MarkBeforeSnapshot(KeepsCleanState):
     def take_snapshot(self) -> None:
         self.mark_clean()
         Server.take_snapshot(self)
+
+
+class CountingMachine(Machine):
+    """No defect: it counts the writes. Only its digest has the count, no answer and no event."""
+
+    writes = 0
+
+    def execute(self, index: int, command: Command) -> Outcome:
+        self.writes += command[0] in (*WRITES, "add_once")
+        return super().execute(index, command)
+
+    def dump(self) -> dict[str, Any]:
+        return {**super().dump(), "writes": self.writes}
+
+    def load(self, snapshot: dict[str, Any]) -> None:
+        super().load(snapshot)
+        self.writes = snapshot.get("writes", 0)
+
+    def digest(self) -> dict[str, int]:
+        return {**super().digest(), "writes": self.writes}
+
+
+class MarksOnlyCount(KeepsCleanState):
+    """No defect: a start takes only the count of writes from the file `clean`. Beside this, the
+    only symptom of a defect with that mark is that replicas differ.
+    """
+
+    machine_class = CountingMachine
+
+    def recover_snapshot(self) -> None:
+        Server.recover_snapshot(self)
+        clean = self.first_record("clean", None)
+        if clean and clean["writes"] != self.machine.writes:
+            # Reprise makes nothing of this line. It tells a benchmark which defect a run has met.
+            side = "ahead of" if clean["writes"] > self.machine.writes else "behind"
+            say(f"the mark is {side} the snapshot")
+            self.machine.writes = clean["writes"]
 
 
 class IdleEpochs(Server):

@@ -15,7 +15,9 @@ RaftStore = EXAMPLE["RaftStore"]
 
 
 class DefectiveStore(RaftStore):
-    """The defect is a name in known.toml, further.toml or real.toml, or ``none``."""
+    """The defect is a name in known.toml, further.toml or real.toml, or ``none``. Several are
+    joined by ``+``.
+    """
 
     options = {**RaftStore.options, "defect": "none"}  # noqa: RUF012 - as users write it
     on_old_disk = old_disk_message = ""  # refusing_system.py has them

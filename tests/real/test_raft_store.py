@@ -28,6 +28,7 @@ ENTRIES = {
     "log_behind_snapshot": INTERRUPTED,
     "download_not_truncated": INTERRUPTED,
     "failed_install_ignored": INTERRUPTED,
+    "log_cut_before_snapshot": "system: interrupted snapshots after the event applied",
 }
 RULES = {
     "old_disk": "rollbacks",
@@ -40,6 +41,7 @@ RULES = {
     "log_behind_snapshot": "errors",
     "download_not_truncated": "nodes",
     "failed_install_ignored": "raft states",
+    "log_cut_before_snapshot": "errors",
 }
 
 
@@ -211,8 +213,9 @@ def test_the_correct_store_survives_a_crash_after_each_kind_of_event(tmp_path, f
     ],
 )
 def test_the_correct_store_survives_the_faults_at_its_log(tmp_path, fault):
-    """Each strikes."""
+    """Each strikes, in each of its rounds."""
     result = run(tmp_path, f"system: {fault}", system=EXAMPLE / "system.py")
 
     assert result.valid is True
     assert [*result.data["facts"]["everyday_faults_struck"]] == [f"system: {fault}"]
+    assert "everyday_faults_done_in_part" not in result.data["facts"]
