@@ -3,6 +3,7 @@
     python benchmarks/raft_defects.py [--only GROUP,DEFECT,none] [-- MORE OPTIONS]
     python benchmarks/raft_defects.py --aimed [--only DEFECT]
     python benchmarks/raft_defects.py --habit All [--only DEFECT,none]
+    python benchmarks/raft_defects.py --two [--budget 10m] [--searches 3]
 
 The store is examples/raft_store, and each defect is a subclass in raft_store/. The group ``known``
 was known while the search was built. The group ``further`` is retold from public reports, and its
@@ -20,6 +21,10 @@ each in further.toml, which must be invalid with the defect, and valid without i
 
 ``--habit`` gives the store these habits of tests/support/habits too, and two minutes for each
 recovery. It searches only the group ``real``.
+
+``--two`` gives the store two defects at once, whose only symptom is that replicas differ, and makes
+one search with ``--keep-going``. It prints whether a run of each was kept; the exit code is 1 if
+not. A node logs which of them it has met, and no checker reads that line.
 """
 
 import argparse
@@ -43,6 +48,12 @@ GROUPS = {
 }
 DEFECTS = {name: defect for group in GROUPS.values() for name, defect in group.items()}
 WITH_HABITS = ROOT / "tests" / "support" / "habits" / "system.py"
+TWO_DEFECTS = {
+    "mark_outlasts_install": "the mark is behind the snapshot",
+    "mark_before_snapshot": "the mark is ahead of the snapshot",
+}
+"""Each with the line that a node logs when it starts on what that defect has left."""
+WITH_TWO = "+".join([*TWO_DEFECTS, "marks_only_count"])
 VERDICTS = {0: "VALID", 1: "INVALID", 2: "UNKNOWN"}
 
 
@@ -127,15 +138,46 @@ def with_habits(names: list[str], given: argparse.Namespace, *, twin: bool) -> b
     return result["valid"] is True and not waits
 
 
+def defects_met(run: str) -> list[str]:
+    """Return those of `TWO_DEFECTS` that the logs of a stored run show."""
+    logs = "".join(log.read_text() for log in Path(run).glob("nodes/*/*.log"))
+    return [name for name, line in TWO_DEFECTS.items() if line in logs]
+
+
+def keeps_a_run_of_each(given: argparse.Namespace, number: int) -> bool:
+    """Search the store with two defects, and print which run that the result names shows which."""
+    words = [*search_words(subject({}), WITH_TWO), "--keep-going"]
+    result = searched("two", words, given, number, given.budget)
+    causes = [cause for cause in result.get("causes", ()) if cause["valid"] is False]
+    runs = []
+    for cause in causes:
+        windows = cause.get("windows", ())
+        print(f"{cause['cause']}; windows: {len(windows)}")
+        runs += [named["run"] for named in (cause, *windows) if named["run"]]
+    # A run that has met both shows neither apart.
+    kept = {
+        name: next((run for run in runs if defects_met(run) == [name]), "") for name in TWO_DEFECTS
+    }
+    for name, run in kept.items():
+        print(f"{name:35}{run or 'no run was kept'}")
+    has_each = all(kept.values())
+    print(result.get("error") or f"a run of each was kept: {'yes' if has_each else 'no'}")
+    return has_each
+
+
 def main() -> int:
     """Search each defect and then the correct store, or run the aimed episodes."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--only", help="these groups or defects, with none for the correct store")
     parser.add_argument("--aimed", action="store_true", help="run the aimed episodes instead")
     parser.add_argument("--habit", help="give the store these habits, joined by +")
+    parser.add_argument("--two", action="store_true", help="search two defects at once instead")
     add_options(parser, budget="3m", store="store/raft-defects")
     parser.set_defaults(searches=1, long_budget="0")
     given = parser.parse_args()
+    if given.two:
+        kept = sum(keeps_a_run_of_each(given, number) for number in range(given.searches))
+        return 0 if kept == given.searches else 1
     asked = given.only.split(",") if given.only else [*GROUPS, "none"]
     if unknown := [name for name in asked if name not in (*GROUPS, *DEFECTS, "none")]:
         parser.error(f"there is no group or defect {', '.join(unknown)}")

@@ -370,7 +370,8 @@ class Summary(RunResult, frozen=True, kw_only=True):
     def kept_runs(self) -> list[str]:
         """The folder of `run`, and then those of the other runs that a search has kept."""
         groups = (*self.causes, *self.violations, *self.accepted, *self.set_aside)
-        others = [group["run"] for group in groups]
+        windows = [window for group in self.causes for window in group.get("windows", ())]
+        others = [group["run"] for group in (*groups, *windows)]
         return [run for run in dict.fromkeys([self.run, *others]) if run]
 
     def _fields_always_written(self) -> set[str]:

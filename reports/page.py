@@ -76,6 +76,7 @@ from reprise.reports.verdicts import (
     shrink_command,
     stimuli,
 )
+from reprise.reports.window_phrases import window_phrase, windows_to_show
 from reprise.reports.wording import (
     counted,
     options_phrase,
@@ -242,6 +243,9 @@ def _of_search(results: RunResult) -> dict[str, Any]:
         "search": search,
         "runs_phrase": runs_phrase,
         "group_phrase": group_phrase,
+        "crash_windows": windows_to_show(search.causes) if search else [],
+        "window_phrase": window_phrase,
+        "link_to_run": link_to_run,
         "tested": table_of(search, results) if search else None,
         "states": states_phrase(search) if search else "",
         "happened": happened_phrase(search.happened) if search else "",

@@ -54,7 +54,7 @@ from reprise.harness.checkers.run.shared_data import DISTURBED
 from reprise.harness.checkers.run.unused_disks import NOT_FSYNCED
 from reprise.harness.history.shown import printable
 from reprise.harness.manual import with_installed_pages
-from reprise.harness.records.cause_groups import signature_of
+from reprise.harness.records.cause_groups import signature_of, windows_in
 from reprise.harness.records.job import JobPart, job_of
 from reprise.harness.run_result import Reproduction, RunResult, Summary
 from reprise.harness.store import NotARunFolder, open_run
@@ -78,6 +78,7 @@ from reprise.reports.services import (
 from reprise.reports.term_explanations import explained
 from reprise.reports.tested import progress_phrase, states_phrase
 from reprise.reports.totals import totals
+from reprise.reports.window_phrases import window_phrase, windows_to_show
 from reprise.reports.wording import (
     counted,
     options_phrase,
@@ -103,7 +104,8 @@ def finish(summary: Summary, *, quiet: bool, verbose: bool = False, all_runs: bo
     # A page for a run that was cut off is not worth more time after the budget.
     others = [group for group in summary.set_aside if group["outcome"] != "cut_off"]
     groups = [*summary.causes, *summary.violations, *summary.accepted, *others]
-    runs = [summary.run, *(group["run"] for group in groups)]
+    windows = [window for group in summary.causes for window in windows_in(group)]
+    runs = [summary.run, *(group["run"] for group in groups), *(window.run for window in windows)]
     for run in [*dict.fromkeys(filter(None, runs))][:PAGES_MAX]:
         write_report(open_run(Path(run)))
     if not quiet:
@@ -162,6 +164,7 @@ def _blocks(summary: Summary, *, verbose: bool = False, all_runs: bool = False) 
         Block(Need.ALWAYS, _sharing_hint(summary)),
         Block(Need.ALWAYS, wrapped("  stores:    ", summary.how_to_separate)),
         Block(Need.EVIDENCE, cause_lines(summary.causes, summary.run) if has_causes else []),
+        *window_blocks(summary),
         Block(Need.ALWAYS, wrapped("  error:     ", summary.error)),
         *_command_blocks(summary, card),
         Block(Need.ALWAYS, how_to_accept(summary)),
@@ -173,6 +176,19 @@ def _blocks(summary: Summary, *, verbose: bool = False, all_runs: bool = False) 
         Block(Need.SETTING, _counters(summary) if verbose else []),
         Block(Need.ALWAYS, [Verbatim(f"  report:    {summary.report}")]),
     ]
+
+
+def window_blocks(summary: Summary) -> list[Block]:
+    """Return the windows in which crash states have failed. Those of one cause are always shown."""
+    blocks: list[Block] = []
+    for heading, windows in windows_to_show(summary.causes):
+        lines = wrapped("  windows:   ", heading)
+        for number, window in enumerate(windows, 1):
+            lines += wrapped(f"  {number:>7}.   ", window_phrase(window))
+            if window.run:
+                lines.append(Verbatim(f"  {'':>8}   kept: {window.run}"))
+        blocks.append(Block(Need.EVIDENCE if blocks else Need.ALWAYS, lines))
+    return blocks
 
 
 def _loss_lines(summary: Summary, card: Card | None) -> list[str]:

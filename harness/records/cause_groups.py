@@ -16,6 +16,7 @@ from reprise.harness.checkers.accept_entries import without_covered
 from reprise.harness.checkers.acceptance import MASKED, Sighting
 from reprise.harness.checkers.checker import Valid, verdict_word
 from reprise.harness.checkers.signature import Cause
+from reprise.harness.records.crash_windows import CrashWindow
 from reprise.harness.records.failure_cause import causes_of, main_cause
 from reprise.harness.run_result import RunResult
 
@@ -44,11 +45,18 @@ class CauseGroup(msgspec.Struct, frozen=True, kw_only=True):
     """See `Sighting`."""
     signature: Cause
     """What `cause` is the text of."""
+    windows: list[CrashWindow] = []
+    """Where its crash states have failed."""
 
 
 def signature_of(group: Mapping[str, Any]) -> Cause:
     """Return the cause of a group among the attributes of a `RunResult`."""
     return Cause(**group["signature"])
+
+
+def windows_in(group: Mapping[str, Any]) -> list[CrashWindow]:
+    """Return the windows of a group among the attributes of a `RunResult`."""
+    return [CrashWindow(**window) for window in group.get("windows", ())]
 
 
 def cause_of(run: RunResult) -> str:

@@ -13,6 +13,7 @@ import pytest
 from msgspec.structs import replace
 
 import reprise
+from benchmarks.raft_defects import TWO_DEFECTS, WITH_TWO, defects_met
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.harness.records.cluster_states import STAGES_PASSED
 from reprise.harness.scenario import Scenario, StateAim, dump_scenario
@@ -131,6 +132,26 @@ def test_the_stage_of_a_real_bug_shows_it(tmp_path, defect, stage, checker):
     result = states_of(stage, tmp_path, defect=defect, recovery_timeout_s=8, snapshot_every=every)
 
     assert result.data["checkers"][checker]["valid"] is False
+
+
+@pytest.mark.long("bugs")
+def test_two_bugs_with_one_symptom_each_keep_a_run(tmp_path):
+    """The logs of the nodes tell which bug a run has met. No spare run is left over."""
+    settings = ["-o", f"defect={WITH_TWO}", "-o", "snapshot_every=50"]
+
+    done = command(*EXPLORE, *settings, "--store", tmp_path, "--json")
+
+    result = json.loads(done.stdout.splitlines()[-1])
+    [cause] = result["causes"]
+    runs = [window["run"] for window in cause["windows"]]
+    assert cause["cause"].startswith("nodes")
+    assert all([name] in map(defects_met, runs) for name in TWO_DEFECTS), done.stdout
+    assert f"fails in {len(runs)} separate windows" in done.stdout
+    assert all(Path(run, "report.html").exists() for run in runs)
+    page = Path(result["report"]).read_text()
+    assert all(f"{Path(run).name}/report.html" in page for run in runs)
+    named = {*runs, *(group["run"] for group in (cause, *result["set_aside"]))}
+    assert {str(state.parent.resolve()) for state in tmp_path.glob("*/2*/state")} <= named
 
 
 @pytest.mark.long("bugs")

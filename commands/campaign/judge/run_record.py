@@ -25,6 +25,7 @@ from reprise.harness.checkers.signature import Cause
 from reprise.harness.generator import SECOND_NS
 from reprise.harness.records.cause_groups import signatures_in
 from reprise.harness.records.coverage import Cell
+from reprise.harness.records.crash_windows import CrashPlaces
 from reprise.harness.records.finding_summaries import FindingSummary, finding_summaries
 from reprise.harness.run_result import RunResult
 
@@ -131,6 +132,10 @@ class RunRecord(msgspec.Struct, frozen=True, omit_defaults=True):
     """The first finding of each cause, accepted or not, and of each consequence."""
     user_checkers: tuple[str, ...] = ()
     """The names of the user's own checkers that have judged it."""
+    crash: CrashPlaces | None = None
+    """Of a crash state: where its nodes stood."""
+    spare_run: str = ""
+    """Its folder, if that is held only for a window, see `commands.campaign.search.spare_runs`."""
 
     def __post_init__(self) -> None:
         if self.causes:

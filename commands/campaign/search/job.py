@@ -34,6 +34,7 @@ from reprise.commands.campaign.search.many_seeds import (
 )
 from reprise.commands.campaign.search.planner import PLAIN, SearchMode
 from reprise.commands.campaign.search.runner import AttemptRunner
+from reprise.commands.campaign.search.spare_runs import with_windows
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.subjects.interface import Subject
 from reprise.commands.campaign.subjects.searching import Searching
@@ -175,6 +176,7 @@ def run_seeds(
             runner=runner,
             say=say,
         )
+        found = _with_a_run_for_each_window(found, runner)
         if found.records:
             folder = _run_to_show(found, runner)
             summary = _summary(subject.searching, scenario, found, mode, folder)
@@ -191,6 +193,23 @@ def run_seeds(
         error.summary = summary
         raise error
     return summary
+
+
+def _with_a_run_for_each_window(found: SearchResult, runner: AttemptRunner) -> SearchResult:
+    """Return `found` with the windows of its causes, and remove the spare runs that none needs."""
+    # A night that was killed after this step goes on with the records of removed runs.
+    others = [
+        msgspec.structs.replace(record, spare_run="")
+        if record.spare_run and not Path(record.spare_run).exists()
+        else record
+        for record in found.others
+    ]
+    causes = with_windows(found.causes, others)
+    needed = {window.run for group in causes for window in group.windows}
+    for record in others:
+        if record.spare_run not in needed:
+            runner.remove(record.spare_run)
+    return msgspec.structs.replace(found, causes=causes)
 
 
 def _run_to_show(found: SearchResult, runner: AttemptRunner) -> RunFolder:

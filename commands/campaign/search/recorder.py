@@ -3,6 +3,7 @@
 These stay: the first run of each cause, accepted or not, the first that breaks each guarantee,
 every run that was announced, one example of each group in `commands.campaign.search.accounts`, and
 a valid run to show. A seed in real time that did not pass stays too: it may never come again.
+Further failing crash states are held as `commands.campaign.search.spare_runs` says.
 """
 
 from __future__ import annotations
@@ -20,7 +21,6 @@ from reprise.commands.campaign.judge.run_record import (
     OF_RECORDINGS,
     TRIAL,
     UNCHECKED,
-    CauseAndAcceptance,
     RunRecord,
 )
 from reprise.commands.campaign.judge.verdict import is_suspect
@@ -30,6 +30,7 @@ from reprise.commands.campaign.search.attempt import Attempt
 from reprise.commands.campaign.search.attempt_result import AttemptResult
 from reprise.commands.campaign.search.planner import Planner
 from reprise.commands.campaign.search.runner import AttemptRunner
+from reprise.commands.campaign.search.spare_runs import KnownCauses, SpareRuns
 from reprise.harness.checkers.checker import Valid
 from reprise.harness.checkers.run.episode_facts import EVENTS_SEEN
 from reprise.harness.checkers.signature import Cause
@@ -71,6 +72,7 @@ class SearchRecorder:
         self._kept_accepted: set[Cause] = set()
         self._kept_groups: set[tuple[str | Cause, ...]] = set()
         self._valid_runs: dict[Path | None, str] = {}
+        self._spare_runs = SpareRuns()
         for record in earlier:
             self._add(record)
 
@@ -80,10 +82,11 @@ class SearchRecorder:
         return [*self.seeds, *self.others]
 
     @property
-    def known_causes(self) -> frozenset[CauseAndAcceptance]:
+    def known_causes(self) -> KnownCauses:
         """Those that have a stored run."""
         failures = ((cause, False) for cause in self.announced)
-        return frozenset([*failures, *((cause, True) for cause in self._kept_accepted)])
+        accepted = ((cause, True) for cause in self._kept_accepted)
+        return self._spare_runs.known([*failures, *accepted])
 
     def is_new_failure(self, record: RunRecord) -> bool:
         """Return whether a run has failed with a cause that was not yet announced."""
@@ -117,7 +120,9 @@ class SearchRecorder:
         if self._has_new_accepted(record):
             record = replace(record, run=self._stored(result))
         elif not self._stays(record, has_stopped=has_stopped):
-            unneeded, record = record.run, replace(record, run="")
+            is_spare = self._spare_runs.known().needs_spare(record)
+            unneeded, spare = ("", record.run) if is_spare else (record.run, "")
+            record = replace(record, run="", spare_run=spare)
         elif record.valid is not True:
             record = replace(record, run=self._stored(result))
         if record.is_failure and not self.has_failure:
@@ -186,6 +191,7 @@ class SearchRecorder:
     def _add(self, record: RunRecord) -> str:
         """Count `record`, and return the folder of the valid run whose place it takes, if any."""
         self.has_failure = self.has_failure or record.is_failure
+        self._spare_runs.add(record)
         must_stay = self._has_new_accepted(record)
         if must_stay:
             self._kept_accepted.update(record.accepted_causes)

@@ -26,7 +26,7 @@ from msgspec.structs import replace
 
 from reprise.cluster.long_waits import quiet_waits
 from reprise.cluster.worlds.linux.archives import unpack
-from reprise.commands.campaign.judge.run_record import NOT_STARTED, UNCHECKED, CauseAndAcceptance
+from reprise.commands.campaign.judge.run_record import NOT_STARTED, UNCHECKED
 from reprise.commands.campaign.run.cutting_off import OutOfTime, cutting_off, give_up_at
 from reprise.commands.campaign.run.evidence import ERROR_FILE, keeping_evidence
 from reprise.commands.campaign.run.interrupts import interruptible
@@ -42,6 +42,7 @@ from reprise.commands.campaign.search.attempt_result import (
     without_results,
 )
 from reprise.commands.campaign.search.determinism_check import NotDeterministic, check_determinism
+from reprise.commands.campaign.search.spare_runs import KnownCauses
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.commands.campaign.subjects.interface import Subject
 from reprise.commands.campaign.subjects.single_run import run_seed
@@ -69,7 +70,7 @@ class AttemptOrder(msgspec.Struct, frozen=True):
     cut_s: float = inf
     give_up_s: float = inf
     is_checked: bool = False
-    known_causes: frozenset[CauseAndAcceptance] = frozenset()
+    known_causes: KnownCauses = KnownCauses()
 
 
 class AttemptRunner(msgspec.Struct, frozen=True):
@@ -114,7 +115,8 @@ class AttemptRunner(msgspec.Struct, frozen=True):
         with ExitStack() as stack:
             with interruptible(), quiet_waits():
                 record, keep = stack.enter_context(tried_state(state))
-            if is_worth_keeping(record, order.known_causes):
+            known = order.known_causes
+            if is_worth_keeping(record, known.causes) or known.needs_spare(record):
                 with self._new_run(state.scenario) as folder:
                     record = replace(record, run=store_finished(keep(folder), folder).run)
         return result_with(order.attempt, record)
@@ -149,7 +151,7 @@ class AttemptRunner(msgspec.Struct, frozen=True):
             finished = finish(attempt, interrupt, subject)
         result = result_of(attempt, finished.results)
         causes = {(cause, False) for cause in result.record.causes}
-        is_new = result.record.is_failure and not order.known_causes >= causes
+        is_new = result.record.is_failure and not order.known_causes.causes >= causes
         is_slow = time.monotonic() - began_s >= _QUICK_S
         if self.store and (is_new or is_slow or finished.results.is_cut_off):
             with self._new_run(scenario) as folder:

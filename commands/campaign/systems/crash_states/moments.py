@@ -63,6 +63,13 @@ class MomentKind(NamedTuple):
         return f"{self.situation}: {between}" if self.situation else between
 
 
+class Step(NamedTuple):
+    """A change that is not routine. Its `label` has the operation and the kind of file."""
+
+    at_ns: int
+    label: str
+
+
 class _Change(NamedTuple):
     index_in_recording: int
     operation: FileOperation
@@ -81,6 +88,16 @@ def moments_by_kind(
             if only_stage in ("", moment.stage):
                 found[kind].append(moment)
     return {kind: found[kind] for kind in _rare_first(found)}
+
+
+def steps_by_node(recording: ClusterRecording) -> dict[str, list[Step]]:
+    """Return the steps of each node, in their order."""
+    changes = _changes(recording)
+    routine = _routine_labels(changes)
+    return {
+        node: [Step(operation.at_ns, label) for _, operation, label in own if label not in routine]
+        for node, own in changes.items()
+    }
 
 
 def _rare_first(found: Mapping[MomentKind, Sequence[CrashMoment]]) -> list[MomentKind]:

@@ -104,7 +104,7 @@ def tried_state(order: StateOrder) -> Iterator[tuple[RunRecord, Callable[[RunFol
         else:
             record = _own_part(record_of(finished.results, kind=order.kind), order.inherited)
             keep = partial(_keep, order.state, finished, masked, scratch)
-        yield replace(record, goals=order.goals), keep
+        yield replace(record, goals=order.goals, crash=order.state.places), keep
 
 
 def is_worth_keeping(state: RunRecord, known: AbstractSet[CauseAndAcceptance]) -> bool:

@@ -39,7 +39,8 @@ from reprise.commands.campaign.systems.crash_states.crash_variants import (
     ZEROS,
     CrashVariant,
 )
-from reprise.commands.campaign.systems.crash_states.moments import CrashMoment
+from reprise.commands.campaign.systems.crash_states.moments import CrashMoment, Step, steps_by_node
+from reprise.commands.campaign.systems.crash_states.places import nodes_at
 from reprise.commands.campaign.systems.crash_states.recording import ClusterRecording, RecordedLog
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.records.cluster_states import (
@@ -49,6 +50,7 @@ from reprise.harness.records.cluster_states import (
     ClusterCrash,
     Loss,
 )
+from reprise.harness.records.crash_windows import CrashPlaces
 from reprise.harness.scenario import Scenario
 from reprise.workloads.resuming import cut_history
 
@@ -83,6 +85,8 @@ class ClusterState(msgspec.Struct, frozen=True, kw_only=True):
     history: list[Operation]
     store: SharedStore | None = None
     """That of its recording. Without one, its images have all their bytes."""
+    places: CrashPlaces | None = None
+    """None if it was read from a stored run."""
 
     @property
     def digest(self) -> int:
@@ -156,7 +160,8 @@ def build_states(
         )
         for node, folder in recording.folders.items()
     }
-    built = {crash: _state(recording, disks, folders, crash) for crash in sorted(crashes)}
+    steps = steps_by_node(recording)
+    built = {crash: _state(recording, disks, folders, steps, crash) for crash in sorted(crashes)}
     return [built[crash] for crash in crashes]
 
 
@@ -164,6 +169,7 @@ def _state(
     recording: ClusterRecording,
     disks: Mapping[str, ReplayedDisk],
     folders: Mapping[str, ReplayedDisk],
+    steps: Mapping[str, Sequence[Step]],
     crash: PlannedCrash,
 ) -> ClusterState:
     at_ns = crash.at_ns
@@ -213,7 +219,12 @@ def _state(
     fault = Operation(time_ns=at_ns, process=NEMESIS, type="info", f=f, value=value)
     ended = replace(fault, value={**value, "nodes": [*nodes]})
     history = [*cut_history(recording.history, at_ns), fault, ended]
-    return ClusterState(crash=crash_record, cluster=cluster, history=history, store=recording.store)
+    # If nothing else tells which node has caused a failure, it is the one that was aimed at.
+    aimed_first = {crash.node: steps[crash.node], **steps}
+    places = CrashPlaces(crash.stage, crash.loss, nodes_at(recording, aimed_first, at_ns))
+    return ClusterState(
+        crash=crash_record, cluster=cluster, history=history, store=recording.store, places=places
+    )
 
 
 def _losses(disks: Mapping[str, ReplayedDisk], crash: PlannedCrash) -> dict[str, CrashState]:
