@@ -39,6 +39,7 @@ ROOT = Path(__file__).resolve().parents[1]
 sys.path.insert(0, str(ROOT))
 
 from benchmarks.scoring import add_options, score, score_schedules, searched  # noqa: E402 - needs the path
+from reprise.harness.records.cause_groups import signature_of  # noqa: E402 - follows the above
 
 EXAMPLE = ROOT / "examples" / "raft_store"
 SOURCE = ROOT / "benchmarks" / "raft_store"
@@ -152,7 +153,7 @@ def keeps_a_run_of_each(given: argparse.Namespace, number: int) -> bool:
     runs = []
     for cause in causes:
         windows = cause.get("windows", ())
-        print(f"{cause['cause']}; windows: {len(windows)}")
+        print(f"{signature_of(cause).words}; windows: {len(windows)}")
         runs += [named["run"] for named in (cause, *windows) if named["run"]]
     # A run that has met both shows neither apart.
     kept = {
