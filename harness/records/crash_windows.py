@@ -155,7 +155,7 @@ def _joined(
 ) -> list[list[StepPair]]:
     """Return the groups of linked pairs, all in the order in which they have first failed."""
     numbers = {pair: number for number, pair in enumerate(dict.fromkeys(pairs))}
-    for link in links:
+    for link in sorted(links):
         kept, dropped = sorted(numbers[pair] for pair in link)
         numbers = {pair: kept if own == dropped else own for pair, own in numbers.items()}
     return [
