@@ -156,4 +156,4 @@ def _cause_group(stored: Mapping[str, Any]) -> dict[str, Any]:
     """A group had nothing about accepting it, and its verdict only at the end of its cause."""
     valid = "unknown" if stored["cause"].endswith(": unknown") else False
     added = {"valid": valid, "known": "", "checker": "", "rough_entry": ""}
-    return {"entries": [], **added, **with_signature(stored)}
+    return {"entries": [], "windows": [], **added, **with_signature(stored)}
