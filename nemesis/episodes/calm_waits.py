@@ -46,9 +46,9 @@ class CalmWaits:
         def is_served() -> bool:
             return self._clients.writes > 0 and self._clients.served_at.keys() >= {*nodes}
 
-        if not is_served() and signals.has_failed:
-            signals.is_stuck = True  # it has its finding, so its last reads need not wait either
-        elif not is_served():
+        # A failed run does not wait here. But it is not stuck either: its nodes may only be slow,
+        # and its last reads may show a second finding.
+        if not is_served() and not signals.has_failed:
             self._episode.saw("clients were not served, with no fault in force", "waits in vain")
             # Calls that hang have not failed yet.
             await wait_until(world, lambda: is_served() or lasting(), gap_ns)

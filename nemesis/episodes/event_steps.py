@@ -86,7 +86,8 @@ def _in_election(author: PlannedFaultAuthor, how: str, kind: str) -> Steps:
         return [f"{how} all", *_on_return(how, kind)]
     lost, wait = f"{how} leader", f"await-crash {AFTER_OUTAGE_MS}"
     if kind == "leader":
-        return [lost, f"arm-event others {how} {kind}", wait]
+        # On a busy machine the election may be over before a later step could arm the others.
+        return [f"arm-event all {how} {kind}", lost, wait]
     return [f"arm-event follower {how} {kind}", lost, wait]
 
 

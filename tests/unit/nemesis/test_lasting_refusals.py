@@ -132,14 +132,14 @@ def test_a_stuck_kind_of_a_shipped_workload_stops_the_faults(f, error, waited_s)
     assert not refusals.lasting([], 0)
 
 
-@pytest.mark.parametrize(("writes", "is_stuck"), [(0, True), (1, False)])
-def test_a_failed_run_that_serves_nobody_waits_no_more(writes, is_stuck):
-    """One that serves again gets all its last reads, which may show what was lost."""
+@pytest.mark.parametrize(("writes", "served_at"), [(0, {}), (1, {"n1": 0})])
+def test_a_failed_run_waits_for_no_calm_but_keeps_its_last_reads(writes, served_at):
+    """They may show what was lost, also if some or all nodes serve only later."""
     world = World([])
     world.signals.has_failed = True
-    clients = SimpleNamespace(writes=writes, served_at={})
+    clients = SimpleNamespace(writes=writes, served_at=served_at)
     waits = CalmWaits(Faults(world), clients, EpisodeState(world), work_ns=SECOND_NS)
 
-    asyncio.run(waits.outlast(world.refusals, [], calm_ns=0))
+    asyncio.run(waits.outlast(world.refusals, ["n1", "n2"], calm_ns=0))
 
-    assert (world.signals.is_stuck, world.now_ns()) == (is_stuck, 0)
+    assert (world.signals.is_stuck, world.now_ns()) == (False, 0)

@@ -528,6 +528,20 @@ def test_an_entry_is_tried_only_if_the_record_of_faults_has_its_effect(fault, ha
     assert checklist.table() == {"a": {fault: state}}
 
 
+def test_a_fault_with_a_round_that_missed_is_tried_in_part_and_not_due_again():
+    """A repeat in which each round strikes makes it tried."""
+    entry, steps = f"a: kill {LOG}", ["await-crash 9", "await-crash 9"]
+    checklist = checklist_of(entry)
+    for number, (crashes, state) in enumerate([(1, "in part"), (2, "tried")]):
+        checklist.hand_out(number, [entry])
+        facts = facts_of(entry, steps=steps, counts={"crash points": crashes})
+        checklist.learn(number, record_of(facts))
+
+        assert checklist.table() == {"a": {f"kill {LOG}": state}}
+        assert checklist.tried_now() == [entry]
+        assert not checklist.for_next_search()
+
+
 def test_a_fault_that_has_missed_once_comes_again_and_one_in_a_run_without_verdict_too():
     """The next seed may have other settings."""
     checklist = checklist_of("a: kill", "a: long pause")

@@ -31,6 +31,7 @@ from reprise.harness.checkers.run.episode_facts import (
     PLANNED_BEGUN,
     PLANNED_DONE,
     PLANNED_FIRED,
+    PLANNED_IN_PART,
     PLANNED_MISSED,
     PLANNED_WITHOUT_TARGET,
     SITES_SEEN,
@@ -66,6 +67,7 @@ _OF_JUDGED_RUNS: Final = (
     PLANNED_DONE,
     PLANNED_MISSED,
     PLANNED_FIRED,
+    PLANNED_IN_PART,
     PLANNED_WITHOUT_TARGET,
     MESSAGES_TRIED,
 )
@@ -326,7 +328,11 @@ class Checklist:
             state = _state(planned, progress)
             target, fault = target_and_fault(planned)
             is_earlier = planned in earlier and state in ("tried", "in part", "not yet")
-            table.setdefault(target, {})[fault] = "tried earlier" if is_earlier else state
+            if _lacks_a_round(planned, progress):
+                state = "in part"
+            elif is_earlier:
+                state = "tried earlier"
+            table.setdefault(target, {})[fault] = state
         return table
 
     def for_next_search(self) -> ChecklistProgress:
@@ -336,7 +342,8 @@ class Checklist:
         progress = {**self._all_progress()}
         progress.pop(_ENDED_A_RUN, None)
         for planned in self.failed:
-            progress.get(PLANNED_DONE, {}).pop(planned, None)
+            for fact in (PLANNED_DONE, PLANNED_IN_PART):
+                progress.get(fact, {}).pop(planned, None)
         return (
             progress
             if any(_may_come(fault, progress) for fault in self._planned_faults(progress))
@@ -356,6 +363,11 @@ def _is_settled(planned: str, progress: ChecklistProgress) -> bool:
     """Return whether a planned fault is done, or more time would not bring its effect."""
     misses = _count(progress, PLANNED_MISSED, planned)
     return _count(progress, PLANNED_DONE, planned) > 0 or misses >= MISSES_MAX
+
+
+def _lacks_a_round(planned: str, progress: ChecklistProgress) -> bool:
+    """Return whether a planned fault is done, but never with an effect in each of its rounds."""
+    return 0 < _count(progress, PLANNED_DONE, planned) <= _count(progress, PLANNED_IN_PART, planned)
 
 
 def _may_come(planned: str, progress: ChecklistProgress) -> bool:
