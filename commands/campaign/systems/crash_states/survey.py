@@ -12,13 +12,15 @@ from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
+from fnmatch import fnmatchcase
 from itertools import takewhile
 from typing import Final
 
 from msgspec.structs import replace
 
+from reprise.cluster.ledger import legible
 from reprise.cluster.trace import Started, Stopped
-from reprise.cluster.worlds.disks.file_kinds import ONLY, is_of_kind
+from reprise.cluster.worlds.disks.file_kinds import LETTERS, kind_of_path
 from reprise.commands.campaign.judge.goals import Ages, Goal, turn_by_age
 from reprise.commands.campaign.judge.run_record import (
     CONTROL,
@@ -79,8 +81,8 @@ class Survey:
         """The recording whose control is under way."""
         self._under_way: Counter[str] = Counter()
         self._lacks_kills = False
-        self._paths: defaultdict[str, set[str]] = defaultdict(set)
-        """By the kind of operation: the files on which the recordings with states have made it."""
+        self._files: defaultdict[str, set[str]] = defaultdict(set)
+        """By operation: the kinds of file on which the recordings with states have made it."""
         self._gaps: dict[str, None] = {}
         self._stages: dict[str, str] = {}
         """Each stage -> why no recording has it; empty if one has."""
@@ -128,8 +130,10 @@ class Survey:
 
     def has_moment_at(self, site: FileSite) -> bool:
         """Return whether a recording has made this operation on such a file, in any phase."""
-        paths = self._paths.get(site.operation, ())
-        return any(is_of_kind(path, ONLY + site.files) for path in paths)
+        kinds = self._files.get(site.operation, ())
+        if LETTERS in site.files:
+            return any(fnmatchcase(kind, site.files) for kind in kinds)
+        return site.files in kinds
 
     def was_tried(self, goal: str) -> bool:
         """Return whether this search or an earlier night has tried `goal`."""
@@ -147,9 +151,7 @@ class Survey:
             self._queues.append(
                 StateQueue(recording, [QueuedCrash(NEW_AND_CHEAP, "", control), *planned])
             )
-            for disk in recording.disks.values():
-                for operation in disk.recording.operations[disk.recording.start :]:
-                    self._paths[operation.kind].add(operation.path or TOP_FOLDER)
+            self._note_files(recording)
 
     def note_stages(self, recording: ClusterRecording) -> None:
         """Count a recording, and name the stages that it lacks until another has them."""
@@ -245,6 +247,15 @@ class Survey:
             gaps=self.gaps,
             waited_out=dict(Counter(wait for state in states for wait in state.waited_out)),
         )
+
+    def _note_files(self, recording: ClusterRecording) -> None:
+        made = {
+            (operation.kind, operation.path)
+            for disk in recording.disks.values()
+            for operation in disk.recording.operations[disk.recording.start :]
+        }
+        for operation, path in made:
+            self._files[operation].add(kind_of_path(legible(path)) or TOP_FOLDER)
 
     def _of_crashes(self, goals: Iterable[str]) -> list[str]:
         variants = {variant.name for variant in self._variants}
