@@ -10,6 +10,8 @@ run; a node leaves -1, and the world sets it when it stores the event), `node` (
 group; 0 is the default group).
 """
 
+from typing import Final, NamedTuple
+
 import msgspec
 
 from reprise.cluster.raft_events import RaftEvent, UnreadLine
@@ -331,6 +333,29 @@ class Restored(_Fact, frozen=True, tag="restored"):
     applied_ns: int
 
 
+NEW_IDENTITY: Final = "new-identity"
+"""The action of the `Fault` by which a node gets another `Identity`."""
+
+
+class Identity(NamedTuple):
+    """What a system's program knows a node by."""
+
+    name: str
+    address: str
+
+
+class MembersListed(_Fact, frozen=True, tag="members_listed"):
+    """The sorted `lists` of members that nodes gave after `waited_ns`, and the errors of those that
+    were `silent`. The cluster had these `members` then, and the `former` ones had left it.
+    """
+
+    members: dict[str, Identity]
+    former: list[Identity]
+    lists: dict[str, list[str]] = {}
+    silent: dict[str, str] = {}
+    waited_ns: int = 0
+
+
 class ExitExcused(_Fact, frozen=True, tag="exit_excused"):
     """This incarnation ended by itself while the node `needed` was away, or just afterwards.
 
@@ -498,6 +523,7 @@ Event = (
     | Repaired
     | RestoreBegun
     | Restored
+    | MembersListed
     | ExitExcused
     | Asserted
     | AssertionsUnread

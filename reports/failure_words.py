@@ -19,6 +19,7 @@ _OF_TICKS: Final = {
     "jobs: no job is invented": "a job that nobody had submitted took effect",
     "jobs: no job takes effect twice": "a job took effect twice",
     "leases ran out": "a lease did not run out",
+    "lists of members agreed": "a list of members was wrong",
     "no epoch of a data key was used twice": "an epoch of a data key was used twice",
     "no identifier was returned twice": "an identifier was returned twice",
     "no write was lost; reads may be stale": "a write was lost",

@@ -46,6 +46,7 @@ _NOUNS: Final = {
     "clock-rate": ("drifting clock", ""),
     "clock-set": ("wrong clock", ""),
     "remove": ("removal of a member", "removals of a member"),
+    "new-identity": ("new name and address", "new names and addresses"),
     "add-learner": ("join without a vote", "joins without a vote"),
     "add": ("addition of a member", "additions of a member"),
     "membership-change": ("change of members", "changes of members"),

@@ -32,6 +32,7 @@ from reprise.cluster.trace import (
     KeysStored,
     Logged,
     MatchLost,
+    MembersListed,
     Passed,
     ReadAnswered,
     ReadAsked,
@@ -97,6 +98,7 @@ _FAULTS: Final = {
     "disk-slow": "the slow disk of",
     "disk-flip": "inverted bits in the files of",
     "remove": "the removal of the member",
+    "new-identity": "the new name and address of",
     "add": "the addition of the member",
     "hold": "a held message of",
     "hold-connection": "a held connection to",
@@ -558,6 +560,7 @@ _PHRASES: Final[dict[type, Callable[[Any], str]]] = {
     Reported: reported_phrase,
     RestoreBegun: lambda _: "is wiped for a restore",
     Restored: lambda event: f"was wiped, and got the backup that {event.saved_at} had saved",
+    MembersListed: lambda event: f"{counted(len(event.lists), 'node')} listed the members",
     Backtrace: _backtrace,
     ExitExcused: _exit_excused,
 }

@@ -121,6 +121,7 @@ _ATTRIBUTES: Mapping[str, ValueRule] = {
         (
             *("may_exit", "in_order", "assertions", "majority_serves", "one_log"),
             *("restores_online", "upgrades_after_crash", "may_downgrade"),
+            *("joins_as_new_node", "restores_to_new_nodes"),
         ),
         (lambda value: isinstance(value, bool), "true or false"),
     ),

@@ -47,7 +47,10 @@ OF_REPLICAS = (
     *("snapshot_received", "on_old_disk", "old_disk_message", "majority_serves"),
     *("one_log", "files_without_data", "on_wiped_disk", "wiped_disk_message"),
 )
-_OF_OPERATORS = ("restores_online", "upgrades_after_crash", "may_downgrade")
+_OF_OPERATORS = (
+    *("restores_online", "upgrades_after_crash", "may_downgrade"),
+    *("joins_as_new_node", "restores_to_new_nodes"),
+)
 _OPTIONAL_HOOKS = ("remove_member", "promote_member", "save_backup", "restore_backup")
 _MAELSTROM = "maelstrom"
 _FURTHER_PLACEHOLDERS = ("value_bytes", "slow", "rejoined", "member", "backup")
@@ -98,6 +101,8 @@ class Description(ServiceDescription, frozen=True, kw_only=True):
     save_backup: list[list[str]] = []
     restore_backup: list[list[str]] = []
     restores_online: bool = False
+    joins_as_new_node: bool = False
+    restores_to_new_nodes: bool = False
     upgrades_after_crash: bool = False
     may_downgrade: bool = False
     options: dict[str, _Value | Annotated[list[_Value], msgspec.Meta(min_length=1)]] = {}

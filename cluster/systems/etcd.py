@@ -70,6 +70,7 @@ class Etcd(Shipped):
     snapshot_received = "applying snapshot"
     raft_events = "etcd"
     maintenance = ("compact", "defragment", "hand_over")
+    joins_as_new_node = restores_to_new_nodes = True
     # A member that has lost its data must be removed and added again, says
     # https://etcd.io/docs/v3.5/op-guide/runtime-configuration/.
     on_wiped_disk = "refuse"
@@ -381,6 +382,14 @@ class EtcdClient:
         if self._prefix:  # an application may still write, and so raise the revision
             return {key: pair for key, pair in keys.items() if key.startswith(self._prefix)}
         return {**keys, "revision": _revision(answer)}
+
+    async def members(self) -> list[str]:
+        """Return the members that this one knows; it does not ask the leader."""
+        with decoding(await self.ask("cluster/member/list", {})) as answer:
+            return [
+                " ".join([member["ID"], member.get("name", ""), *member["peerURLs"]])
+                for member in answer["members"]
+            ]
 
     def _key(self, name: str) -> str:
         return _text(f"{self._prefix}{name}")

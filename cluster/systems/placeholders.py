@@ -47,7 +47,7 @@ def filled(word: str, node: Node, given: Mapping[str, Any]) -> str:
         "data": node.data,
         "folder": node.folder,
         "version": node.version,
-        **{peer.name: peer.address for nodes in lists.values() for peer in nodes},
+        **{peer.first_name: peer.address for nodes in lists.values() for peer in nodes},
         **given,
     }
 

@@ -22,6 +22,8 @@ ANSWER_S = 0.4
 _RESTING_ON = {
     "promote_member": ("add_member",),
     **dict.fromkeys(("save_backup", "restore_backup"), ("command", "client")),
+    "joins_as_new_node": ("prepare", "command", "client", "add_member", "remove_member"),
+    "restores_to_new_nodes": ("prepare", "command", "client", "restore_backup"),
     "on_wiped_disk": ("command",),
     "wiped_disk_message": ("command", "on_wiped_disk"),
 }

@@ -58,6 +58,8 @@ class Node:
         `writes` writes a file (name, text) there; None: that is this machine.
         """
         self.name = name
+        self.first_name = name
+        """Its name in steps and results. `name` and `address` change if it becomes a new node."""
         self.number = number
         self.address = address
         self.port = port
@@ -288,6 +290,10 @@ class System(Service):
     """The same for a member that has lost its disk, and starts as it did the first time."""
     restores_online: bool = False
     """Whether `restore_backup` needs a new cluster that runs, and not nodes that are down."""
+    joins_as_new_node: bool = False
+    """Whether a member that was removed may be added under a new name and address."""
+    restores_to_new_nodes: bool = False
+    """Whether a backup may be restored into nodes that all have new names and addresses."""
     files_without_data: Sequence[str] = ()
     """Mapped files whose content no start uses, such as ``"lock.mdb"`` or ``"*-shm"``: patterns for
     a name, or for a path below `Node.data`. A crash state may have an older content of them.

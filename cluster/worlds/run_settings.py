@@ -26,6 +26,8 @@ class RunSettings(msgspec.Struct, frozen=True, kw_only=True):
     """The nodes of each store whose client has `local_state`."""
     agree_ns: int = 0
     """How long they may take to agree while writes are held."""
+    members_agree_ns: int = 0
+    """How long the nodes' lists of members may be wrong; 0: the client has no `members`."""
     with_one_log: frozenset[str] = frozenset()
     """The nodes of which the system promises that they apply all writes in one order."""
     compares_at_calm: bool = False

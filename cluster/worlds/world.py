@@ -461,11 +461,11 @@ class Programs(Protocol):
 class MemberChanges(Protocol):
     """Additional method of a world with the capability ``member-hooks``."""
 
-    async def remove_member(self, node: str, timeout_ns: int) -> bool:
+    async def remove_member(self, node: str, timeout_ns: int, *, as_new: bool = False) -> bool:
         """Remove a node from its cluster, stop it and wipe its disk; its next start adds it again.
 
         Return whether that was done in time. If not, it is still done, and the node is then added
-        again at once. Only one node changes at a time.
+        again at once. Only one node changes at a time. `as_new`, it gets a new name and address.
         """
 
 

@@ -39,10 +39,14 @@ class Raft(Replica):
         if link and self.clock.now - max(link.opened_at, self.heard_at.get(peer, 0)) > SILENCE_S:
             link.close()
         if not (link and link.is_open):
-            link = self.links[peer] = self.network.connect(self.settings.addresses[peer])
+            link = self.links[peer] = self.network.connect(self.address_of(peer))
         if kind == "appended" and fields["match"] is not None:
             self.events.add("acknowledged", term=self.term, index=fields["match"])
         link.send({"kind": kind, "peer": self.name, "term": self.term, **fields})
+
+    def address_of(self, peer: str) -> str:
+        """A member that the command line lacks is found by its host name."""
+        return self.settings.addresses.get(peer, peer)
 
     def hear(self, kind: str, peer: str, term: int, **fields: Any) -> None:
         self.heard_at[peer] = self.clock.now
@@ -129,7 +133,7 @@ class Raft(Replica):
             return False
         near = {
             peer
-            for peer in self.settings.addresses
+            for peer in self.members
             if self.clock.now - max(self.led_since, self.heard_at.get(peer, 0)) < 2 * ELECTION_S
         }
         return self.is_majority({self.name, *near})

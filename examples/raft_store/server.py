@@ -3,6 +3,7 @@
     python -S server.py NAME FOLDER PEERS FIRST_MEMBERS SNAPSHOT_EVERY
 
 PEERS is ``n1=ADDRESS,n2=ADDRESS``. FIRST_MEMBERS is ``n1,n2``, or ``-`` for a node that joins.
+A member that joins later, and is not in PEERS, needs a name that resolves to its address.
 
 A request is a JSON list in one line. Its answer has one key: ``ok``, ``fail`` if it had no effect,
 or ``unknown``. Followers pass requests on to the leader.
@@ -79,7 +80,7 @@ class Server(Raft):
 
     def request(self, command: Command, reply: Reply, *, may_pass: bool = True) -> None:
         kind = command[0]
-        if kind in ("status", "snapshot", "backup", "digest", "nonce"):
+        if kind in ("status", "snapshot", "backup", "digest", "list", "nonce"):
             reply(self.answer_here(kind))
         elif self.role != "leader" and self.leader and may_pass:
             number = self.dice.roll()
@@ -108,6 +109,8 @@ class Server(Raft):
             return {"ok": self.machine.dump()}
         if kind == "digest":
             return {"ok": self.machine.digest()}
+        if kind == "list":
+            return {"ok": self.members}
         self.nonces += 1
         if not self.is_registered:
             return {"fail": "starting"}

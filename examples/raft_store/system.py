@@ -31,6 +31,7 @@ class RaftStore(System):
     on_old_disk = "refuse"
     old_disk_message = "was used before"
     restores_online = True
+    joins_as_new_node = restores_to_new_nodes = True
     upgrades_after_crash = may_downgrade = True  # all its versions have the same files
     server = Path(__file__).with_name("server.py")
 
@@ -136,6 +137,9 @@ class Client:
 
     def local_state(self) -> dict[str, int]:
         return self.ask("digest")
+
+    def members(self) -> list[str]:
+        return self.ask("list")
 
     # For the promises beside this file.
 

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 import base64
 import json
+import uuid
 from collections.abc import Sequence
 from contextlib import closing, suppress
 from pathlib import Path
@@ -101,6 +102,11 @@ class Client(Connection):
         with decoding(text):
             return json.loads(text)["Results"]
 
+    def members(self) -> list[str]:
+        """Return the servers of this node's own Raft configuration."""
+        with decoding(self.ask("GET", "operator/raft/configuration?stale")) as found:
+            return [f"{server['ID']} {server['Address']}" for server in found["Servers"]]
+
     def servers(self) -> dict[str, Any]:
         """Return the servers of the leader's Raft configuration, by their addresses."""
         found = self.ask("GET", "operator/raft/configuration")["Servers"]
@@ -121,6 +127,7 @@ class Consul(System):
     # into a new cluster.
     on_wiped_disk = "catch up"
     restores_online = True
+    joins_as_new_node = restores_to_new_nodes = True
     raft_events = "hashicorp"
     version = ("consul", "version")
     install = "micromamba install -c conda-forge consul"
@@ -137,7 +144,7 @@ class Consul(System):
             "server": True,
             "node_name": node.name,
             # A wiped server would draw a new id, and find its name reserved for the old one.
-            "node_id": f"00000000-0000-0000-0000-{node.number:012}",
+            "node_id": str(uuid.uuid5(uuid.NAMESPACE_DNS, node.name)),
             "data_dir": str(node.data),
             "bootstrap_expect": 0 if node.rejoined else len(node.nodes),
             "bind_addr": node.address,

@@ -3,7 +3,8 @@
 The first saves a backup at one node under load, with the system's own hook, and notes which
 acknowledged writes that backup must contain. The second kills and wipes all nodes, restores the
 backup, and tells the clients to forget their later writes. The nemesis that executes episodes calls
-both; checkers judge the restored data after the run.
+both; checkers judge the restored data after the run. ``restore-to-new-nodes`` is the second with
+new names and addresses.
 """
 
 from __future__ import annotations
@@ -80,7 +81,7 @@ class BackupSteps:
         else:
             self._episode.failed_at([node], error)
 
-    async def restore_backup(self) -> None:
+    async def restore_backup(self, *, as_new: bool = False) -> None:
         """Wipe all nodes, and restore the last backup. Afterwards clients may only read."""
         faults, backup = self._faults, self._backup
         if backup is None:
@@ -93,7 +94,8 @@ class BackupSteps:
         await faults.hold_clients()
         await faults.kill(faults.members)
         try:
-            await outage(self._world, self._world.restore_backup(backup.node, backup.applied_ns))
+            restoring = self._world.restore_backup(backup.node, backup.applied_ns, as_new=as_new)
+            await outage(self._world, restoring)
         except WorldFailed as failure:
             self._give_up(failure)
             return
@@ -106,6 +108,10 @@ class BackupSteps:
         if not self._episode.is_stuck():
             await self._replicas.await_agreement()
         faults.release_reads()
+
+    async def restore_to_new_nodes(self) -> None:
+        """As `restore_backup`, but each node gets a new name and a new address first."""
+        await self.restore_backup(as_new=True)
 
     def _checkpoints(self, *, is_kept: bool) -> list[Callable[[], None]]:
         return [memory.checkpoint(is_kept=is_kept) for memory in signals_of(self._world).memories]

@@ -88,7 +88,13 @@ class CrashSiteWatch:
         """Note that a step begins."""
         if verb in ("stop", "fail-disk", "roll-back", "wipe"):
             self._leave(nodes)
-        if verb in ("upgrade", "downgrade", "save-backup", "restore-backup"):
+        if verb in (
+            "upgrade",
+            "downgrade",
+            "save-backup",
+            "restore-backup",
+            "restore-to-new-nodes",
+        ):
             self._leave(self._faults.members)
         if verb == "stop":
             self._stopped = nodes

@@ -27,6 +27,7 @@ from reprise.harness.checkers.run.episode_facts import (
     DOWNGRADED,
     FILES_AWAITED,
     FIRST_FILES_LOST,
+    NEW_NODES,
     RESTORES,
     UPGRADED,
 )
@@ -62,7 +63,7 @@ from reprise.nemesis.episodes.planned_faults import (
     FaultTarget,
     FaultTemplate,
 )
-from reprise.nemesis.episodes.steps import FIRST_POWER, RESTORE_BACKUP
+from reprise.nemesis.episodes.steps import FIRST_POWER, RESTORE_BACKUP, RESTORE_TO_NEW_NODES
 
 LARGE_BYTES: Final = 1 << 20
 """A state of this size is larger than the chunks of most libraries."""
@@ -324,6 +325,19 @@ LIFE_OF_A_NEW_MEMBER: Final = replace(
     name="life of a new member",
     steps=operator_steps.life_of_a_new_member,
 )
+NEW_MEMBER: Final = replace(
+    SILENCE_AFTER_NEW_MEMBERS,
+    name="member with a new name and address",
+    needs=("replace", "kill", "hold-writes"),
+    steps=operator_steps.new_member,
+    effect=ExpectedEffect("new-identity", counted(NEW_NODES), needs_each_step=True),
+)
+SNAPSHOT_WITHOUT_A_MEMBER: Final = replace(
+    SILENCE_AFTER_NEW_MEMBERS,
+    name="snapshot while a member is out",
+    steps=operator_steps.snapshot_without_a_member,
+    cost_s=9,
+)
 WIPE: Final[ListedFault] = FaultTemplate(
     name="wiped disk",
     applies=lambda target: target.is_cluster and target.scope.fails_over,
@@ -346,6 +360,13 @@ RESTORE_OF_A_FOLLOWER: Final = replace(
     RESTORE,
     applies=lambda target: target.is_cluster and target.scope.tells_leader,
     roles="follower",
+)
+RESTORE_ELSEWHERE: Final = replace(
+    RESTORE,
+    name="restore to new nodes",
+    needs=(RESTORE_TO_NEW_NODES, "kill", "hold-writes"),
+    steps=operator_steps.restore_to_new_nodes,
+    effect=ExpectedEffect("new-identity", counted(NEW_NODES), needs_each_step=True),
 )
 UPGRADE: Final[ListedFault] = FaultTemplate(
     name="upgrade after a whole life",
@@ -496,9 +517,12 @@ FAULTS: Final = (
     KILL_OF_A_JOINER,
     REMOVAL_IN_A_FAILOVER,
     LIFE_OF_A_NEW_MEMBER,
+    NEW_MEMBER,
+    SNAPSHOT_WITHOUT_A_MEMBER,
     WIPE,
     RESTORE,
     RESTORE_OF_A_FOLLOWER,
+    RESTORE_ELSEWHERE,
     UPGRADE,
     DOWNGRADE,
     late_requests.SLICED_MESSAGES,

@@ -21,7 +21,7 @@ from reprise.nemesis.episodes.planned_fault_steps import (
 )
 from reprise.nemesis.episodes.program_schedule import LINK_DELAY_MS, SYNC_DELAY_MS, upgrade_steps
 from reprise.nemesis.episodes.schedule import Steps
-from reprise.nemesis.episodes.steps import RESTORE_BACKUP
+from reprise.nemesis.episodes.steps import RESTORE_BACKUP, RESTORE_TO_NEW_NODES
 
 SLOW_SYNC_MS, SLOW_JOIN_MS = 200, 12_000
 """A joiner with such a disk spends seconds on the log, and its timers meet each stage of that. The
@@ -95,6 +95,33 @@ def life_of_a_new_member(author: PlannedFaultAuthor) -> Steps:
     return [*steps, *_removal(author), "await-calm", *_WRITES_AND_RESTART_OF_ALL]
 
 
+def new_member(author: PlannedFaultAuthor) -> Steps:
+    """A new node takes the place of one that runs, and another that of one which has died. Its
+    peers must reach it as their leader too, and keep it in their snapshots.
+    """
+    node, other = author.victim, _another(author)
+    steps = [f"replace {node}", *author.failover(), "await-writes 5", "await-calm"]
+    steps += [*author.made_leader(node), "await-calm", f"kill {other}", *author.failover()]
+    steps += [f"replace {other}", "await-writes 5", "await-calm"]
+    return [*steps, *_snapshots_and_restart_of_all(author)]
+
+
+def snapshot_without_a_member(author: PlannedFaultAuthor) -> Steps:
+    """The snapshots lack the node, and only the log has its return when all restart. A member that
+    can comes back as a new node, so the first members cannot stand in for the forgotten ones.
+    """
+    verb = "replace" if "replace" in author.scope.verbs else "remove"
+    steps = [f"{verb} {author.victim}", *author.failover(), "await-writes 20", "await-members"]
+    steps += [*maintenance_steps("others", author.scope.maintenance), "await-calm"]
+    return [*steps, *_WRITES_AND_RESTART_OF_ALL[2:], *_snapshots_and_restart_of_all(author)]
+
+
+def restore_to_new_nodes(author: PlannedFaultAuthor) -> Steps:
+    """The backup may name the old members, and a later snapshot or start may bring them back."""
+    steps = [*_backup(author), RESTORE_TO_NEW_NODES, "await-reads 10", "await-calm"]
+    return [*steps, *_snapshots_and_restart_of_all(author)]
+
+
 def wipe(author: PlannedFaultAuthor) -> Steps:
     """Even correct Raft may lose a write that the wiped node has helped to commit, unless the
     others have it too.
@@ -104,12 +131,8 @@ def wipe(author: PlannedFaultAuthor) -> Steps:
 
 
 def restore(author: PlannedFaultAuthor) -> Steps:
-    """Writes lie on both sides of the maintenance, so the backup needs snapshot and log. Clients
-    read the restored data before they overwrite it.
-    """
-    steps = ["await-writes 20", *maintenance_steps("all", author.scope.maintenance)]
-    steps += ["await-writes 20", f"save-backup {author.victim}", "await-writes 5"]
-    return [*steps, RESTORE_BACKUP, "await-reads 10", *_WRITES_AND_RESTART_OF_ALL]
+    """Clients read the restored data before they overwrite it."""
+    return [*_backup(author), RESTORE_BACKUP, "await-reads 10", *_WRITES_AND_RESTART_OF_ALL]
 
 
 def upgrade(author: PlannedFaultAuthor) -> Steps:
@@ -129,6 +152,16 @@ def downgrade(author: PlannedFaultAuthor) -> Steps:
     scope = author.scope
     steps = [*upgrade_steps(scope), *maintenance_steps("all", scope.maintenance), "await-writes 20"]
     return [*steps, *["downgrade all"] * scope.upgrades, *_WRITES_AND_RESTART_OF_ALL]
+
+
+def _backup(author: PlannedFaultAuthor) -> Steps:
+    """Writes lie on both sides of the maintenance, so the backup needs snapshot and log."""
+    steps = ["await-writes 20", *maintenance_steps("all", author.scope.maintenance)]
+    return [*steps, "await-writes 20", f"save-backup {author.victim}", "await-writes 5"]
+
+
+def _snapshots_and_restart_of_all(author: PlannedFaultAuthor) -> Steps:
+    return [*maintenance_steps("all", author.scope.maintenance), *_WRITES_AND_RESTART_OF_ALL]
 
 
 def _another(author: PlannedFaultAuthor) -> str:

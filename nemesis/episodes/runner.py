@@ -178,12 +178,12 @@ class _Runner:
         self._replicas = ReplicaSteps(self._faults, clients, self._episode)
         self._installs = InstallWatch(self._faults, self._episode, self._replicas, self.sites)
         rollbacks = RollbackSteps(self._faults, self._episode, self.await_calm, self._await_writes)
+        self._members = MemberSteps(self._faults, self._episode, self._failover_timeout)
         self._parts = (
             *(self, self._messages, self._work, self._children, self._crashes, self._faults),
-            *(self._replicas, self._installs, rollbacks, self._maintenance),
+            *(self._replicas, self._installs, rollbacks, self._maintenance, self._members),
             MajoritySteps(self._faults, clients, self._episode),
             FirstPower(self._faults, self._episode, self.await_writes),
-            MemberSteps(self._faults, self._episode, self._failover_timeout),
             VersionSteps(self._faults, self._episode, self.await_ready, self._await_writes),
             BackupSteps(self._faults, clients, self._episode, self._replicas, self),
         )
@@ -545,6 +545,7 @@ class _Runner:
             if self._episode.done["not_ready"]:
                 return
         self.sites.all_are_ready()
+        self._members.all_are_ready(whole)
         calm_ns = self._world.now_ns()
         serving = whole if self._serve_everywhere else []
         if self._refusals is not None:
@@ -564,6 +565,8 @@ class _Runner:
             await self._calm.outlast(self._refusals, servers, calm_ns)
         if self._settings.replicas and self._settings.compares_at_calm:
             await self._compare_replicas()
+        if self._settings.compares_at_calm and not self._episode.is_stuck():
+            await self._members.await_members()
         self._installs.all_have_caught_up()
         self._crashes.enter(faults.members)
 

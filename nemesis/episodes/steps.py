@@ -36,7 +36,11 @@ FIRST_POWER: Final = "first-power"
 """The one verb that a world must know of before its nodes start."""
 
 RESTORE_BACKUP: Final = "restore-backup"
-"""The one verb that takes acknowledged writes back, which not every workload can judge."""
+RESTORE_TO_NEW_NODES: Final = "restore-to-new-nodes"
+"""The verbs that take acknowledged writes back, which not every workload can judge."""
+
+NEW_MEMBERS, RESTORES_TO_NEW_NODES = "new-members", "restores-to-new-nodes"
+"""What the verbs need that give nodes new names and addresses. The system must allow that too."""
 
 ROLES: Final = (
     "leader",
@@ -94,10 +98,12 @@ VERBS: Final = {
     "roll-back": Verb(("ROLE",), "old-disks"),
     "wipe": Verb(("ROLE",), "wipes"),
     "remove": Verb(("ROLE",), "member-hooks"),
+    "replace": Verb(("ROLE",), NEW_MEMBERS),
     "upgrade": Verb(("ROLE",), "versions"),
     "downgrade": Verb(("ROLE",), "versions"),
     "save-backup": Verb(("ROLE",), "backups"),
     RESTORE_BACKUP: Verb((), "backups"),
+    RESTORE_TO_NEW_NODES: Verb((), RESTORES_TO_NEW_NODES),
     "hold-message": Verb(("ROLE",), "moments"),
     "hold-connection": Verb(("ROLE", "SENDERS", "NUMBER"), "held-connections", optional=1),
     "slice-messages": Verb(("ROLE",), "moments"),
@@ -137,6 +143,7 @@ VERBS: Final = {
     "await-file": Verb(("ROLE", "NAME"), "disk-ledger"),
     "await-install": Verb(("ROLE",), "hold-writes"),
     "await-agreement": Verb((), "hold-writes"),
+    "await-members": Verb((), "hold-writes"),
     "await-majority": Verb((), "hold-writes"),
     "await-maintenance": Verb(),
     "await-leader": Verb(),

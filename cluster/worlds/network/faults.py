@@ -73,6 +73,7 @@ class HostNetwork:
         self._faults: dict[Link, LinkFault] = {}
         self._shaped: dict[str, HostChange] = {}
         self._held: dict[str, HeldConnection] = {}
+        self._silences: dict[str, NodeSilence] = {}
         self._reported: dict[str, int] = {}
         """Packets that `swallowed` has already returned."""
         self._queue_drops: dict[str, int] = {}
@@ -124,19 +125,26 @@ class HostNetwork:
 
     def silence_of(self, node: str) -> NodeSilence:
         """Return what keeps `node` silent while it has no power; there must be other nodes."""
+        self._silences[node] = NodeSilence(*self._surroundings(node))
+        return self._silences[node]
+
+    def _surroundings(self, node: str) -> tuple[str, list[str], list[str]]:
+        """Return the namespace of `node`, and the IP and MAC addresses of the others."""
         peers = [interface for name, interface in self._nodes.items() if name != node]
         macs = [interface.mac_address for interface in peers if interface.mac_address]
-        return NodeSilence(
-            self._nodes[node].namespace, [interface.address for interface in peers], macs
-        )
+        return self._nodes[node].namespace, [interface.address for interface in peers], macs
 
     def move(self, node: str, interface: NodeInterface) -> None:
         """Give a node another interface, and apply its faults there."""
+        is_in_place = interface.namespace == self._nodes[node].namespace
         self._nodes[node] = interface
+        for name, silence in self._silences.items():
+            silence.follow(*self._surroundings(name))
         if held := self._held.pop(node, None):
             held.release()
         self._apply_tables()
-        self._shaped.pop(node, None)
+        if not is_in_place:  # its queues are gone with its namespace
+            self._shaped.pop(node, None)
         if self._faults:
             self._apply_queues()
             self._apply_rates()

@@ -76,10 +76,18 @@ class NodeSilence:
     def __init__(
         self, namespace: str, peers: Sequence[str], mac_addresses: Sequence[str] = ()
     ) -> None:
+        self._namespace = namespace
         self._runner = LocalRunner(namespace)
         self._peers = peers
         self._mac_addresses = mac_addresses
         self._is_in_force = False
+
+    def follow(self, namespace: str, peers: Sequence[str], mac_addresses: Sequence[str]) -> None:
+        """Take over the interfaces that nodes have now. Rules of an old namespace end with it."""
+        if namespace != self._namespace:
+            self._namespace, self._runner = namespace, LocalRunner(namespace)
+            self._is_in_force = False
+        self._peers, self._mac_addresses = peers, mac_addresses
 
     def begin(self) -> None:
         """Let the node hear nothing, and end no connection. Call it before the kill."""

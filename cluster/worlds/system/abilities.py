@@ -33,8 +33,10 @@ _LACKING = {
             "disk-ledger",
             "file-faults",
             "member-hooks",
+            "new-members",
             "old-disks",
             "process-kills",
+            "restores-to-new-nodes",
             "wipes",
         }
     )
@@ -63,6 +65,8 @@ def abilities(
     able = _ABILITIES | links | clocks | upgrades | ({"minority"} if nodes > 2 else set())
     able |= {"member-hooks"} if hooks and nodes > 2 else set()
     able |= {"backups"} if backups else set()
+    able |= {"new-members"} if "member-hooks" in able else set()
+    able |= {"restores-to-new-nodes"} if backups else set()
     able |= {"clock-rate", "moments"} if world == "sim" else set()
     able |= {"message-crashes"} if world in ("sim", "local") else set()
     return frozenset(able - _LACKING.get(world, frozenset()))

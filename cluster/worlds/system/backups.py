@@ -23,6 +23,7 @@ from reprise.cluster.worlds.system.calls import CallThread
 from reprise.cluster.worlds.system.data_damage import DataDamage
 from reprise.cluster.worlds.system.hooks import hook_timeout_s, start_timeout_s, try_hook
 from reprise.cluster.worlds.system.leadership import Leadership
+from reprise.cluster.worlds.system.new_identities import NewIdentities
 from reprise.cluster.worlds.system.node import NodeSlot
 from reprise.cluster.worlds.system.node_slots import NodeSlots
 from reprise.cluster.worlds.system.preparation import prepare
@@ -45,6 +46,7 @@ class Backups:
         leaderships: Mapping[str, Leadership],
         damage: DataDamage,
         startup: Startup,
+        identities: NewIdentities,
     ) -> None:
         self._system = system
         self._slots = slots
@@ -54,6 +56,7 @@ class Backups:
         self._leaderships = leaderships
         self._damage = damage
         self._startup = startup
+        self._identities = identities
 
     async def save(self, node: str, limit_ns: int) -> str:
         """Try to save a backup at `node` for `limit_ns`; return what went wrong, or ``""``."""
@@ -72,19 +75,20 @@ class Backups:
             )
         return ""
 
-    async def restore(self, saved_at: str, applied_ns: int) -> None:
+    async def restore(self, saved_at: str, applied_ns: int, *, as_new: bool) -> None:
         """Wipe the system's own nodes, which were just killed, and give them the backup of
-        `saved_at`. They may still have to be started. Raises WorldFailed.
+        `saved_at`; `as_new` nodes, under new names and addresses. They may still have to be
+        started. Raises WorldFailed.
         """
         slots, began_ns = self._slots.of_service(OWN), self._timeline.now_ns()
         for slot in slots:
-            self._trace.record(
-                RestoreBegun(node=slot.node.name, incarnation=len(slot.incarnations))
-            )
+            self._trace.record(RestoreBegun(node=slot.name, incarnation=len(slot.incarnations)))
         for slot in slots:
-            await self._damage.empty_disk(slot.node.name)
+            await self._damage.empty_disk(slot.name)
             slot.node.rejoined = False
-            if slot.node.name != saved_at:
+            if as_new:
+                await self._identities.give(slot)
+            if slot.name != saved_at:
                 await asyncio.to_thread(self._clear, slot)
                 await asyncio.to_thread(_copy, _path(self._slots[saved_at]), _path(slot))
         if self._system.restores_online:
@@ -96,7 +100,7 @@ class Backups:
             raise WorldFailed(f"{error}; see whether that works by hand, with {_shown(saved_at)}")
         for slot in slots:
             restored = Restored(
-                node=slot.node.name,
+                node=slot.name,
                 incarnation=len(slot.incarnations),
                 began_ns=began_ns,
                 saved_at=saved_at,
@@ -135,7 +139,7 @@ class Backups:
     async def _try(self, name: str, slot: NodeSlot) -> str:
         hook, limit_s = getattr(self._system, name), hook_timeout_s(self._system)
         error = await try_hook(self._system, name, hook, slot.node, _path(slot), limit_s=limit_s)
-        return error and f"{name} fails at {slot.node.name}: {error}"
+        return error and f"{name} fails at {slot.name}: {error}"
 
     async def _until_it_works(self, attempt: Callable[[], Awaitable[str]], limit_s: float) -> str:
         end_ns = self._timeline.now_ns() + limit_s * 1e9

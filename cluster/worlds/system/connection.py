@@ -62,7 +62,7 @@ class SystemConnection:
         """
         self.writes_go = writes_go
         self.reads_go: asyncio.Event | None = None
-        self.node = node.name
+        self.node = node.first_name
         self.checks_types = False
         """Whether the caller writes only what the built-in workloads do, see `check_result`."""
         self._succeeded = succeeded
@@ -71,6 +71,8 @@ class SystemConnection:
         self._service = service
         self._node = node
         self._client: Any = None
+        self._addresses: dict[str, str] = {}
+        """Those that the nodes had when the client was made."""
         self._thread = CallThread()
 
     async def call(self, request: Request, timeout_ns: int) -> Reply:
@@ -80,7 +82,10 @@ class SystemConnection:
     async def invoke(self, method: str, arguments: Sequence[Any], timeout_ns: int) -> Reply:
         """Call a method of the client. Raises only what a defect in the client's code raises."""
         seconds = timeout_ns / 1e9
+        if self._has_moved([self._node]):
+            self._forget()
         if self._client is None:
+            self._addresses = {node.first_name: node.address for node in self._node.nodes}
             try:
                 with watched(self._system, f"client of {self.node}", seconds):
                     async with asyncio.timeout(seconds):
@@ -110,6 +115,8 @@ class SystemConnection:
                 BAD_REPLY, f"{self.node} answered with what nobody wrote: {masked(str(reply))}"
             )
         except Fail as failure:
+            if self._has_moved(self._node.nodes):
+                self._forget()
             return refused(
                 MISSING if isinstance(failure, Missing) else "failed", _one_line(failure)
             )
@@ -127,6 +134,12 @@ class SystemConnection:
     def close(self) -> None:
         """Close the client, if it has a method `close` or `aclose`."""
         self._forget()
+
+    def _has_moved(self, nodes: Sequence[Node]) -> bool:
+        """Return whether the client may have an address that one of `nodes` has no more."""
+        return self._client is not None and any(
+            self._addresses.get(node.first_name, node.address) != node.address for node in nodes
+        )
 
     def _forget(self) -> None:
         """Drop the client, and a thread that may still wait for a reply."""

@@ -77,9 +77,7 @@ class ContainerCommands:
         """Return those of `nodes` at which a command can begin now."""
         slots = [self._slots[node] for node in nodes]
         return [
-            slot.node.name
-            for slot in slots
-            if slot.running and not (slot.paused or slot.turn.locked())
+            slot.name for slot in slots if slot.running and not (slot.paused or slot.turn.locked())
         ]
 
     async def run(self, node: str, path: str, why_stop: Callable[[], str]) -> CommandEnd:

@@ -137,7 +137,7 @@ class FirstStart:
 
     def _is_busy(self, slot: NodeSlot) -> bool:
         """It may be a job, or a replica that copies its primary; a fault would break either."""
-        name, now_ns = slot.node.name, time.monotonic_ns()
+        name, now_ns = slot.name, time.monotonic_ns()
         written = (slot.began_ns, slot.log_end(), self._disk_position(name))
         if name not in self._written or self._written[name][0] != written:
             self._written[name] = (written, now_ns)

@@ -75,16 +75,16 @@ class Exits:
         slot.running, slot.exit_code = False, exit_code
         if exit_code == UNKNOWN_EXIT:
             if self._progress.is_closing:
-                self.unknown_at_the_end = slot.node.name
+                self.unknown_at_the_end = slot.name
             else:
-                self._timeline.fail(unknown_exit(slot.node.name))
+                self._timeline.fail(unknown_exit(slot.name))
             return
         may_be_job = slot.may_be_job(
             is_first_start=not self._progress.is_up
         ) and not self._outages.missed_by(slot)
         if exit_code == 0 and not slot.intent and may_be_job:
             if not (slot.service.may_exit or self._is_in_setup(slot, at_ns)):
-                self.late_jobs.append(slot.node.name)
+                self.late_jobs.append(slot.name)
             slot.is_done = slot.served = True
             slot.incarnations[-1].ended_ns = (
                 at_ns - self._timeline.start_ns if self._progress.is_up else 0
@@ -110,7 +110,7 @@ class Exits:
         message, crash = self._reason(slot, exit_code)
         ending = Stopped(
             at_ns=incarnation.ended_ns,
-            node=slot.node.name,
+            node=slot.name,
             incarnation=incarnation.number,
             cause=cause,
             exit_code=exit_code,
@@ -159,4 +159,4 @@ class Exits:
         """Start a node that ended by itself, unless a fault has started or stopped it since."""
         await asyncio.sleep(RESTART_DELAY_S)
         if len(slot.incarnations) == incarnation:
-            await self._start(slot.node.name, by_itself=True)
+            await self._start(slot.name, by_itself=True)

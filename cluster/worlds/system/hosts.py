@@ -11,6 +11,7 @@ from pathlib import Path
 from typing import Any, Protocol, runtime_checkable
 
 from reprise.cluster.node_names import OWN
+from reprise.cluster.trace import Identity
 from reprise.cluster.worlds.assertion_writes import AssertionWrite
 from reprise.cluster.worlds.disks.control_copies import Copies
 from reprise.cluster.worlds.disks.mounted.messages import LostWork
@@ -153,6 +154,15 @@ class HostOnThisMachine(Protocol):
 
     def kill_process(self, pid: int) -> bool:
         """Kill one of `children`, and return whether it was still there."""
+
+
+class MovableHosts(Protocol):
+    """What `SystemHosts` also offer, except over SSH."""
+
+    def move(self, node: str, new: Identity) -> None:
+        """Give the host of a node that is down another host name and address, and take its old
+        address away. Faults follow it, and all hosts can resolve the name. This blocks.
+        """
 
 
 class SystemHosts(Protocol):

@@ -30,7 +30,7 @@ class LastOutput:
     def read(self, slot: NodeSlot, since: int = 0) -> str:
         """Return the output after the byte `since`, with the exceptions marked that were caught."""
         output = log_tail(slot.host.log, max(since, slot.incarnations[-1].log_start), _OUTPUT_BYTES)
-        root = self._image_root(slot.node.name, slot.container) if slot.container else ""
+        root = self._image_root(slot.name, slot.container) if slot.container else ""
         return mark_caught(output, lambda file: source_of_script(file, slot.container, root))
 
     def failure(
@@ -41,7 +41,7 @@ class LastOutput:
         `missed` are the nodes whose outage may be the reason.
         """
         if missed and 0 < exit_code < SIGNALLED:
-            return failure_after_outage(self.read(slot), of_child=slot.node.name in missed)
+            return failure_after_outage(self.read(slot), of_child=slot.name in missed)
         return failure_in(slot.host.log, slot.incarnations[-1].log_start)
 
     def _image_root(self, node: str, container: Container) -> str:

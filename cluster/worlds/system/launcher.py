@@ -78,13 +78,13 @@ class Launcher:
         for slot in asked:
             if slot.wanted_back is not None:
                 slot.wanted_back.set()
-        names = [slot.node.name for slot in asked if not slot.is_out]
+        names = [slot.name for slot in asked if not slot.is_out]
         async with self._starting:
             for service in start_order(self._system):
                 slots = [
                     slot
                     for slot in self._slots.of_service(service)
-                    if slot.node.name in names and not self._slots.is_running(slot.node.name)
+                    if slot.name in names and not self._slots.is_running(slot.name)
                 ]
                 if slots and not self._progress.is_closing and not self._timeline.is_interrupted:
                     await self._launch_service(slots, changes)

@@ -35,7 +35,7 @@ class Leadership:
         """`slots` are the nodes of the service."""
         self._system = system
         self._service = slots[0].service
-        self._slots = {slot.node.name: slot for slot in slots}
+        self._slots = {slot.name: slot for slot in slots}
         self._record = record
         self._known: dict[str, int] = {}
         """The nodes that led last, with their incarnations."""
@@ -61,7 +61,8 @@ class Leadership:
         except Exception:  # noqa: BLE001 - during faults nobody may know the leader
             return []
         self._timeout = ""
-        return [name for name in named if name in asked]
+        first_names = {self._slots[name].node.name: name for name in asked}
+        return [first_names[name] for name in named if name in first_names]
 
     async def await_first(self, limit_s: float) -> None:
         """Wait for a leader, if the service tells who leads."""

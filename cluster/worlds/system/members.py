@@ -22,6 +22,7 @@ from reprise.cluster.worlds.system.calls import CallThread
 from reprise.cluster.worlds.system.data_damage import DataDamage
 from reprise.cluster.worlds.system.hooks import try_hook
 from reprise.cluster.worlds.system.launcher import Launcher
+from reprise.cluster.worlds.system.new_identities import NewIdentities
 from reprise.cluster.worlds.system.node import NodeSlot
 from reprise.cluster.worlds.system.node_slots import NodeSlots
 from reprise.cluster.worlds.system.preparation import prepare
@@ -44,6 +45,7 @@ class MemberChanger:
         launcher: Launcher,
         processes: NodeProcesses,
         damage: DataDamage,
+        identities: NewIdentities,
     ) -> None:
         self._system = system
         self._slots = slots
@@ -53,16 +55,17 @@ class MemberChanger:
         self._launcher = launcher
         self._processes = processes
         self._damage = damage
+        self._identities = identities
         self._first_call_ns = 0
         """CLOCK_MONOTONIC at which the newest hook was first called."""
 
-    async def remove(self, node: str, timeout_ns: int) -> bool:
+    async def remove(self, node: str, timeout_ns: int, *, as_new: bool) -> bool:
         """See `MemberChanges`. The node is added again when somebody starts it."""
         if any(slot.wanted_back is not None for slot in self._slots.values()):
             return False
         slot, has_left, wanted = self._slots[node], asyncio.Event(), asyncio.Event()
         slot.wanted_back = wanted
-        self._timeline.spawn(self._leave_and_join(slot, has_left, wanted))
+        self._timeline.spawn(self._leave_and_join(slot, has_left, wanted, as_new=as_new))
         await is_set_within(has_left, timeout_ns / 1e9)
         if not has_left.is_set():
             wanted.set()
@@ -74,7 +77,7 @@ class MemberChanger:
         """
         since_ns = self._first_call_ns
         serves = any(other.succeeded_ns > since_ns for other in self._slots.values())
-        joiner = slot.node.name if slot.is_joining else ""
+        joiner = slot.name if slot.is_joining else ""
         has_exits = any(
             event.cause == "error" or (event.node == joiner and event.exit_code > 0)
             for event in self._trace.events
@@ -83,14 +86,16 @@ class MemberChanger:
         return bool(slot.changing) and serves and not has_exits
 
     async def _leave_and_join(
-        self, slot: NodeSlot, has_left: asyncio.Event, wanted: asyncio.Event
+        self, slot: NodeSlot, has_left: asyncio.Event, wanted: asyncio.Event, *, as_new: bool
     ) -> None:
-        name, slot.is_leaving = slot.node.name, True
+        name, slot.is_leaving = slot.name, True
         await self._until_done(self._system.remove_member, slot)
         slot.is_leaving, slot.is_out = False, True
         self._trace.record_fault("remove", name)
         await self._processes.kill(name)
         await self._damage.empty_disk(name)
+        if as_new:
+            await self._identities.give(slot)
         has_left.set()
         await wanted.wait()
         slot.node.rejoined = True

@@ -6,16 +6,16 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping, Sequence
-from typing import Any
+from typing import Any, cast
 
 from reprise.cluster.systems.compose.deployment import containers_of
 from reprise.cluster.systems.compose.shared_networks import SharedNetworks
 from reprise.cluster.systems.dependency import Dependency
 from reprise.cluster.systems.shipped import Shipped
 from reprise.cluster.systems.system import System
-from reprise.cluster.trace import Fault
+from reprise.cluster.trace import Fault, Identity
 from reprise.cluster.worlds.system.effect_watch import EffectWatch
-from reprise.cluster.worlds.system.hosts import HostOnThisMachine, SystemHosts
+from reprise.cluster.worlds.system.hosts import HostOnThisMachine, MovableHosts, SystemHosts
 from reprise.cluster.worlds.system.leadership import Leadership
 from reprise.cluster.worlds.system.node_slots import NodeSlots
 from reprise.cluster.worlds.system.trace_recorder import TraceRecorder
@@ -106,6 +106,12 @@ class NodeNetwork:
         for node in nodes:
             self._trace.record_fault("slice-messages", node)
         await self._change("slice_messages", nodes)
+
+    async def move(self, node: str, new: Identity) -> None:
+        """See `MovableHosts`. A connection that is held at the node ends with its address."""
+        await self._note_held()
+        async with self._turn:
+            await asyncio.to_thread(cast("MovableHosts", self._hosts).move, node, new)
 
     async def heal(self) -> None:
         """See `World`."""

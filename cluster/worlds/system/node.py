@@ -22,7 +22,16 @@ from reprise.cluster.systems.compose.deployment import Container
 from reprise.cluster.systems.exit_errors import is_about_outage
 from reprise.cluster.systems.services import has_client
 from reprise.cluster.systems.system import Node, Service
-from reprise.cluster.trace import Asserted, Backtrace, Event, Logged, RoleChanged, Started, Stopped
+from reprise.cluster.trace import (
+    Asserted,
+    Backtrace,
+    Event,
+    Identity,
+    Logged,
+    RoleChanged,
+    Started,
+    Stopped,
+)
 from reprise.cluster.worlds.message_points import MessagePoint
 from reprise.cluster.worlds.system import assertions
 from reprise.cluster.worlds.system.hosts import SystemHost
@@ -69,6 +78,8 @@ class NodeSlot:
         self, node: Node, service: Service, host: SystemHost, container: Container | None = None
     ) -> None:
         self.node = node
+        self.name = node.first_name
+        self.former_identities: list[Identity] = []
         self.service = service
         self.host = host
         self.container = container
@@ -219,7 +230,7 @@ class NodeSlot:
             if repeats >= REPEATS_MIN and not is_about_outage([crash.error]):
                 yield Backtrace(
                     at_ns=self.incarnations[-1].ended_ns,
-                    node=self.node.name,
+                    node=self.name,
                     incarnation=len(self.incarnations),
                     error=masked(crash.error),
                     place=masked(crash.place),
@@ -256,7 +267,7 @@ class NodeSlot:
             return
         self._completed_setup = self.is_done and self.has_completed_setup()
         self.assertion_file, writes = "", self.host.assertion_writes()
-        for event in assertions.events_of(writes, self.node.name, len(self.incarnations), start_ns):
+        for event in assertions.events_of(writes, self.name, len(self.incarnations), start_ns):
             if not isinstance(event, Asserted) or event.is_violated:
                 yield event
             elif (key := (event.message, event.rule, event.outcome)) not in self._asserted:
@@ -291,7 +302,7 @@ def matches(
                 ):
                     logged = Logged(
                         at_ns=at_ns,
-                        node=slot.node.name,
+                        node=slot.name,
                         incarnation=incarnation.number,
                         line=line,
                         error=error,

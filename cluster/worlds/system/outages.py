@@ -80,7 +80,7 @@ class Outages:
         the node itself if it has just lost another process.
         """
         if _has_lost_process(slot, inf):
-            return [slot.node.name]
+            return [slot.name]
         return [
             node
             for node in self._needed_by(slot)
@@ -104,7 +104,7 @@ class Outages:
         return True
 
     async def _await_return(self, slot: NodeSlot, rules: ExitRules, began_ns: int) -> None:
-        node, incarnation_token = slot.node.name, slot.incarnation_token()
+        node, incarnation_token = slot.name, slot.incarnation_token()
 
         def is_calm() -> bool:
             # A node that has lost a process may seem ready, and only then restart the others.
@@ -132,9 +132,7 @@ class Outages:
 
     def _needed_by(self, slot: NodeSlot) -> list[str]:
         needed = (
-            self._progress.exit_rules.needs.get(slot.node.name, ())
-            if self._progress.exit_rules
-            else ()
+            self._progress.exit_rules.needs.get(slot.name, ()) if self._progress.exit_rules else ()
         )
         return [node for node in needed if not self._slots[node].is_done]
 

@@ -24,7 +24,7 @@ class PowerLosses:
     async def record_lost_work(self, slot: NodeSlot, *, torn: bool = False) -> None:
         """Record what a node has just lost; `torn` if the power went in the middle of a write."""
         lost = await slot.host.lost_work()
-        node, incarnation = slot.node.name, len(slot.incarnations)
+        node, incarnation = slot.name, len(slot.incarnations)
         if torn and lost.files:
             self._effects.of[node].writes_torn += 1
         if lost.files or lost.names:

@@ -110,6 +110,6 @@ async def prepare(system: System, slot: NodeSlot, thread: CallThread) -> None:
         raise
     except Exception as error:
         raise WorldFailed(
-            f"{slot.node.name}: preparing it raised {type(error).__name__}: {error}"
+            f"{slot.name}: preparing it raised {type(error).__name__}: {error}"
         ) from error
     await slot.host.settle()

@@ -56,7 +56,7 @@ class ProcessStarter:
 
     async def start(self, slot: NodeSlot, changes: Mapping[str, Any]) -> None:
         """Start the node of `slot`, unless it runs, was removed, or the run is over."""
-        node, service = slot.node.name, slot.service
+        node, service = slot.name, slot.service
         async with slot.turn:
             if (
                 slot.running

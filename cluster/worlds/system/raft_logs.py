@@ -84,13 +84,13 @@ class _NodeReader:
             self._newest_ns = max(self._newest_ns, at_ns)
             yield Reported(
                 at_ns=self._newest_ns,
-                node=self._slot.node.name,
+                node=self._slot.name,
                 incarnation=incarnation.number,
                 body=body,
             )
 
     def _new_lines(self, logs: TimedLogs) -> Iterator[tuple[int, Found]]:
-        while (block := logs.block(self._slot.node.name, self._offset)).data:
+        while (block := logs.block(self._slot.name, self._offset)).data:
             if block.start != self._offset:
                 self._begun_line = b""
                 yield block.time_of(block.start), UnreadLine(line="(the log was truncated)")

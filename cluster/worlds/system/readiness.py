@@ -75,14 +75,14 @@ async def not_ready(system: System, slots: Sequence[NodeSlot]) -> dict[str, str]
     reasons = await _reasons(system, slots)
     if hung := {name: reason for name, reason in reasons.items() if reason.endswith(NO_REPLY)}:
         # To see that took seconds, in which the others may have come back.
-        others = [slot for slot in slots if slot.node.name in reasons.keys() - hung.keys()]
+        others = [slot for slot in slots if slot.name in reasons.keys() - hung.keys()]
         return hung | await _reasons(system, others)
     return reasons
 
 
 async def _reasons(system: System, slots: Sequence[NodeSlot]) -> dict[str, str]:
     answers = await asyncio.gather(*(_why_not_ready(system, slot) for slot in slots))
-    return {slot.node.name: answer for slot, answer in zip(slots, answers, strict=True) if answer}
+    return {slot.name: answer for slot, answer in zip(slots, answers, strict=True) if answer}
 
 
 async def _why_not_ready(system: System, slot: NodeSlot) -> str:
@@ -149,26 +149,26 @@ async def after_start(system: System, slot: NodeSlot) -> None:
 async def await_first_start(system: System, slots: Sequence[NodeSlot]) -> None:
     """Wait until all of `slots` are ready. Raises WorldFailed with the log of one that is not."""
     began_s, logins = time.monotonic(), LoginWatch()
-    missing = {slot.node.name: "" for slot in slots}
+    missing = {slot.name: "" for slot in slots}
     with named_wait(lambda: f"the first start of {', '.join(missing)}"):
         while missing := await not_ready(system, slots):
-            waiting = [slot for slot in slots if slot.node.name in missing]
+            waiting = [slot for slot in slots if slot.name in missing]
             # The node that ended first may have taken the others with it.
             for slot in sorted(waiting, key=lambda slot: slot.incarnations[-1].ended_ns):
                 if slot.exit_code == 0:
                     raise _not_in_foreground(slot)
                 if slot.exit_code is not None:
                     raise WorldFailed(
-                        f"{slot.node.name} ended with exit code {slot.exit_code} "
+                        f"{slot.name} ended with exit code {slot.exit_code} "
                         "before it was ready. " + quoted_log(slot.host.log)
                     )
             timeout_s = start_timeout_s(system)  # the start itself may overload the machine
             now_s = time.monotonic()
             if not any(slot.starting for slot in slots):  # `after_start` may create the user
                 for slot in waiting:
-                    logins.note(slot.node.name, slot.service, missing[slot.node.name], now_s)
+                    logins.note(slot.name, slot.service, missing[slot.name], now_s)
             if now_s > began_s + timeout_s:
-                name = waiting[0].node.name
+                name = waiting[0].name
                 raise WorldFailed(
                     f"{name} was not ready after {timeout_s:g} s ({missing[name]}); "
                     f"{how_to_wait_longer(timeout_s)}. " + quoted_log(waiting[0].host.log)
@@ -189,7 +189,7 @@ def _not_in_foreground(slot: NodeSlot) -> SystemMistake:
     log = log_excerpt(slot.host.log).replace(LEFT_RUNNING, "").strip()
     return SystemMistake(
         "the program must stay in the foreground, "
-        f"but the command of {slot.node.name} ended with exit "
+        f"but the command of {slot.name} ended with exit "
         "code 0: switch off what makes it a daemon (such as --daemonize, --fork or &)"
         + (f". Its log ends:\n{log}" if log else "")
     )
@@ -198,7 +198,7 @@ def _not_in_foreground(slot: NodeSlot) -> SystemMistake:
 async def await_ready(system: System, slot: NodeSlot, timeout_s: float) -> bool:
     """Return whether a node becomes ready within `timeout_s`, and before it ends."""
     end_s = time.monotonic() + timeout_s
-    with named_wait(f"{slot.node.name} to serve"):
+    with named_wait(f"{slot.name} to serve"):
         while await _why_not_ready(system, slot):
             if not slot.running or time.monotonic() > end_s:
                 return False

@@ -105,7 +105,7 @@ class RecordedWorld(SystemWorld):
             self._note_setup()  # it was prepared again
         return nodes
 
-    async def remove_member(self, node: str, timeout_ns: int) -> bool:
+    async def remove_member(self, node: str, timeout_ns: int, *, as_new: bool = False) -> bool:
         host = self._hosts.hosts[node]
         if host.files and node not in self._cuts:  # its wiped disk is filled behind the mount
             self._cuts[node] = StreamEnd(
@@ -113,7 +113,7 @@ class RecordedWorld(SystemWorld):
             )
             await asyncio.to_thread(host.disk.end_recording)
             await self._check_beside(node)
-        return await super().remove_member(node, timeout_ns)
+        return await super().remove_member(node, timeout_ns, as_new=as_new)
 
     async def down(self) -> None:
         await asyncio.to_thread(self.writeback.end)
@@ -136,7 +136,7 @@ class RecordedWorld(SystemWorld):
         self.setups = [replace(setup, given=given) for setup in self.setups]
 
     async def _prepare(self, slots: Sequence[NodeSlot]) -> None:
-        for name in (slot.node.name for slot in slots if slot.container):
+        for name in (slot.name for slot in slots if slot.container):
             image = await asyncio.to_thread(read_image, str(self._hosts.hosts[name].real_files))
             self._filled[name] = {path: file[2].digest for path, file in image.files.items()}
         await super()._prepare(slots)

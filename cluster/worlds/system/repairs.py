@@ -58,7 +58,7 @@ class Repairs:
 
     def note_exit(self, slot: NodeSlot) -> None:
         """Note the end of any process."""
-        repairs = self._repairs[slot.node.name]
+        repairs = self._repairs[slot.name]
         if slot.host.killed_by is not None:
             repairs.armed = None
         if slot.served or slot.intent:
@@ -81,7 +81,7 @@ class Repairs:
 
     async def before_start(self, slot: NodeSlot) -> None:
         """Repair the files of a node if that is due."""
-        repairs = self._repairs[slot.node.name]
+        repairs = self._repairs[slot.name]
         if refusal := repairs.refusal:
             async with repairs.turn:
                 if self._can_repair(slot, refusal):  # its disk may have failed since

@@ -97,6 +97,7 @@ class ResumedWorld(SystemWorld):
     ) -> None:
         super().__init__(*arguments, **more)
         self._crashed, self._lay_out = crashed, lay_out
+        self.member_record.is_known = False
         self.program, self._progress.first_start_ns = crashed.program, crashed.first_start_ns
         self.secrets = Secrets()
         """Most such runs are thrown away. Whoever keeps one must mask its folder with these."""
@@ -146,7 +147,7 @@ class ResumedWorld(SystemWorld):
         self.secrets = self._secrets.known
 
     def _restore(self, slot: NodeSlot, node: CrashedNode) -> None:
-        host = self._hosts.hosts[slot.node.name]
+        host = self._hosts.hosts[slot.name]
         if host.files:
             _restore_container(host.files, replace(node, disk=node.disk.whole()), host.data)
             host.expect_assertions()  # Docker mounts that file in any case
@@ -165,7 +166,7 @@ class ResumedWorld(SystemWorld):
         slot.incarnations = [
             Incarnation(event.incarnation, log_start=0, ended_ns=self._crashed.at_ns)
             for event in self._crashed.trace
-            if isinstance(event, Started) and event.node == slot.node.name
+            if isinstance(event, Started) and event.node == slot.name
         ]
 
 

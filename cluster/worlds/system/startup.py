@@ -89,7 +89,7 @@ class Startup:
         groups = [[slot] for slot in slots] if slots[0].service.in_order else [[*slots]]
         for group in groups:
             await self._prepare(group)
-            await self._start([slot.node.name for slot in group], is_first=True)
+            await self._start([slot.name for slot in group], is_first=True)
             await readiness.await_first_start(self._system, group)
 
     async def _set_up(self, name: str) -> None:

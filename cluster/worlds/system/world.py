@@ -20,7 +20,6 @@ from reprise.cluster.ledger import LedgerRecord
 from reprise.cluster.masking.active_masks import mask_error, masked
 from reprise.cluster.masking.mask import Secrets
 from reprise.cluster.node_names import OWN, by_service, first_service, service_of
-from reprise.cluster.requests import CrashOrder
 from reprise.cluster.systems.dependency import Dependency
 from reprise.cluster.systems.secrets_around import secrets_of_system
 from reprise.cluster.systems.services import client_nodes, services_of
@@ -64,11 +63,14 @@ from reprise.cluster.worlds.system.launcher import Launcher
 from reprise.cluster.worlds.system.leadership import Leadership
 from reprise.cluster.worlds.system.library_logs import library_logs_in
 from reprise.cluster.worlds.system.limits import NodeLimits
+from reprise.cluster.worlds.system.member_record import MemberRecord
 from reprise.cluster.worlds.system.members import MemberChanger
 from reprise.cluster.worlds.system.message_crashes import CrashesAtMessages
 from reprise.cluster.worlds.system.network import NodeNetwork
+from reprise.cluster.worlds.system.new_identities import NewIdentities
 from reprise.cluster.worlds.system.node import NodeSlot, matches
 from reprise.cluster.worlds.system.node_slots import NodeSlots
+from reprise.cluster.worlds.system.only_reference import WithoutReferenceMethods
 from reprise.cluster.worlds.system.open_connections import views_of
 from reprise.cluster.worlds.system.outages import Outages
 from reprise.cluster.worlds.system.power_losses import PowerLosses
@@ -93,7 +95,7 @@ from reprise.cluster.worlds.world import (
 )
 
 
-class SystemWorld:
+class SystemWorld(WithoutReferenceMethods):
     """A world for any program; see `cluster.worlds.world.World`."""
 
     _loop_type: type[RunLoop] = RunLoop
@@ -183,8 +185,10 @@ class SystemWorld:
             starter,
             before_launch=self._before_launch,
         )
+        self.member_record = MemberRecord(slots, trace)
+        identities = NewIdentities(slots, network, trace)
         self._members = MemberChanger(
-            system, slots, timeline, trace, thread, launcher, processes, damage
+            system, slots, timeline, trace, thread, launcher, processes, damage, identities
         )
         self.startup = startup = Startup(
             system,
@@ -198,7 +202,7 @@ class SystemWorld:
             start=self.start_together,
         )
         self._backups = Backups(
-            system, slots, timeline, trace, thread, leaderships, damage, startup
+            system, slots, timeline, trace, thread, leaderships, damage, startup, identities
         )
         self.commands = ContainerCommands(slots, first_start_s(system), startup.end_first_start)
 
@@ -412,8 +416,8 @@ class SystemWorld:
     async def limit_files(self, node: str, open_files: int) -> None:
         await self._limits.limit_files(node, open_files)
 
-    async def remove_member(self, node: str, timeout_ns: int) -> bool:
-        return await self._members.remove(node, timeout_ns)
+    async def remove_member(self, node: str, timeout_ns: int, *, as_new: bool = False) -> bool:
+        return await self._members.remove(node, timeout_ns, as_new=as_new)
 
     # -- network -----------------------------------------------------------------------------------
 
@@ -476,8 +480,8 @@ class SystemWorld:
     async def save_backup(self, node: str, limit_ns: int) -> str:
         return await self._backups.save(node, limit_ns)
 
-    async def restore_backup(self, saved_at: str, applied_ns: int) -> None:
-        await self._backups.restore(saved_at, applied_ns)
+    async def restore_backup(self, saved_at: str, applied_ns: int, *, as_new: bool) -> None:
+        await self._backups.restore(saved_at, applied_ns, as_new=as_new)
 
     # -- readiness ---------------------------------------------------------------------------------
 
@@ -513,25 +517,12 @@ class SystemWorld:
         for slot in late:
             slot.came_late = True
         if len(late) == 1 and self._members.is_hooks_failure(late[0]):
-            name, error = late[0].node.name, late[0].changing
+            name, error = late[0].name, late[0].changing
             self.end_early(WorldFailed(f"{name}: {error}; see whether that works by hand"))
 
     def is_given_up(self, node: str) -> bool:
         """See `nemesis.ready.ReadyChecks`."""
         return self.slots[node].is_given_up()
-
-    # -- what only the reference cluster can do ----------------------------------------------------
-
-    async def arm(self, node: str, order: CrashOrder) -> None:
-        """Refuse: other programs have no crash points."""
-        raise WorldFailed(f"{node} has no crash points: it is not a node of the reference cluster")
-
-    async def disarm(self, node: str) -> None:
-        """Do nothing: there are no crash points."""
-
-    async def disk_dump(self, node: str) -> dict[str, Any]:
-        """Refuse: the format of the files is not known."""
-        raise WorldFailed(f"the disk of {node} is not one of the reference cluster")
 
     # -- clients and observation -------------------------------------------------------------------
 

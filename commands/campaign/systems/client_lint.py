@@ -322,12 +322,14 @@ async def _lint_hooks(
     out.
     """
     found = []
-    for method in (*sorted({*has} & {"local_state", "newest_revision"}), *system.maintenance):
+    optional = {*has} & {"local_state", "members", "newest_revision"}
+    for method in (*sorted(optional), *system.maintenance):
         failure = f"maintenance names {method}, but the client has no such method"
         for node in nodes if method in has else ():
             with closing(SystemConnection(system, node, lambda _began_ns: None)) as connection:
                 reply = await connection.invoke(method, (), _TIMEOUT_NS)
-            if reply.status == "ok":
+            # A `members` that needs arguments serves something else, and no run relies on it.
+            if reply.status == "ok" or (method == "members" and reply.code.endswith("TypeError")):
                 break
             failure = (
                 f"the client's {method} fails at every node without any fault: {reply.message}"

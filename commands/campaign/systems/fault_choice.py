@@ -4,7 +4,7 @@ or else the usual ones. A fault that the system or its world cannot have is refu
 
 from __future__ import annotations
 
-from collections.abc import Collection, Sequence
+from collections.abc import Collection, Mapping, Sequence
 
 from reprise.cluster.systems.system import System
 from reprise.cluster.worlds.system.abilities import abilities
@@ -47,6 +47,7 @@ def check_faults(
     *,
     hooks: bool = False,
     why_no_restore: str = "",
+    why_no_new_nodes: Mapping[str, str] = {},
     own: Sequence[str] = (),
     further: Collection[str] = (),
 ) -> list[str]:
@@ -61,7 +62,13 @@ def check_faults(
             if (version := fault.value.get("version")) and fault.f in UpgradeNemesis.fs:
                 check_word(f"{fault.f}: version", version, versions)
         nodes = (*(own or node_names(scenario.nodes)), *further)
-        lacking = sorted(exact_package(scenario, nodes).needs - able)
+        needed = exact_package(scenario, nodes).needs
+        for ability, reason in why_no_new_nodes.items():
+            if reason and ability in needed:
+                raise UnsupportedByWorld(
+                    f"no node of {scenario.system} can get a new name and address here: {reason}"
+                )
+        lacking = sorted(needed - able - why_no_new_nodes.keys())
         if "backups" in lacking:
             if why_no_restore:
                 raise UnsupportedByWorld(

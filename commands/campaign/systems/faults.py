@@ -25,6 +25,7 @@ from reprise.commands.campaign.run.shared_plan import (
 )
 from reprise.commands.campaign.systems.fault_choice import VERB_OF_NEMESIS, check_faults
 from reprise.commands.campaign.systems.fault_list import list_for
+from reprise.commands.campaign.systems.new_nodes import why_no_new_nodes
 from reprise.commands.campaign.systems.resolved_run import ResolvedRun
 from reprise.commands.campaign.systems.restorable import why_no_restore
 from reprise.commands.campaign.systems.services import at_services, further_scopes, last_episodes
@@ -54,7 +55,7 @@ from reprise.nemesis.episodes.program_schedule import (
     program_openings,
 )
 from reprise.nemesis.episodes.schedule import EPISODES, Scope
-from reprise.nemesis.episodes.steps import EPISODE, RESTORE_BACKUP, VERBS
+from reprise.nemesis.episodes.steps import EPISODE, RESTORE_BACKUP, RESTORE_TO_NEW_NODES, VERBS
 from reprise.nemesis.fault_arguments import check_word
 from reprise.nemesis.package import Package
 
@@ -218,6 +219,7 @@ def episode_scope(run: ResolvedRun) -> Scope:
         backups=not why_no_restore(scenario, system),
         further=run.service_nodes,
     )
+    able -= {ability for ability, reason in why_no_new_nodes(scenario, system).items() if reason}
     allowed = [name for name in run.nemeses if name != EPISODES] or _of_episodes(scenario, system)
     verbs = [verb for name, verb in VERB_OF_NEMESIS.items() if name in allowed]
     verbs += ["stop", "remove"] if "kill" in allowed else []  # these end the node's process
@@ -227,6 +229,7 @@ def episode_scope(run: ResolvedRun) -> Scope:
         verbs += ["slice-messages", *(["hold-connection"] if "partition" in allowed else [])]
         promised = {"roll-back": system.on_old_disk, "wipe": system.on_wiped_disk}
         verbs += [*(verb for verb in promised if promised[verb]), RESTORE_BACKUP]
+        verbs += ["replace", RESTORE_TO_NEW_NODES] if "kill" in allowed else []
     if drawn.kind and "upgrade" in allowed and FIRST_VERSIONS not in scenario.options:
         verbs += ["upgrade", *["downgrade"] * system.may_downgrade]
     for name in drawn.episodes:

@@ -31,7 +31,11 @@ from reprise.commands.campaign.systems.disk_control import control_test, has_con
 from reprise.commands.campaign.systems.faults import awaits_work, system_faults
 from reprise.commands.campaign.systems.joint_scenarios import PROMISE, with_workloads
 from reprise.commands.campaign.systems.options import BURST, OF_RUNS
-from reprise.commands.campaign.systems.replication import replication_checkers
+from reprise.commands.campaign.systems.replication import (
+    lists_members,
+    replication_checkers,
+    with_members,
+)
 from reprise.commands.campaign.systems.resolved_run import ResolvedRun
 from reprise.commands.campaign.systems.services import (
     excusing_exits,
@@ -202,7 +206,7 @@ def plan_system(
     )
     overtime_ns = _overtime_ns(scenario, system, load, limits.rejoin_ns, timeouts.final_ns)
     test = msgspec.structs.replace(
-        _ready_for_restores(test, system),
+        _ready_for_restores(with_members(test, settings), system),
         overtime_ns=overtime_ns,
         concurrency=load.threads,
         client_nodes=load.nodes or asked,
@@ -247,6 +251,9 @@ def _settings(
         has_jobs=must_serve and "jobs" in load.stated and not awaits_work(scenario),
         replicas=load.replicas,
         agree_ns=clients.agree_ns,
+        members_agree_ns=clients.agree_ns
+        if lists_members(run, clients, load.stated.values())
+        else 0,
         with_one_log=frozenset(run.own_nodes if run.system.one_log else ()),
         compares_at_calm=all(fault.f == EPISODE for fault in scenario.faults),
         may_write_keys="register" in load.promises and not load.of_stores,

@@ -40,7 +40,14 @@ STEPS_INSTEAD: Final = {
 ACTIONS: Final = frozenset(
     {"cut", "cut-clients", "degrade", "heal", "hold", "stall", "pause", "resume"}
     | {"kill-process", "clean-stop", "remove", "add-learner", "add", "limit", LIMIT_LIFTED}
-    | {"clock-set", "clock-right", "clock-rate", "hold-connection", "slice-messages"}
+    | {
+        "clock-set",
+        "clock-right",
+        "clock-rate",
+        "hold-connection",
+        "slice-messages",
+        "new-identity",
+    }
     | {f"disk-{kind}" for kind in ("eio", "full", "slow", "small", "old", "empty", "heal")}
     | {f"disk-{kind}" for kind in ("flip", "truncate", "stale", "wipe", "swap")}
 )

@@ -5,13 +5,14 @@ needs, `NotTested` says so in the verdict.
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 from msgspec.structs import replace
 
 from reprise.cluster.node_names import service_of
-from reprise.cluster.systems.services import stores_of
+from reprise.cluster.systems.services import client_nodes, stores_of
 from reprise.cluster.systems.system import has_backups
+from reprise.cluster.worlds.run_settings import RunSettings
 from reprise.commands.campaign.systems.fault_list import is_application
 from reprise.commands.campaign.systems.resolved_run import ResolvedRun
 from reprise.harness.checkers.checker import Checker, Run, Verdict
@@ -20,6 +21,7 @@ from reprise.harness.checkers.raft.logged_states import LoggedStates
 from reprise.harness.checkers.raft.periods import Periods
 from reprise.harness.checkers.run.event_sites import EventSites
 from reprise.harness.checkers.run.majority import MajorityServes
+from reprise.harness.checkers.run.member_agreement import METHOD, MemberAgreement
 from reprise.harness.checkers.run.node_agreement import AGREED, REPLAYS
 from reprise.harness.checkers.run.restores import RESTORED, Restores
 from reprise.harness.checkers.run.rollbacks import WIPED, Rollbacks
@@ -29,6 +31,8 @@ from reprise.harness.generator import SECOND_NS
 from reprise.harness.history.joint import JOINABLE
 from reprise.harness.runner.test import Test
 from reprise.nemesis.catalogue import nemeses_in
+from reprise.workloads.promise.definition import Definition
+from reprise.workloads.system_client import RunClients
 
 
 class NotTested:
@@ -82,6 +86,21 @@ def replication_checkers(
             )
         )
     return [*checkers, NotTested(needs)] if is_replicated and needs else checkers
+
+
+def lists_members(run: ResolvedRun, clients: RunClients, promises: Iterable[Definition]) -> bool:
+    """Return whether the system's own nodes are one cluster whose lists of members are compared."""
+    is_action = any(METHOD in definition.actions for definition in promises)
+    has_method = METHOD in clients.methods and not (is_action or clients.is_control)
+    are_asked = {*client_nodes(run.system, run.scenario.nodes)} == {*run.own_nodes}
+    return has_method and are_asked and len(run.own_nodes) > 1 and len(stores_of(run.system)) < 2
+
+
+def with_members(test: Test, settings: RunSettings) -> Test:
+    """Return `test` with the checker of the lists of members, if its run compares them."""
+    if not settings.members_agree_ns:
+        return test
+    return replace(test, checkers=(*test.checkers, MemberAgreement()))
 
 
 def with_raft_checkers(test: Test, run: ResolvedRun) -> Test:

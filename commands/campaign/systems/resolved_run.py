@@ -14,6 +14,7 @@ from reprise.cluster.systems.services import further_nodes, own_nodes
 from reprise.cluster.systems.system import System, changes_members
 from reprise.commands.campaign.project.systems import load_system
 from reprise.commands.campaign.systems.fault_choice import check_faults
+from reprise.commands.campaign.systems.new_nodes import why_no_new_nodes
 from reprise.commands.campaign.systems.options import system_with_options
 from reprise.commands.campaign.systems.restorable import why_no_restore
 from reprise.harness.scenario import Scenario, workloads_in
@@ -53,6 +54,7 @@ def resolve(scenario: Scenario, system: System | None = None) -> ResolvedRun:
         system.faults,
         hooks=hooks,
         why_no_restore=why_no_restore(scenario, system),
+        why_no_new_nodes=why_no_new_nodes(scenario, system),
         own=own,
         further=further,
     )

@@ -13,6 +13,7 @@ from reprise.cluster.systems.services import is_only_yaml
 from reprise.cluster.systems.system import System, changes_members
 from reprise.cluster.worlds.system.abilities import abilities
 from reprise.commands.campaign.systems.faults import faults_left_out
+from reprise.commands.campaign.systems.new_nodes import why_no_new_nodes
 from reprise.commands.campaign.systems.restorable import why_no_restore
 from reprise.harness.checkers.run.assertions import never_met
 from reprise.harness.checkers.run.crash_facts import fired_kinds, in_vain, kinds_without_effect
@@ -32,6 +33,7 @@ from reprise.harness.fault_names import (
 from reprise.harness.planned_fault_names import TRANSFER
 from reprise.harness.scenario import ALL_NEMESES, SURVIVABLE, Scenario
 from reprise.nemesis.episodes.schedule import EPISODES
+from reprise.nemesis.episodes.steps import NEW_MEMBERS, RESTORES_TO_NEW_NODES
 from reprise.workloads.on_systems import ON_SYSTEMS
 
 _CRASHES: Final = ("kill", "power")
@@ -137,6 +139,9 @@ def _left_out_of_a_database(
     if scenario.nodes > 2 and not changes_members(type(system)):
         reason = "" if is_yaml else ": the system has no method remove_member"
         never.append(f"no member was replaced{reason}")
+    why_not_new = why_no_new_nodes(scenario, system)
+    if scenario.nodes > 2 and changes_members(type(system)) and why_not_new[NEW_MEMBERS]:
+        never.append(f"no member joined under a new name and address: {why_not_new[NEW_MEMBERS]}")
     if len(system.versions) < 2:
         advice = _in_python(type(system), "attribute versions")
         never.append(f"no node was upgraded: the system has one version{advice}")
@@ -151,6 +156,8 @@ def _left_out_of_a_database(
         never.append("no member was wiped: that needs on_wiped_disk")
     if reason := why_no_restore(scenario, system):
         never.append("no backup was restored" + ("" if is_yaml else f": {reason}"))
+    elif reason := why_not_new[RESTORES_TO_NEW_NODES]:
+        never.append(f"no backup was restored to new nodes: {reason}")
     not_run = [name for name in ON_SYSTEMS if name not in workloads]
     if (
         not_run

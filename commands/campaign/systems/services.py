@@ -43,7 +43,7 @@ from reprise.harness.scenario import ExactFault, Scenario
 from reprise.nemesis.catalogue import NEMESES, nemeses_in
 from reprise.nemesis.episodes.program_schedule import last_episode, program_episodes
 from reprise.nemesis.episodes.schedule import EPISODES, Scope
-from reprise.nemesis.episodes.steps import RESTORE_BACKUP
+from reprise.nemesis.episodes.steps import RESTORE_BACKUP, RESTORE_TO_NEW_NODES
 from reprise.nemesis.fault_arguments import check_fault_word
 from reprise.nemesis.package import Package
 from reprise.nemesis.services import one_of, shared
@@ -52,6 +52,7 @@ from reprise.nemesis.targets import service_word
 _OWN_NEMESES = ("upgrade", "downgrade", "damage")
 _OF_OPERATORS = (
     *("remove", "maintain", "wipe", "upgrade", "downgrade", "save-backup", RESTORE_BACKUP),
+    *("replace", RESTORE_TO_NEW_NODES),
 )
 _OWN_VERBS = (*_OF_OPERATORS, "damage")
 """Only the system has versions, and hooks for members, maintenance and backups. Random damage is

@@ -43,6 +43,7 @@ from reprise.harness.checkers.run.disk_differences import describe_refusals
 from reprise.harness.errors import SystemFailed
 from reprise.harness.history.journal import HistoryJournal
 from reprise.harness.history.operation import NEMESIS, Operation
+from reprise.harness.runner.member_lists import compare_members
 from reprise.harness.runner.node_states import note_first_states
 from reprise.harness.runner.test import Test
 from reprise.harness.scenario import DISK_CONTROL, TRIAL
@@ -148,6 +149,8 @@ class SystemTestbed(Testbed[Result_co]):
         world = self.world
         if world.signals.is_overdue or _ends_unserved(self.journal.operations):
             await world.look()
+        elif not world.signals.is_stuck:
+            await compare_members(world)
         await world.effects.end(world.trace(), world.start_ns, world.now_ns())
         world.writers_beside_disks = {
             node for node, files in self._files_beside_disks.items() if files.have_changed()

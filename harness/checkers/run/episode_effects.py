@@ -39,6 +39,7 @@ FiredName = Literal[
     "slice-messages",
     "clock-set",
     "remove",
+    "new-identity",
     "disk-old",
     "disk-empty",
     "disk-slow",

@@ -33,8 +33,9 @@ INSTALLS = "installs"
 INSTALLED, FILES_AWAITED = "snapshots installed", "files awaited"
 FIRST_FILES_LOST = "nodes that lost files of their first start"
 RESTORES, UPGRADED, DOWNGRADED = "restores tried", "nodes upgraded", "nodes downgraded"
+NEW_NODES = "nodes that served under a new name and address"
 COUNTS = (
     *(INSTALLED, FILES_AWAITED, FIRST_FILES_LOST, RESTORES, UPGRADED, DOWNGRADED),
-    *("crash points", "crashes at messages"),
+    *(NEW_NODES, "crash points", "crashes at messages"),
 )
 """The counts of an episode that can show the effect of a planned fault."""

@@ -11,7 +11,15 @@ from math import inf
 from typing import Final, NamedTuple
 
 from reprise.cluster.node_names import is_majority
-from reprise.cluster.trace import DRIFT_ENDED, LIMIT_LIFTED, Event, Fault, Started, Stopped
+from reprise.cluster.trace import (
+    DRIFT_ENDED,
+    LIMIT_LIFTED,
+    NEW_IDENTITY,
+    Event,
+    Fault,
+    Started,
+    Stopped,
+)
 from reprise.harness.checkers.disk_faults import DISK_HEALED, is_file_damage
 from reprise.harness.checkers.run.paired_faults import is_fault
 
@@ -25,6 +33,8 @@ _UNDOES: Final = {
 }
 """An action -> how the names of the faults begin that it ends."""
 _LASTING_MARKS: Final = ("damage", "kill-process")
+_NOT_OTHERS: Final = ("cut", "kill", "power", NEW_IDENTITY)
+"""These have a record of their own, or come while their node is down and excuse nothing later."""
 _AILING_DISKS: Final = ("disk-slow", "disk-eio", "disk-full", "disk-small")
 
 
@@ -149,7 +159,7 @@ class _InForce:
             self._paused.add(node)
         elif action == "resume":
             self._paused.discard(node)
-        elif is_fault(action) and fault.target and action not in ("cut", "kill", "power"):
+        elif is_fault(action) and fault.target and action not in _NOT_OTHERS:
             self._others.append((node, "damage" if is_file_damage(fault) else action))
 
     def _undo(self, node: str, names: tuple[str, ...]) -> None:

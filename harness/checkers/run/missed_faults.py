@@ -62,6 +62,8 @@ _OF_STEPS: Final[Mapping[str, Sequence[str]]] = {
     "damage": ("disk-flip",),
     "wipe": ("disk-wipe", "disk-empty"),
     "remove": ("remove",),
+    "replace": ("new-identity",),
+    "restore-to-new-nodes": ("new-identity",),
     "change": (MEMBERSHIP_CHANGE,),
     "hold-message": ("hold",),
     "hold-connection": ("hold-connection",),
@@ -70,7 +72,9 @@ _OF_STEPS: Final[Mapping[str, Sequence[str]]] = {
 
 _OF_SEQUENCES: Final[Mapping[str, Sequence[str]]] = {
     "power": ("power",),
-    **{verb: _OF_STEPS[verb] for verb in ("kill", "stop", "remove", "wipe", "slow-disk")},
+    **{
+        verb: _OF_STEPS[verb] for verb in ("kill", "stop", "remove", "replace", "wipe", "slow-disk")
+    },
 }
 """The steps of which the sequences of faults on the list are made."""
 

@@ -30,6 +30,7 @@ _FAULTS: Final = {
     "clock-set": "a wrong clock",
     "kill-process": "a kill of one process",
     "remove": "its removal",
+    "new-identity": "a new name and address",
     "disk-slow": "a slow disk",
     OLD_DISK: "an old disk",
     WIPED_DISK: "a wiped disk",

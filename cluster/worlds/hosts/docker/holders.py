@@ -7,6 +7,7 @@ packet rules outlast a restart, and are in force before a program sends its firs
 from __future__ import annotations
 
 from collections.abc import Sequence
+from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from reprise.cluster.worlds.hosts.docker.cleanup import labels
@@ -55,6 +56,12 @@ def start_holder(
         container.reload()
         require_visible(container)  # its network gets our rules, and programs are signalled like it
     return container
+
+
+def add_name(holder: Container, name: str, address: str) -> None:
+    """Let the programs of a node resolve a further name: they share the holder's /etc/hosts."""
+    with Path(f"/proc/{holder.attrs['State']['Pid']}/root/etc/hosts").open("a") as names:
+        names.write(f"{address} {name}\n")
 
 
 def namespace_of(holder: Container) -> str:

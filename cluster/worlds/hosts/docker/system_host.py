@@ -68,6 +68,10 @@ class ContainerHost(ProgramHost):
         """Docker starts its programs, so their `sync` and `syncfs` store nothing on its disk."""
         self._refusals = {name: CallCounter(calls) for name, calls in _REFUSED_BY_LINUX.items()}
 
+    def use_holder(self, holder: str) -> None:
+        """Give its next programs the network and the host name of another holder."""
+        self._setting = self._setting._replace(holder=holder)
+
     def close(self) -> None:
         super().close()
         for counter in (self._syncs, *self._refusals.values()):

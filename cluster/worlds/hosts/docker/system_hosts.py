@@ -22,6 +22,7 @@ from reprise.cluster.node_names import OWN, service_of
 from reprise.cluster.systems.compose import deployment
 from reprise.cluster.systems.compose.keys import HOST_GATEWAY
 from reprise.cluster.systems.compose.shared_networks import SharedNetworks
+from reprise.cluster.trace import Identity
 from reprise.cluster.worlds.disks.mounted.power_disk import NameRule, require_fuse
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.hosts.docker.base import base_image
@@ -34,7 +35,7 @@ from reprise.cluster.worlds.hosts.docker.daemon import (
     require_host,
 )
 from reprise.cluster.worlds.hosts.docker.engine_paths import EnginePaths
-from reprise.cluster.worlds.hosts.docker.holders import interface_of, start_holder
+from reprise.cluster.worlds.hosts.docker.holders import add_name, interface_of, start_holder
 from reprise.cluster.worlds.hosts.docker.network import SubnetBusy, make_fixed_network, make_network
 from reprise.cluster.worlds.hosts.docker.system_host import ContainerHost, ContainerSetting
 from reprise.cluster.worlds.hosts.docker.waits import waiting_for_docker
@@ -93,6 +94,10 @@ class ContainerHosts:
         self._run = f"{directory.name}-{secrets.token_hex(4)}"
         self._network: HostNetwork | None = None
         self._client: DockerClient | None = None
+        self._holders: dict[str, Container] = {}
+        self._docker_network = ""
+        self._resolved: dict[str, str] = {}
+        """The address of each name that a node has or had."""
         self._undo = ExitStack()
         self._paths = EnginePaths()
 
@@ -147,9 +152,32 @@ class ContainerHosts:
             client.close()
         return output.strip().partition("\n")[0]
 
+    def move(self, node: str, new: Identity) -> None:
+        """See `MovableHosts`. A container keeps its host name, so the node gets a new holder."""
+        assert self._client is not None, "`open` comes first"
+        self._resolved[new.name] = new.address
+        old = self._holders.pop(node)
+        for other in self._holders.values():
+            add_name(other, *new)
+        self._holders[node] = holder = start_holder(
+            self._client,
+            new.name,
+            old.attrs["Image"],
+            run=self._run,
+            network=self._docker_network,
+            address=new.address,
+            **self._names(new.name, self._resolved),
+        )
+        self.hosts[node].use_holder(str(holder.id))
+        self.network.move(node, interface_of(holder, new.address))
+        with waiting_for_docker(f"take the old address from {node}"):
+            old.remove(force=True)
+
     async def _open(self, client: DockerClient) -> None:
         network, addresses = await self._await_network(client)
         holders = await asyncio.to_thread(self._start_holders, client, str(network.name), addresses)
+        self._holders, self._resolved = holders, dict(addresses)
+        self._docker_network = str(network.name)
         await asyncio.to_thread(self._prepare_faults, holders, addresses)
         home = short_path(self._folders, self._changes)
         kind = ComposeHost if self._containers else ContainerHost

@@ -9,6 +9,8 @@ from collections.abc import Callable, Mapping, Sequence
 from pathlib import Path
 from typing import IO, TYPE_CHECKING
 
+from msgspec.structs import replace
+
 from reprise.cluster.worlds.disks.mounted.power_disk import NameRule
 from reprise.cluster.worlds.disks.mounted.unseen_calls import answer_calls
 from reprise.cluster.worlds.errors import WorldFailed
@@ -71,6 +73,10 @@ class IsolatedHost(ProgramHost):
             groups=self._group.folders,
             short=short,
         )
+
+    def rename(self, host_name: str) -> None:
+        """Give its next programs another host name."""
+        self._surroundings = replace(self._surroundings, host=host_name)
 
     def _launch(
         self, command: Sequence[str], user: str, environment: Mapping[str, str], *, is_hook: bool

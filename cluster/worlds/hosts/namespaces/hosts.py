@@ -20,6 +20,7 @@ from pathlib import Path
 from reprise.cluster.node_names import OWN
 from reprise.cluster.systems.compose.deployment import Container
 from reprise.cluster.systems.compose.shared_networks import SharedNetworks
+from reprise.cluster.trace import Identity
 from reprise.cluster.worlds.disks.mounted.power_disk import NameRule
 from reprise.cluster.worlds.errors import WorldFailed
 from reprise.cluster.worlds.hosts.namespaces.host import IsolatedHost
@@ -29,6 +30,7 @@ from reprise.cluster.worlds.hosts.namespaces.namespaces import (
     NetworkNamespace,
     addresses,
     bridge_for,
+    change_address,
     join,
     mac_address_of,
 )
@@ -90,6 +92,8 @@ class IsolatedHosts:
         self._home, self._addresses = home, addresses
         self._containers = containers
         self._network: HostNetwork | None = None
+        self._endpoints: Mapping[str, tuple[NetworkNamespace, str]] = {}
+        """The namespace and the first address of each node."""
         self._undo = ExitStack()
 
     @property
@@ -134,13 +138,26 @@ class IsolatedHosts:
         """
         self._undo.close()
 
+    def move(self, node: str, new: Identity) -> None:
+        """See `MovableHosts`."""
+        namespace, first_address = self._endpoints[node]
+        change_address(namespace, new.address)
+        with (self._directory / "hosts").open("a") as names:  # in place: programs have it mounted
+            names.write(f"{new.address} {new.name}\n")
+        self.hosts[node].rename(new.name)
+        self.gate.move(node, new.address)
+        interface = NodeInterface(
+            address=new.address, namespace=namespace.path, mac_address=mac_address_of(first_address)
+        )
+        self.network.move(node, interface)
+
     async def _open(self) -> None:
         images = images_for(self._containers)
         hub = self._namespace()
         owner = SharedNetworks(self._containers).owner
         ips = self._addresses or addresses(self._nodes, self._containers)
         networks = {name: (self._namespace(), ips[name]) for name in ips if owner(name) == name}
-        endpoints = {name: networks[owner(name)] for name in ips}
+        self._endpoints = endpoints = {name: networks[owner(name)] for name in ips}
         join(hub, networks, bridge_for(self._containers))
         self.gate = MessageGate(endpoints, str(bridge_for(self._containers).ip))
         enter(hub, self._undo)

@@ -45,10 +45,15 @@ class MessageGate:
     def __init__(
         self, endpoints: Mapping[str, tuple[NetworkNamespace, str]], clients: str = BRIDGE_ADDRESS
     ) -> None:
-        self._endpoints = endpoints
+        self._endpoints = dict(endpoints)
         self._receivers = {address: node for node, (_, address) in reversed([*endpoints.items()])}
         self._receivers[clients] = CLIENTS
         self._prepared: set[str] = set()
+
+    def move(self, node: str, address: str) -> None:
+        """Know `node` by another address."""
+        self._endpoints[node] = (self._endpoints[node][0], address)
+        self._receivers[address] = node
 
     def prepare(self, nodes: Sequence[str]) -> None:
         """Add the rules for `nodes`, which takes some milliseconds. Raises WorldFailed."""

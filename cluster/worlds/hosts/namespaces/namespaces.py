@@ -114,6 +114,12 @@ def join(
                 Path("/proc/sys/net/ipv4", name).write_text(value)
 
 
+def change_address(namespace: NetworkNamespace, address: str) -> None:
+    """Give a host of `join` another address in place of its own. It keeps its MAC address."""
+    added = f"address add {address}/{_BRIDGE.network.prefixlen} dev {DEVICE}"
+    _run_ip(namespace, [f"address flush dev {DEVICE}", added])
+
+
 def _run_ip(namespace: NetworkNamespace, lines: list[str]) -> None:
     with namespace.entered():
         LocalRunner()(["ip", "-batch", "-"], "\n".join([*lines, ""]))

@@ -39,7 +39,7 @@ def make_network(address: str, netmask: str = "255.255.255.0") -> int:
                 Path("/proc/sys/net/ipv6/conf", DEVICE, "disable_ipv6").write_bytes(b"1")
             # Without ARP, which would also fail in real time.
             fcntl.ioctl(control, _SET_FLAGS, pack("16sH22x", name, _UP | _NO_ARP | _MULTICAST))
-        _set_address(control, address, netmask)
+        set_address(control, address, netmask)
     return os.open("/proc/self/ns/net", os.O_RDONLY)
 
 
@@ -47,10 +47,11 @@ def change_address(network: int, address: str, netmask: str) -> None:
     """Enter a namespace of `make_network`, and give it another address."""
     call("setns", network, NEW_NETWORK)
     with socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as control:
-        _set_address(control, address, netmask)
+        set_address(control, address, netmask)
 
 
-def _set_address(control: socket.socket, address: str, netmask: str) -> None:
+def set_address(control: socket.socket, address: str, netmask: str) -> None:
+    """Set the address of the namespace that this process and the socket `control` are in."""
     name = DEVICE.encode() if DEVICE in dict(socket.if_nameindex()).values() else b"lo:node"
     for request, text in ((_SET_ADDRESS, address), (_SET_MASK, netmask)):
         value = socket.inet_aton(text)

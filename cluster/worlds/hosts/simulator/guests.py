@@ -97,6 +97,8 @@ class GuestNode:
 
     def __init__(self, name: str, address: str, seed: int) -> None:
         self.name, self.address = name, address
+        self.host_name = name
+        self.former_addresses: set[bytes] = set()
         self.clock = GuestClock()
         self.entropy = Random(f"{seed}/entropy/{name}")  # noqa: S311 - it must repeat
         self.seed, self.boots = seed, 0

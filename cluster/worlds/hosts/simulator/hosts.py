@@ -24,6 +24,7 @@ from msgspec.structs import replace
 from reprise.cluster.long_waits import name_no_waits
 from reprise.cluster.node_names import OWN
 from reprise.cluster.systems.compose.deployment import Container
+from reprise.cluster.trace import Identity
 from reprise.cluster.worlds.assertion_writes import AssertionWrite
 from reprise.cluster.worlds.disks.mounted.messages import LostWork
 from reprise.cluster.worlds.errors import WorldMissing
@@ -256,6 +257,10 @@ class SimulatedHosts:
 
     def version(self, command: Sequence[str], service: str = OWN) -> str:
         return self._versions.get(" ".join(command), "")
+
+    def move(self, node: str, new: Identity) -> None:
+        """See `MovableHosts`."""
+        SUPERVISOR.move(node, *new)
 
     async def open(self) -> None:
         """Do nothing."""

@@ -65,8 +65,8 @@ class GuestNetwork:
         self._scheduler = scheduler
         self._links = links
         self._all_nodes = nodes
-        self._nodes = {socket.inet_aton(node.address): node.network_owner for node in nodes}
-        if len(self._nodes) < len(nodes):
+        self.by_address = {socket.inet_aton(node.address): node.network_owner for node in nodes}
+        if len(self.by_address) < len(nodes):
             self.note_bypass()  # the kernel carries datagrams within a shared network
         subnet = IPv4Interface(f"{nodes[0].address}/{nodes[0].netmask}").network
         self.broadcasts = (subnet.broadcast_address.packed, b"\xff" * 4)
@@ -84,7 +84,7 @@ class GuestNetwork:
 
     def node_at(self, host: bytes, asking: GuestNode) -> GuestNode | None:
         """Return the node that `asking` reaches at this address."""
-        node = self._nodes.get(host)
+        node = self.by_address.get(host)
         return asking if is_local(host) or node is asking.network_owner else node
 
     def udp_socket(self, node: GuestNode) -> socket.socket:
@@ -151,7 +151,7 @@ class GuestNetwork:
     def send_datagram(self, sender: GuestNode, port: int, target: Endpoint, data: bytes) -> None:
         """Send `data` from a `port` of `sender` to the address of another node, or to all."""
         is_broadcast = target[0] in self.broadcasts
-        for receiver in self._nodes.values() if is_broadcast else [self._nodes[target[0]]]:
+        for receiver in self.by_address.values() if is_broadcast else [self.by_address[target[0]]]:
             self._send_copy(sender, receiver, port, target, data)
 
     def _send_copy(

@@ -128,7 +128,7 @@ def _setting(name: str, node: GuestNode) -> str | None:
         return new_uuid(node.entropy)
     if name == "kernel/random/boot_id":
         return new_uuid(Random(f"{node.seed}/boot/{node.name}/{node.boots}"))  # noqa: S311 - repeats
-    value = node.name if name == "kernel/hostname" else _SETTINGS.get(name)
+    value = node.host_name if name == "kernel/hostname" else _SETTINGS.get(name)
     return None if value is None else f"{value}\n"
 
 

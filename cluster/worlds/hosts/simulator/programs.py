@@ -84,7 +84,7 @@ def _execute(node: GuestNode, command: GuestCommand, *, everything: bool) -> NoR
         call("setns", node.network, abi.NEW_NETWORK)
         call("unshare", abi.NEW_MOUNTS | abi.NEW_HOST_NAME | abi.NEW_IPC)
         mount(shared_memory(node.name), "/dev/shm", flags=abi.BIND)  # noqa: S108 - not a file
-        socket.sethostname(node.name)
+        socket.sethostname(node.host_name)
         os.chdir(f"{folder}/data")
         limit_files(0, node.open_files)
         for number in (signal.SIGPIPE, signal.SIGXFSZ):  # which Python ignores

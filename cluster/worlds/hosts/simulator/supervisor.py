@@ -51,6 +51,7 @@ from reprise.cluster.worlds.hosts.simulator.long_receives import LongReceives
 from reprise.cluster.worlds.hosts.simulator.machine_calls import MachineCalls
 from reprise.cluster.worlds.hosts.simulator.moments import ArmedMoment
 from reprise.cluster.worlds.hosts.simulator.moved_folders import Move, MovedFolders
+from reprise.cluster.worlds.hosts.simulator.moves import move
 from reprise.cluster.worlds.hosts.simulator.network import GuestNetwork
 from reprise.cluster.worlds.hosts.simulator.path_calls import PathCalls
 from reprise.cluster.worlds.hosts.simulator.pending_signals import interrupt
@@ -417,6 +418,10 @@ class Supervisor:
         thread.answer(len(self._replies[thread]))
 
     # -- orders ------------------------------------------------------------------------------------
+
+    def move(self, name: str, host_name: str, address: str) -> None:
+        """Give a node another host name and address."""
+        move(self.node(name), self.network, host_name, address)
 
     def departures(self, *names: str) -> tuple[dict[str, list[str]], dict[str, list[str]]]:
         """Return what these nodes were refused and what was ignored; by default of all guests."""

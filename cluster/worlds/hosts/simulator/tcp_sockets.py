@@ -157,6 +157,8 @@ class TcpSockets:
 
     def listeners(self, node: GuestNode, address: Endpoint) -> list[TcpSocket]:
         """Return those that share the connections to an address. Some may be closed by now."""
+        if address[0] in node.former_addresses:  # the packet has set out before the node moved
+            return []
         on_port = self._listeners.get((node.network_owner, address[1]), ())
         found = [
             socket for socket in on_port if socket.state == LISTEN and socket.covers(address[0])

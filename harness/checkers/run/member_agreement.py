@@ -1,0 +1,124 @@
+"""Checks that all nodes of a system list the same members, and the right ones.
+
+The lists are taken during the run (`harness.runner.member_lists`), and this checker reads them from
+the trace. Nodes may agree on a wrong list, so it is also held against the changes that Reprise has
+made. An entry stands for a node if it has the name or the address of that as a word.
+"""
+
+import re
+from collections.abc import Sequence
+from typing import Final, NamedTuple
+
+from reprise.cluster.trace import Identity, MembersListed
+from reprise.harness.checkers.checker import Run, Verdict
+from reprise.harness.checkers.evidence import finding, obstructed
+from reprise.harness.checkers.trace_views import rare_events
+from reprise.harness.checkers.traits import Tick, Traits
+
+METHOD: Final = "members"
+MEMBERS_AGREED: Final = "lists of members agreed"
+
+_WORD: Final = re.compile(r"[\w.-]+")
+_SECOND_NS: Final = 1_000_000_000
+
+
+class Mistake(NamedTuple):
+    """What is wrong with the lists; `node` is the one that differs from all others."""
+
+    invariant: str
+    what: str
+    node: str = ""
+
+
+def is_about_members(listed: MembersListed) -> bool:
+    """Return whether an answer is a list of members. A client may have a method of that name for
+    something else, such as the elements of a set.
+    """
+    known = [*listed.members.values(), *listed.former]
+    return any(
+        len(entries) == len(listed.members) or any(_entries_of(each, entries) for each in known)
+        for entries in listed.lists.values()
+    )
+
+
+def mistake_in(listed: MembersListed) -> Mistake | None:
+    """Return what is wrong with the lists of the nodes that have given one."""
+    lists = listed.lists
+    if not lists:
+        return None
+    usual = max(lists, key=lambda node: [*lists.values()].count(lists[node]))
+    if odd := [node for node in lists if lists[node] != lists[usual]]:
+        what = f"{odd[0]} lists {lists[odd[0]]}, but {usual} lists {lists[usual]}"
+        is_outvoted = len(odd) == 1 and len(lists) > 2
+        return Mistake("members-agree", what, odd[0] if is_outvoted else "")
+    if wrong := _why_wrong(lists[usual], listed):
+        return Mistake("members-are-right", f"the nodes list {lists[usual]}, {wrong}")
+    return None
+
+
+def _why_wrong(entries: Sequence[str], listed: MembersListed) -> str:
+    for former in listed.former:
+        if _entries_of(former, entries):
+            return f"although {former.name} at {former.address} is no member any more"
+    members = listed.members.values()
+    named = {entry for member in members for entry in _entries_of(member, entries)}
+    # An entry that names nobody, such as an id, may stand for any member.
+    for member in members if named == {*entries} else ():
+        if not _entries_of(member, entries):
+            return f"without the member {member.name} at {member.address}"
+    if len(entries) != len(members):
+        return f"but the cluster has {len(members)} members"
+    return ""
+
+
+def _entries_of(identity: Identity, entries: Sequence[str]) -> list[str]:
+    return [entry for entry in entries if {*identity} & {*_WORD.findall(entry)}]
+
+
+class MemberAgreement:
+    """Reports the first lists that were still wrong at the end of a wait."""
+
+    name = "members"
+    traits = Traits(
+        promise="nodes",
+        judges_part=True,
+        time_may_settle=False,
+        scope="the run",
+        after_restore="goes on",
+        ticks=(
+            Tick(
+                MEMBERS_AGREED,
+                "{member_comparisons:comparison}",
+                caveat="{member_comparisons_after_changes} after a member had left",
+                needs=(("answers_without_members", "a members() with one text for each member"),),
+                counter="member_comparisons",
+            ),
+        ),
+    )
+
+    def check(self, run: Run) -> Verdict:
+        """See `Checker`; the facts of its tick."""
+        made = [event for event in rare_events(run.trace) if isinstance(event, MembersListed)]
+        first = next((at for at, each in enumerate(made) if is_about_members(each)), len(made))
+        judged = made[first:]
+        right = [
+            listed
+            for listed in judged
+            if len(listed.lists) > 1 and not (listed.silent or mistake_in(listed))
+        ]
+        facts = {
+            "member_comparisons": len(right),
+            "member_comparisons_after_changes": sum(bool(listed.former) for listed in right),
+            "answers_without_members": first,
+        }
+        for listed in judged:
+            if mistake := mistake_in(listed):
+                what = f"after a wait of {listed.waited_ns / _SECOND_NS:.0f} s, {mistake.what}"
+                found = finding(
+                    self.name, mistake.invariant, what, node=mistake.node, time_ns=listed.at_ns
+                )
+                return Verdict(valid=False, facts=facts, evidence=[found])
+        for listed in judged:
+            for node, error in listed.silent.items():
+                return obstructed(self.name, facts, f"{node} does not list its members: {error}")
+        return Verdict(valid=True, facts=facts)

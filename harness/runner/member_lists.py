@@ -1,0 +1,74 @@
+"""Compare the nodes' lists of members during a run: ask each node, by the method `members` of the
+client, until all lists are right or the time is over.
+
+This happens after faults are healed, and at the end of the run. The last answers go into the trace,
+and `harness.checkers.run.member_agreement` judges them.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, cast
+
+from msgspec.structs import replace
+
+from reprise.cluster.trace import MembersListed
+from reprise.cluster.worlds.run_settings import settings_of
+from reprise.cluster.worlds.run_signals import signals_of
+from reprise.cluster.worlds.world import World
+from reprise.harness.checkers.run.member_agreement import METHOD, is_about_members, mistake_in
+from reprise.harness.runner.node_states import AGAIN_NS, Connections, connected
+
+if TYPE_CHECKING:
+    from reprise.cluster.worlds.system.world import SystemWorld
+
+
+async def compare_members(world: World) -> MembersListed | None:
+    """Record and return the last answers. None: the client has no lists, or a fault or a finding
+    keeps them from being judged.
+    """
+    limit_ns, signals = settings_of(world).members_agree_ns, signals_of(world)
+    if not limit_ns:
+        return None
+    system_world = cast("SystemWorld", world)
+    record, began_ns = system_world.member_record, world.now_ns()
+    if (due := record.due()) is None:
+        return None
+    system_world.awaited_since_ns = began_ns
+    with connected(world, [*due.members]) as connections:
+        while len(connections) == len(due.members) and not signals.has_failed:
+            late_ns = world.now_ns() - began_ns - limit_ns
+            is_last = late_ns >= 0 and late_ns >= system_world.grace_ns(limit_ns)
+            found = await _with_answers(due, connections, limit_ns)
+            record.has_lists = record.has_lists or is_about_members(found)
+            if record.due() != due:
+                break
+            is_right = not (found.silent or mistake_in(found))
+            if is_last or is_right or not record.has_lists:
+                found = replace(found, waited_ns=world.now_ns() - began_ns)
+                record.record(found)
+                if record.has_lists and not is_right:
+                    # One such wait is enough, and a later change could mend the lists.
+                    record.is_known = False
+                return found if record.has_lists else None
+            await world.sleep(AGAIN_NS)
+    return None
+
+
+async def _with_answers(
+    due: MembersListed, connections: Connections, limit_ns: int
+) -> MembersListed:
+    lists, silent = {}, {}
+    for node, connection in connections.items():
+        reply = await connection.invoke(METHOD, (), limit_ns)
+        if reply.status != "ok":
+            silent[node] = reply.message
+        elif _is_list_of_entries(reply.value):
+            lists[node] = sorted(map(str, reply.value))
+        elif reply.value is not None:
+            silent[node] = f"{METHOD} must return a list of texts or numbers"
+    return replace(due, lists=lists, silent=silent)
+
+
+def _is_list_of_entries(value: Any) -> bool:
+    is_list = isinstance(value, list | tuple | set | frozenset)
+    return is_list and all(isinstance(entry, str | int) for entry in value)
