@@ -57,7 +57,9 @@ def test_a_store_that_keeps_the_old_address_of_a_peer_is_caught(tmp_path):
 
     result = exact(tmp_path, STORE, value={"steps": REPLACEMENT}, **options)
 
+    [found] = result.data["checkers"]["rejoin"]["evidence"]
     assert result.valid is False
+    assert "n3 served no client" in found["what"]
 
 
 @pytest.mark.long("bugs")

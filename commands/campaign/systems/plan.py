@@ -20,7 +20,7 @@ from reprise.cluster.node_names import service_of
 from reprise.cluster.systems.compose.antithesis import templates_of
 from reprise.cluster.systems.compose.deployment import containers_of
 from reprise.cluster.systems.services import client_nodes, is_worker, kind_of, methods_at, stores_of
-from reprise.cluster.systems.system import System, has_backups
+from reprise.cluster.systems.system import System
 from reprise.cluster.worlds.linux.machine_speed import processor_slowness
 from reprise.cluster.worlds.run_settings import RunSettings
 from reprise.cluster.worlds.run_signals import RunSignals
@@ -37,6 +37,7 @@ from reprise.commands.campaign.systems.replication import (
     with_members,
 )
 from reprise.commands.campaign.systems.resolved_run import ResolvedRun
+from reprise.commands.campaign.systems.restorable import ready_for_restores
 from reprise.commands.campaign.systems.services import (
     excusing_exits,
     port_advice,
@@ -48,7 +49,6 @@ from reprise.harness.checkers.run.first_answers import FirstAnswers
 from reprise.harness.checkers.run.late_jobs import LateJobs
 from reprise.harness.checkers.run.node_agreement import NodeAgreement
 from reprise.harness.checkers.run.recovery import AWAIT_SERVICE
-from reprise.harness.checkers.run.restores import across_restores
 from reprise.harness.checkers.run.shared_data import SharedData
 from reprise.harness.checkers.run.unused_disks import UnusedDisks
 from reprise.harness.checkers.run.wall_clocks import WallClocks
@@ -57,7 +57,7 @@ from reprise.harness.errors import UserMistake
 from reprise.harness.generator import NOTHING, SECOND_NS, Generator, sleep
 from reprise.harness.history.joint import JOINABLE
 from reprise.harness.history.stores import StoreThreads
-from reprise.harness.runner.test import OVERTIME_NS, Test, Workload
+from reprise.harness.runner.test import OVERTIME_NS, Workload
 from reprise.harness.runner.timeouts import (
     ClientTimeouts,
     RecoveryLimits,
@@ -206,7 +206,7 @@ def plan_system(
     )
     overtime_ns = _overtime_ns(scenario, system, load, limits.rejoin_ns, timeouts.final_ns)
     test = msgspec.structs.replace(
-        _ready_for_restores(with_members(test, settings), system),
+        ready_for_restores(with_members(test, settings), system),
         overtime_ns=overtime_ns,
         concurrency=load.threads,
         client_nodes=load.nodes or asked,
@@ -223,12 +223,6 @@ def plan_system(
         workload=workload,
         timeouts=timeouts,
     )
-
-
-def _ready_for_restores(test: Test, system: System) -> Test:
-    if not has_backups(type(system)):
-        return test
-    return msgspec.structs.replace(test, checkers=tuple(map(across_restores, test.checkers)))
 
 
 def _settings(

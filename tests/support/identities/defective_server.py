@@ -22,7 +22,7 @@ class SnapshotForgetsMembers(Server):
     """A snapshot has the members of the one before, or those of the first start."""
 
     def take_snapshot(self):
-        members = self.old_members
+        members = self.first_record("snapshot", {"members": self.old_members})["members"]
         super().take_snapshot()
         for snapshot in self.folder.read("snapshot"):
             self.folder.replace("snapshot", [{**snapshot, "members": members}])
