@@ -52,7 +52,7 @@ async def lint_events(world: SystemWorld, write: Write) -> EventLint | None:
         return None
     with suppress(TimeoutError):  # those that ignore the signal are killed at the end
         async with asyncio.timeout(_FLUSH_S):
-            await asyncio.gather(*(world.stop(slot.node.name) for slot in slots))
+            await asyncio.gather(*(world.stop(slot.name) for slot in slots))
     found = _judge(slots)
     if found.seen or found.problems:
         return replace(found, problems=[EventProblem(_AT_EXIT), *found.problems])

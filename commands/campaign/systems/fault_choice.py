@@ -63,11 +63,7 @@ def check_faults(
                 check_word(f"{fault.f}: version", version, versions)
         nodes = (*(own or node_names(scenario.nodes)), *further)
         needed = exact_package(scenario, nodes).needs
-        for ability, reason in why_no_new_nodes.items():
-            if reason and ability in needed:
-                raise UnsupportedByWorld(
-                    f"no node of {scenario.system} can get a new name and address here: {reason}"
-                )
+        _check_new_nodes(scenario, needed, why_no_new_nodes)
         lacking = sorted(needed - able - why_no_new_nodes.keys())
         if "backups" in lacking:
             if why_no_restore:
@@ -111,6 +107,16 @@ def check_faults(
                 f"they can of: {listed_faults(VERB_OF_NEMESIS)}"
             )
     return named
+
+
+def _check_new_nodes(
+    scenario: Scenario, needed: Collection[str], why_not: Mapping[str, str]
+) -> None:
+    for ability, reason in why_not.items():
+        if reason and ability in needed:
+            raise UnsupportedByWorld(
+                f"no node of {scenario.system} can get a new name and address here: {reason}"
+            )
 
 
 def _why_not(lacking: list[str], scenario: Scenario) -> str:

@@ -27,7 +27,7 @@ CAUGHT = (
 def test_a_finding_about_progress_quotes_a_repeated_traceback(tmp_path, errors, is_quoted):
     """The caught error is no finding itself, and one that any fault brings explains nothing."""
     log = tmp_path / "node.log"
-    slot = NodeSlot(SimpleNamespace(name="n1"), None, SimpleNamespace(log=log))
+    slot = NodeSlot(SimpleNamespace(first_name="n1"), None, SimpleNamespace(log=log))
     slot.begin()
     log.write_text("".join(f"{CAUGHT}{error}\n" for error in errors))
     trace = [*matches(slot, System.log_errors, lambda: log.open("rb")), stop(1)]

@@ -99,7 +99,7 @@ def test_one_of_several_leaders_changes_when_it_is_replaced(answers, successors)
     service = Mock(leader=lambda _nodes: next(left).split())
     slots = [Mock(service=service, incarnations=[1]) for _ in range(3)]
     for number, slot in enumerate(slots, 1):
-        slot.node.name = f"n{number}"
+        slot.name = slot.node.name = f"n{number}"
     left, events = iter(answers), []
     leadership = Leadership(Mock(), slots, events.append)
 

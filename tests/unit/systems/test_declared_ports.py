@@ -104,7 +104,7 @@ def test_a_port_must_answer_as_well_as_it_did(monkeypatch, before, after, reason
         with closing(await asyncio.start_server(serve, "127.0.0.1")) as server:
             port = server.sockets[0].getsockname()[1]
             app = Container(image="app", image_id="", command=("app",), names=(), ports=(port,))
-            node = SimpleNamespace(address="127.0.0.1", port=0)
+            node = SimpleNamespace(first_name="app", address="127.0.0.1", port=0)
             slot = NodeSlot(node, None, SimpleNamespace(killed_by=None), app)
             slot.running = True
             await declared_ports.PortWatch(slot, lambda: 0).look_once()

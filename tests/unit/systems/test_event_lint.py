@@ -103,7 +103,7 @@ def lint_of(folder, nodes, *, at_start="", at_write="", at_stop=""):
 
     slot = SimpleNamespace(
         service=SimpleNamespace(raft_events=""),
-        node=SimpleNamespace(name="n1"),
+        name="n1",
         host=SimpleNamespace(log=log),
         log_end=lambda: log.stat().st_size,
         next_event=lambda kind: AwaitedEvent(kind, str(log), log.stat().st_size),

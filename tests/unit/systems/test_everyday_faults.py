@@ -146,6 +146,8 @@ def test_a_cluster_has_entries_for_each_role(monkeypatch):
             "kill of a joiner",
             "removal in a failover",
             "life of a new member",
+            "member with a new name and address",
+            "snapshot while a member is out",
             "late request of a client",
             "burst",
             "maintenance",
@@ -158,7 +160,7 @@ def test_a_cluster_has_entries_for_each_role(monkeypatch):
             AFTER_FIRST_START,
         },
         "system follower": {*of_roles, *of_followers, "replay"},
-        "system leader": {*of_roles, "replay"},
+        "system leader": {*of_roles, "replay", "restore to new nodes"},
     }
 
 

@@ -37,7 +37,7 @@ def test_one_seed_of_a_search_begins_with_the_entry_and_only_that_one_distrusts(
     """In real time it is the short first seed. Repeats of the list leave it out."""
     search = long_search(world=world)
 
-    seeds = finished_seeds(search, 150)
+    seeds = finished_seeds(search, 180)
 
     (seed,) = [seed for seed in seeds if ENTRY in seed.drawn.entries]
     assert seed.drawn.entries[0] == ENTRY

@@ -185,3 +185,20 @@ def test_half_a_promise_is_refused(keys, words):
     """It would silently test nothing."""
     with pytest.raises(ValueError, match=words):
         described(TOML + keys, Path("db.toml"))
+
+
+def test_new_nodes_need_the_word_of_the_description():
+    """Without it a member returns as it was, and the search says what it lacks."""
+    fixed = {"joins_as_new_node": False, "restores_to_new_nodes": False}
+    snapshot = "system: snapshot while a member is out"
+    vars(system := resolve(STORE).system).update(fixed)
+
+    gaps = [gap.message for gap in left_out(STORE, system, {}, {"register"})]
+
+    assert entries().keys() - entries(**fixed).keys() == {
+        "system: member with a new name and address",
+        "system leader: restore to new nodes",
+    }
+    assert (entries()[snapshot][0], entries(**fixed)[snapshot][0]) == ("replace n1", "remove n1")
+    assert "no member joined under a new name and address: that needs joins_as_new_node" in gaps
+    assert "no backup was restored to new nodes: that needs restores_to_new_nodes" in gaps

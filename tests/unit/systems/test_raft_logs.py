@@ -18,7 +18,7 @@ class Log:
     def __init__(self):
         self.data, self.marks, self.blocks_read = b"", LogMarks(), 0
         self.slot = SimpleNamespace(
-            node=SimpleNamespace(name="n1"),
+            name="n1",
             service=SimpleNamespace(raft_events=""),
             incarnations=[],
             running=False,
