@@ -71,11 +71,22 @@ def test_that_store_passes_if_its_member_returns_under_the_old_name(tmp_path):
 
 
 @pytest.mark.long("bugs")
-def test_a_snapshot_that_forgets_the_members_is_caught_by_their_lists(tmp_path):
-    """The restart of all brings the first members back."""
+def test_a_snapshot_that_forgets_the_members_is_caught(tmp_path):
+    """The restart of all brings the first members back, and the new one is left out."""
     result = run(tmp_path, SNAPSHOT, system=STORE, server="SnapshotForgetsMembers")
 
-    assert result.data["checkers"]["members"]["valid"] is False
+    [found] = result.data["checkers"]["rejoin"]["evidence"]
+    assert "n1 served no client" in found["what"]
+
+
+@pytest.mark.long("bugs")
+def test_a_return_that_a_restart_forgets_is_caught_by_the_lists_alone(tmp_path):
+    """The store serves on, so no other checker sees it."""
+    result = run(tmp_path, SNAPSHOT, system=STORE, server="ListIgnoresLog", snapshot_every=10000)
+
+    checkers = result.data["checkers"]
+    assert [name for name in checkers if checkers[name]["valid"] is False] == ["members"]
+    assert checkers["members"]["evidence"][0]["invariant"] == "members-agree"
 
 
 def test_nodes_that_agree_on_a_removed_member_are_caught(tmp_path):

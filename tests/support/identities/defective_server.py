@@ -27,9 +27,20 @@ class SnapshotForgetsMembers(Server):
         for snapshot in self.folder.read("snapshot"):
             self.folder.replace("snapshot", [{**snapshot, "members": members}])
 
-    def fresh_state_hash(self):
-        super().fresh_state_hash()
-        # or its events would show the mistake before its list does
+
+class ListIgnoresLog(Server):
+    """After a start it lists the members of its snapshot, until they next change."""
+
+    def recover_members(self):
+        super().recover_members()
+        self.listed = self.old_members
+
+    def find_members(self):
+        super().find_members()
+        self.listed = self.members
+
+    def answer_here(self, kind):
+        return {"ok": self.listed} if kind == "list" else super().answer_here(kind)
 
 
 class ListsRemovedMembers(Server):

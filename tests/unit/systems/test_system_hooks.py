@@ -86,3 +86,26 @@ def test_lint_names_maintenance_that_is_missing_or_that_no_node_does(tmp_path: P
         "the client's compact fails at every node without any fault: no permission",
         "maintenance names vacuum, but the client has no such method",
     ]
+
+
+def test_lint_names_a_list_of_members_that_always_fails(tmp_path):
+    """A method of that name which needs arguments serves something else."""
+
+    class Failing:
+        async def members(self):
+            raise RuntimeError("no permission")
+
+    class OfASet:
+        async def members(self, key):
+            return [key]
+
+    def failures(kind):
+        mine = type("Mine", (System,), {"command": list, "client": lambda _self, _node: kind()})
+        places = {"address": "", "port": 0, "data": tmp_path, "folder": tmp_path, "runs": print}
+        found = asyncio.run(_lint_hooks(mine(), [Node("n1", number=1, **places)], dir(kind)))
+        return [result.failure for result in found]
+
+    assert failures(Failing) == [
+        "the client's members fails at every node without any fault: no permission"
+    ]
+    assert failures(OfASet) == []
