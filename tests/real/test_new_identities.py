@@ -86,7 +86,7 @@ def test_a_return_that_a_restart_forgets_is_caught_by_the_lists_alone(tmp_path):
 
     checkers = result.data["checkers"]
     assert [name for name in checkers if checkers[name]["valid"] is False] == ["members"]
-    assert checkers["members"]["evidence"][0]["invariant"] == "members-agree"
+    assert "without the member n1new1" in checkers["members"]["evidence"][0]["what"]
 
 
 def test_nodes_that_agree_on_a_removed_member_are_caught(tmp_path):
