@@ -70,9 +70,9 @@ class Client(Connection):
             return [int(key.removeprefix("set/")) for key in keys]
 
     def acquire(self) -> int:
-        """Take the lock; the index of that change is the token. Unused sessions end after 10 s."""
+        """Take the lock; the index of that change is the token. A session ends after 2 s."""
         if not self._session:
-            session = {"TTL": "10s", "LockDelay": "1ms", "NodeChecks": []}
+            session = {"TTL": "1s", "LockDelay": "1ms", "NodeChecks": []}
             with decoding(self.ask("PUT", "session/create", json.dumps(session))) as created:
                 self._session = created["ID"]
         try:
@@ -122,7 +122,6 @@ class Consul(System):
 
     nodes, sizes, port = 3, (1, 3, 5), 8500
     options = {"reads": ("consistent", "stale")}
-    failover_timeout_s = 30  # a lock whose holder is gone stays taken for up to 20 s
     # Its guide to outages lets a server be rebuilt at the same address, and a snapshot be restored
     # into a new cluster.
     on_wiped_disk = "catch up"
@@ -152,6 +151,7 @@ class Consul(System):
             "ports": {"dns": -1, "serf_wan": -1},
             "retry_join": [peer.address for peer in node.peers],
             "retry_interval": "1s",
+            "session_ttl_min": "1s",
             "disable_update_check": True,
             "disable_anonymous_signature": True,
             "performance": {"raft_multiplier": 1, "leave_drain_time": "100ms"},
