@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from math import inf
 from typing import Any
 
 import pytest
@@ -10,6 +11,7 @@ from reprise.cluster.ledger import LedgerRecord
 from reprise.cluster.trace import Fault
 from reprise.cluster.worlds.disks.mounted.crash_gate import CrashGate
 from reprise.cluster.worlds.world import DiskCrash
+from reprise.commands.campaign.judge.goals import Goals
 from reprise.commands.campaign.judge.run_record import RunRecord
 from reprise.commands.campaign.judge.verdict import judge
 from reprise.commands.campaign.search.attempt_result import AttemptResult
@@ -46,18 +48,19 @@ def explorer(**how: Any) -> FileCrashes:
 
 def watched(search: FileCrashes, **seen: list[LedgerRecord]) -> list[str]:
     """Let the next run see these operations of each role, and return its steps."""
-    attempt = search.next_attempt()
+    attempt = search.next_attempt(inf)
     places = {
         f"system {role}": {str(site): count for site, count in file_sites(done, "serving").items()}
         for role, done in seen.items()
     }
     record = RunRecord(0, True, "", {SITES_SEEN: places}, 0.0)
-    search.learn_from_seed(AttemptResult(attempt, record, []))
+    search.learn(AttemptResult(attempt, record, []))
     return attempt.scenario.faults[0].value["steps"]
 
 
 def planned(search: FileCrashes) -> list[Any]:
-    return [attempt.scenario.faults[0] for attempt in iter(search.next_attempt, None)]
+    claims = iter(lambda: search.claim(inf), None)
+    return [search.next_attempt(inf).scenario.faults[0] for _ in claims]
 
 
 def test_rare_operations_come_first_and_each_kind_once_before_any_twice() -> None:
@@ -121,7 +124,7 @@ def test_crashes_that_were_not_reached_again_are_no_pass_alone(struck, valid) ->
     """Beside one that has struck they do no harm."""
     runs = [RunRecord(0, True, "", {"disk_crashes": count}, 0.0) for count in (0, struck)]
 
-    assert judge(explorer().goals(runs), runs).valid == valid
+    assert judge(explorer().add_goals(Goals(), runs), runs).valid == valid
 
 
 def crash(end_s: int, **value: Any) -> list[Operation]:
