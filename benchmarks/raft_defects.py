@@ -9,15 +9,17 @@ The store is examples/raft_store, and each defect is a subclass in raft_store/. 
 was known while the search was built. The group ``further`` is retold from public reports, and its
 score is blind only as long as nobody tunes the search with it. The group ``real`` has four
 crash-replay bugs of real stores, and ``operator`` eight reports that need an operator's work. Those
-were chosen without knowledge of the faults, and get ``--budget 5m``. Each defect gets one default
-search in the world local, in which no fault is named.
+were chosen without knowledge of the faults, and get ``--budget 5m``. The group ``blind`` has two
+mistakes each about late messages, hanging disks, members and repeated requests. A model that had
+not seen the search has planted them. Each defect gets one default search in the world local, in which
+no fault is named.
 
 `scoring.py` has the rule for the score. After an interruption the same command goes on. The store
 without a defect, ``none``, is searched last, once in each way in which the chosen defects were; the
 exit code is 1 unless it passes.
 
-``--aimed`` searches nothing, and proves that the further defects are real. It runs the episode of
-each in further.toml, which must be invalid with the defect, and valid without it.
+``--aimed`` searches nothing, and proves that the further and the blind defects are real. It runs the
+episode of each, which must be invalid with the defect, and valid without it.
 
 ``--habit`` gives the store these habits of tests/support/habits too, and two minutes for each
 recovery. It searches only the group ``real``.
@@ -45,7 +47,7 @@ EXAMPLE = ROOT / "examples" / "raft_store"
 SOURCE = ROOT / "benchmarks" / "raft_store"
 GROUPS = {
     group: tomllib.loads((SOURCE / f"{group}.toml").read_text())
-    for group in ("known", "further", "real", "operator")
+    for group in ("known", "further", "real", "operator", "blind")
 }
 DEFECTS = {name: defect for group in GROUPS.values() for name, defect in group.items()}
 WITH_HABITS = ROOT / "tests" / "support" / "habits" / "system.py"
@@ -189,11 +191,12 @@ def main() -> int:
     if given.habit:
         return 0 if with_habits(chosen["real"], given, twin="none" in asked) else 1
     if given.aimed:
-        if not chosen["further"]:
-            parser.error("only the further defects have aimed episodes")
-        right = sum(is_real(name, given) for name in chosen["further"])
-        print(f"{right} of {len(chosen['further'])} aimed episodes are right")
-        return 0 if right == len(chosen["further"]) else 1
+        names = [name for name in chosen["further"] + chosen["blind"] if "aimed" in DEFECTS[name]]
+        if not names:
+            parser.error("only further and blind defects have aimed episodes")
+        right = sum(is_real(name, given) for name in names)
+        print(f"{right} of {len(names)} aimed episodes are right")
+        return 0 if right == len(names) else 1
     for group, names in chosen.items():
         if names:
             print(f"The {group} defects:", flush=True)

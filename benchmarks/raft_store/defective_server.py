@@ -35,7 +35,7 @@ def server_with(defects: str) -> type[Server]:
 def class_of(defect: str) -> type:
     """Return the subclass that is this defect."""
     name = defect.title().replace("_", "")
-    for group in ("known", "further", "real", "operator", "aimed"):
+    for group in ("known", "further", "real", "operator", "aimed", "blind"):
         if found := getattr(import_module(f"{group}_defects"), name, None):
             return found
     return halt(f"there is no defect {defect}")
