@@ -11,15 +11,15 @@ score is blind only as long as nobody tunes the search with it. The group ``real
 crash-replay bugs of real stores, and ``operator`` eight reports that need an operator's work. Those
 were chosen without knowledge of the faults, and get ``--budget 5m``. The group ``blind`` has two
 mistakes each about late messages, hanging disks, members and repeated requests. A model that had
-not seen the search has planted them. Each defect gets one default search in the world local, in which
-no fault is named.
+not seen the search has planted them. Each defect gets one default search in the world local, in
+which no fault is named.
 
 `scoring.py` has the rule for the score. After an interruption the same command goes on. The store
 without a defect, ``none``, is searched last, once in each way in which the chosen defects were; the
 exit code is 1 unless it passes.
 
-``--aimed`` searches nothing, and proves that the further and the blind defects are real. It runs the
-episode of each, which must be invalid with the defect, and valid without it.
+``--aimed`` searches nothing, and proves that the further and the blind defects are real. It runs
+the episode of each, which must be invalid with the defect, and valid without it.
 
 ``--habit`` gives the store these habits of tests/support/habits too, and two minutes for each
 recovery. It searches only the group ``real``.

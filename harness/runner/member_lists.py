@@ -1,13 +1,13 @@
 """Compare the nodes' lists of members during a run: ask each node, by the method `members` of the
 client, until all lists are right or the time is over.
 
-This happens after faults are healed, and at the end of the run. The last answers go into the trace,
-and `harness.checkers.run.member_agreement` judges them.
+This happens before the load, after faults are healed, and at the end of the run. The last answers
+go into the trace, and `harness.checkers.run.member_agreement` judges them.
 """
 
 from __future__ import annotations
 
-from typing import TYPE_CHECKING, Any, cast
+from typing import TYPE_CHECKING, Any, Final, cast
 
 from msgspec.structs import replace
 
@@ -15,21 +15,42 @@ from reprise.cluster.trace import MembersListed
 from reprise.cluster.worlds.run_settings import settings_of
 from reprise.cluster.worlds.run_signals import signals_of
 from reprise.cluster.worlds.world import World
-from reprise.harness.checkers.run.member_agreement import METHOD, is_about_members, mistake_in
+from reprise.harness.checkers.run.member_agreement import METHOD, is_right, mistake_in
 from reprise.harness.runner.node_states import AGAIN_NS, Connections, connected
 
 if TYPE_CHECKING:
     from reprise.cluster.worlds.system.world import SystemWorld
+
+_FIRST_NS: Final = 2_000_000_000
+"""So long the nodes of a new cluster may take to know each other. Each run of a client whose
+`members` serves something else sits this out.
+"""
+
+
+async def note_first_members(world: World) -> None:
+    """Record what the nodes list before any load or fault. That shows what the method is for."""
+    if not (limit_ns := settings_of(world).members_agree_ns):
+        return
+    record = cast("SystemWorld", world).member_record
+    found = await _ask_until_right(world, min(limit_ns, _FIRST_NS), has_grace=False)
+    record.is_known = found is not None and is_right(found)
 
 
 async def compare_members(world: World) -> MembersListed | None:
     """Record and return the last answers. None: the client has no lists, or a fault or a finding
     keeps them from being judged.
     """
-    limit_ns, signals = settings_of(world).members_agree_ns, signals_of(world)
-    if not limit_ns:
+    if not (limit_ns := settings_of(world).members_agree_ns):
         return None
-    system_world = cast("SystemWorld", world)
+    found = await _ask_until_right(world, limit_ns, has_grace=True)
+    if found and (found.silent or mistake_in(found)):
+        # One such wait is enough, and a later change could mend the lists.
+        cast("SystemWorld", world).member_record.is_known = False
+    return found
+
+
+async def _ask_until_right(world: World, limit_ns: int, *, has_grace: bool) -> MembersListed | None:
+    system_world, signals = cast("SystemWorld", world), signals_of(world)
     record, began_ns = system_world.member_record, world.now_ns()
     if (due := record.due()) is None:
         return None
@@ -37,19 +58,14 @@ async def compare_members(world: World) -> MembersListed | None:
     with connected(world, [*due.members]) as connections:
         while len(connections) == len(due.members) and not signals.has_failed:
             late_ns = world.now_ns() - began_ns - limit_ns
-            is_last = late_ns >= 0 and late_ns >= system_world.grace_ns(limit_ns)
+            is_last = late_ns >= 0 and not (has_grace and late_ns < system_world.grace_ns(limit_ns))
             found = await _with_answers(due, connections, limit_ns)
-            record.has_lists = record.has_lists or is_about_members(found)
             if record.due() != due:
                 break
-            is_right = not (found.silent or mistake_in(found))
-            if is_last or is_right or not record.has_lists:
+            if is_last or not (found.silent or mistake_in(found)):
                 found = replace(found, waited_ns=world.now_ns() - began_ns)
                 record.record(found)
-                if record.has_lists and not is_right:
-                    # One such wait is enough, and a later change could mend the lists.
-                    record.is_known = False
-                return found if record.has_lists else None
+                return found
             await world.sleep(AGAIN_NS)
     return None
 

@@ -76,7 +76,7 @@ def test_a_snapshot_that_forgets_the_members_is_caught(tmp_path):
     result = run(tmp_path, SNAPSHOT, system=STORE, server="SnapshotForgetsMembers")
 
     [found] = result.data["checkers"]["rejoin"]["evidence"]
-    assert "n1 served no client" in found["what"]
+    assert "n3 served no client" in found["what"]
 
 
 @pytest.mark.long("bugs")
@@ -86,7 +86,7 @@ def test_a_return_that_a_restart_forgets_is_caught_by_the_lists_alone(tmp_path):
 
     checkers = result.data["checkers"]
     assert [name for name in checkers if checkers[name]["valid"] is False] == ["members"]
-    assert "without the member n1new1" in checkers["members"]["evidence"][0]["what"]
+    assert "without the member n3new1" in checkers["members"]["evidence"][0]["what"]
 
 
 def test_nodes_that_agree_on_a_removed_member_are_caught(tmp_path):

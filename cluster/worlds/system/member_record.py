@@ -18,9 +18,9 @@ class MemberRecord:
         self._slots = slots
         self.record = trace.record
         self.is_known = True
-        """Not in a run on a crash state, which may have cut off a change of members."""
-        self.has_lists = False
-        """Whether the client's `members` has given a list of members in this run."""
+        """Not in a run on a crash state, which may have cut off a change of members, and not once
+        the lists were wrong.
+        """
 
     def due(self) -> MembersListed | None:
         """Return a comparison that lacks only the answers; None while the members are open.

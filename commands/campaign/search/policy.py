@@ -49,11 +49,11 @@ SHARES: Final = {
     Work.CONTROL: AT_ONCE,
     # The seed that has shown a known bug tells at once whether it is still there.
     Work.FAILED_SEED: AT_ONCE,
-    # Events show a mistake at the first restart. These claim at most half of the workers.
+    # Events show a mistake at the first restart. In real time these take half of the workers.
     Work.FAULTS_AT_EVENTS: AT_ONCE,
     # Most bugs of an application need one fault at the right place, and the list has them all.
     Work.FAULTS_OF_AN_APPLICATION: AT_ONCE,
-    # The head of the list, where only that tests a promise such as a rollback, or an event.
+    # The head of the list, if only that tests a promise such as a rollback, or if nights add it up.
     Work.FIRST_FAULTS: 24,
     # Most bugs of a store need a sequence of faults, and the first seeds have each kind once.
     Work.FIRST_SEEDS: 12,
@@ -61,7 +61,8 @@ SHARES: Final = {
     Work.CHEAP_STATES: 12,
     # The rest of the list: each fault is new, but takes several seconds.
     Work.NEW_FAULTS: 6,
-    # Other sequences and timings of faults that were all tried.
+    # Other sequences and timings of faults that were all tried. For an application, that is all
+    # that follows its list.
     Work.LATER_SEEDS: 1,
     # Partial losses and continued runs, at moments that have survived the plain crashes.
     Work.DEAR_STATES: 1,
@@ -72,7 +73,7 @@ SHARES: Final = {
 }
 KNOWN_BUG_FACTOR: Final = 4
 """A run without a goal that shows only known bugs counts so many times. Otherwise a frequent bug
-would use up the budget, since its runs sit out the timeouts.
+would use up the budget, since its runs sit out the timeouts. A simulation sits out nothing.
 """
 
 

@@ -47,6 +47,7 @@ from reprise.nemesis.episodes.listed_faults import (
     FIRST_POWER_LOSS,
     LARGE_STATE,
     RESTORE,
+    RESTORE_ELSEWHERE,
     UPGRADE,
     fault_of,
     is_at_event,
@@ -60,6 +61,8 @@ from reprise.workloads.antithesis import TEST_COMMANDS
 
 Item = TypeVar("Item")
 ListRank = Literal["first", "early", "usual"]
+
+_RESTORES: Final = (RESTORE, RESTORE_ELSEWHERE)
 
 LOAD_MIN_S: Final = 2.0
 """No seed is made shorter than this to fit the budget."""
@@ -145,7 +148,7 @@ def plan_seed(
             due = {
                 fault: cost_s
                 for fault, cost_s in position.due.items()
-                if fault_of(fault) is not RESTORE
+                if fault_of(fault) not in _RESTORES
             }
             position = position._replace(due=due)
         kind, turn = _kind_at(position, given, system, chosen)
@@ -355,7 +358,7 @@ def _faults_that_fit(due: Mapping[str, float], seconds: float) -> tuple[str, ...
             seconds -= cost_s
             if fault_of(planned) in (UPGRADE, MIXED_VERSIONS):
                 break
-    first = (FIRST_POWER_LOSS, RESTORE)
+    first = (FIRST_POWER_LOSS, *_RESTORES)
     return tuple(
         sorted(taken, key=lambda planned: [fault_of(planned) is not fault for fault in first])
     )

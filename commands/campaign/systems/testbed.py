@@ -43,7 +43,7 @@ from reprise.harness.checkers.run.disk_differences import describe_refusals
 from reprise.harness.errors import SystemFailed
 from reprise.harness.history.journal import HistoryJournal
 from reprise.harness.history.operation import NEMESIS, Operation
-from reprise.harness.runner.member_lists import compare_members
+from reprise.harness.runner.member_lists import compare_members, note_first_members
 from reprise.harness.runner.node_states import note_first_states
 from reprise.harness.runner.test import Test
 from reprise.harness.scenario import DISK_CONTROL, TRIAL
@@ -140,6 +140,7 @@ class SystemTestbed(Testbed[Result_co]):
         world.begin(plan.settings, RulesOfRun(self.run))
         if not goes_on:
             return False
+        await note_first_members(world)
         _end_early_if_it_fails(self.run, plan, world, self.journal, self.raft_logs)
         if not scenario.simulated:
             world.signals.spent = TimeSpent(world.now_ns)

@@ -3,6 +3,9 @@
 The lists are taken during the run (`harness.runner.member_lists`), and this checker reads them from
 the trace. Nodes may agree on a wrong list, so it is also held against the changes that Reprise has
 made. An entry stands for a node if it has the name or the address of that as a word.
+
+The first lists are taken before any load or fault. Only if they are right are the later ones
+judged: a client may have a method of this name for something else, such as the elements of a set.
 """
 
 import re
@@ -30,15 +33,9 @@ class Mistake(NamedTuple):
     node: str = ""
 
 
-def is_about_members(listed: MembersListed) -> bool:
-    """Return whether an answer is a list of members. A client may have a method of that name for
-    something else, such as the elements of a set.
-    """
-    known = [*listed.members.values(), *listed.former]
-    return any(
-        len(entries) == len(listed.members) or any(_entries_of(each, entries) for each in known)
-        for entries in listed.lists.values()
-    )
+def is_right(listed: MembersListed) -> bool:
+    """Return whether nodes have given lists, and nothing is wrong with them."""
+    return bool(listed.lists) and not (listed.silent or mistake_in(listed))
 
 
 def mistake_in(listed: MembersListed) -> Mistake | None:
@@ -46,11 +43,20 @@ def mistake_in(listed: MembersListed) -> Mistake | None:
     lists = listed.lists
     if not lists:
         return None
-    usual = max(lists, key=lambda node: [*lists.values()].count(lists[node]))
+
+    def trust(node: str) -> tuple[bool, int]:
+        """A right list counts for more than a frequent one."""
+        return not _why_wrong(lists[node], listed), [*lists.values()].count(lists[node])
+
+    def words(node: str) -> str:
+        name = listed.members[node].name
+        return f"{node}{'' if name == node else f', now {name},'} lists {lists[node]}"
+
+    usual = max(lists, key=trust)
     if odd := [node for node in lists if lists[node] != lists[usual]]:
-        what = f"{odd[0]} lists {lists[odd[0]]}, but {usual} lists {lists[usual]}"
-        is_outvoted = len(odd) == 1 and len(lists) > 2
-        return Mistake("members-agree", what, odd[0] if is_outvoted else "")
+        is_to_blame = len(odd) == 1 and trust(odd[0]) < trust(usual)
+        what = f"{words(odd[0])}, but {words(usual)}"
+        return Mistake("members-agree", what, odd[0] if is_to_blame else "")
     if wrong := _why_wrong(lists[usual], listed):
         return Mistake("members-are-right", f"the nodes list {lists[usual]}, {wrong}")
     return None
@@ -90,7 +96,12 @@ class MemberAgreement:
                 MEMBERS_AGREED,
                 "{member_comparisons:comparison}",
                 caveat="{member_comparisons_after_changes} after a member had left",
-                needs=(("answers_without_members", "a members() with one text for each member"),),
+                needs=(
+                    (
+                        "answers_without_members",
+                        "a members() that lists each member before the load",
+                    ),
+                ),
                 counter="member_comparisons",
             ),
         ),
@@ -99,17 +110,13 @@ class MemberAgreement:
     def check(self, run: Run) -> Verdict:
         """See `Checker`; the facts of its tick."""
         made = [event for event in rare_events(run.trace) if isinstance(event, MembersListed)]
-        first = next((at for at, each in enumerate(made) if is_about_members(each)), len(made))
-        judged = made[first:]
-        right = [
-            listed
-            for listed in judged
-            if len(listed.lists) > 1 and not (listed.silent or mistake_in(listed))
-        ]
+        has_lists = bool(made) and is_right(made[0])
+        judged = made[1:] if has_lists else []
+        right = [listed for listed in judged if len(listed.lists) > 1 and is_right(listed)]
         facts = {
             "member_comparisons": len(right),
             "member_comparisons_after_changes": sum(bool(listed.former) for listed in right),
-            "answers_without_members": first,
+            "answers_without_members": int(bool(made) and not has_lists),
         }
         for listed in judged:
             if mistake := mistake_in(listed):

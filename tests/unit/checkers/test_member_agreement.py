@@ -25,8 +25,9 @@ def listed(entries, silent=None, **of_nodes):
     )
 
 
-def check(*comparisons):
-    return MemberAgreement().check(SimpleNamespace(trace=comparisons))
+def check(*comparisons, first=None):
+    trace = [first or listed(RIGHT), *comparisons]
+    return MemberAgreement().check(SimpleNamespace(trace=trace))
 
 
 @pytest.mark.parametrize(
@@ -47,6 +48,14 @@ def test_a_node_with_another_list_is_named():
     assert (found["invariant"], found["node"]) == ("members-agree", "n2")
 
 
+def test_the_only_node_with_the_right_list_is_not_blamed():
+    """The finding names it by both of its names."""
+    [found] = check(listed(["n1", "n2", "n3"], n3=RIGHT)).evidence
+
+    assert not found.get("node")
+    assert found["what"].endswith(f"but n3, now n3new1, lists {RIGHT}")
+
+
 @pytest.mark.parametrize(
     ("entries", "words"),
     [
@@ -59,8 +68,8 @@ def test_a_node_with_another_list_is_named():
     ],
 )
 def test_a_wrong_list_is_a_finding_although_all_nodes_agree(entries, words):
-    """An earlier answer has shown that the method lists members."""
-    verdict = check(listed(RIGHT), listed(entries))
+    """That holds for the first comparison after a fault too."""
+    verdict = check(listed(entries))
 
     [found] = verdict.evidence
     assert (verdict.valid, found["invariant"]) == (False, "members-are-right")
@@ -74,9 +83,13 @@ def test_a_node_that_gives_no_list_keeps_the_run_from_passing():
     assert (verdict.valid, verdict.facts["member_comparisons"]) == ("unknown", 0)
 
 
-def test_answers_that_are_not_about_members_are_not_judged():
-    """They may be the elements of a set."""
-    verdict = check(listed(["4"], n2=["4", "5"]))
+@pytest.mark.parametrize(
+    "first",
+    [listed([]), listed(["n1", "n2"], n1=["n2", "n3new1"]), listed([], silent={"n1": "TypeError"})],
+)
+def test_a_method_that_does_not_list_the_members_of_the_healthy_cluster_is_not_judged(first):
+    """It may return the elements of a set, or the peers of a node, however many these become."""
+    verdict = check(listed(["1", "2", "3"]), listed(["4"], n2=["4", "5"]), first=first)
 
     assert verdict.valid is True
     assert (verdict.facts["member_comparisons"], verdict.facts["answers_without_members"]) == (0, 1)

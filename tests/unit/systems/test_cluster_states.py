@@ -572,6 +572,15 @@ def test_the_cheap_states_of_a_recording_come_before_the_next_recording():
     assert next_of(turns).state.kind == CRASH_STATE
 
 
+def test_a_recording_that_is_lost_keeps_no_crash_at_a_file_off_the_list():
+    """It is not made again."""
+    turns = long_search(600.0).states
+    while (attempt := next_of(turns)).goals != ("recording 4",):
+        recorded(turns, attempt, None)
+
+    assert not turns.tries(f"system: kill {AT_LOG}")
+
+
 def test_a_short_search_says_that_it_has_no_states_and_keeps_its_list():
     """The recording alone would take its share."""
     turns = long_search(60.0).states

@@ -120,6 +120,20 @@ def test_a_seed_with_a_promise_leaves_the_restore_to_another():
     assert [RESTORE in plan.drawn.entries for plan in plans] == [True, False]
 
 
+def test_a_restore_to_new_nodes_is_placed_like_any_other():
+    """It begins its seed, and a workload that cannot be restored does not get it."""
+    elsewhere = "system leader: restore to new nodes"
+    place = SeedPosition(5, due={"system follower: wiped disk": 6, elsewhere: 9})
+    etcd = replace(STORE, system="etcd", workload="set")
+
+    plain, promise = (
+        plan_seed(scenario, resolve(etcd).system, set(), place).drawn.entries
+        for scenario in (etcd, replace(etcd, workload="jobs"))
+    )
+
+    assert (plain[0], elsewhere in promise) == (elsewhere, False)
+
+
 def test_a_seed_begins_with_its_restore_and_ends_with_its_upgrade():
     """Otherwise earlier losses could be taken back, and later faults would miss the old version."""
     upgrade, versions = "system: upgrade after a whole life", replace(STORE, options=TWO)

@@ -125,6 +125,13 @@ def test_the_list_of_a_cluster_begins_after_its_first_episodes():
     assert [at for at, kind in enumerate(kinds) if kind == PLANNED_FAULTS] == [4, 9, 15, 16, 17, 19]
 
 
+def test_the_list_of_a_cluster_begins_at_once_in_a_night():
+    """Short nights on one core must still get through it."""
+    search = planner(listed={}, system="etcd", workload="set", nodes=3)
+
+    assert PLANNED_FAULTS in [search.next_attempt().scenario.kind for _ in range(2)]
+
+
 def test_a_fault_in_which_a_run_has_failed_is_not_tried_again_in_that_search():
     """It would only meet the same bug. The next night has it again."""
     checklist = checklist_of("a: burst", "a: kill", "a: clean stop")
@@ -135,7 +142,11 @@ def test_a_fault_in_which_a_run_has_failed_is_not_tried_again_in_that_search():
 
     assert [*checklist.due(DRAW)] == ["a: clean stop"]
     assert checklist.table()["a"]["kill"] == "never completed"
-    next_night = checklist_of("a: kill", "a: clean stop", earlier=checklist.for_next_search())
+    tonight = checklist.for_next_search()
+    checklist.hand_out(1, ["a: clean stop"])
+    checklist.learn(1, record_of({PLANNED_DONE: {"a: clean stop": 1}}))
+    assert {*checklist.due(DRAW)} == {"a: burst", "a: clean stop"}
+    next_night = checklist_of("a: kill", "a: clean stop", earlier=tonight)
     assert [*next_night.due(DRAW)] == ["a: clean stop", "a: kill"]
 
 

@@ -110,6 +110,7 @@ class Checklist:
         self._goes_first = rank == "first" and cores > 1 and not is_repeatable
         self._list_with, self._is_repeatable, self._cores = list_with, is_repeatable, cores
         self._earlier = earlier or {}
+        self.is_of_a_night = earlier is not None
         self._progress = deepcopy({**self._earlier})
         # A planned fault that was tried and has no age counts as tried in the last night.
         done = self._earlier.get(PLANNED_DONE, ())
@@ -166,11 +167,9 @@ class Checklist:
         self.is_repeating = not found
         if found:
             return found
-        costs = self._planned_faults(self._progress)
-        return _shuffled(
-            {fault: costs[fault] for fault in costs if fault_of(fault) is not FIRST_POWER_LOSS},
-            draw,
-        )
+        costs, failed = self._planned_faults(self._progress), self._progress.get(_ENDED_A_RUN, ())
+        again = [fault for fault in costs if fault_of(fault) is not FIRST_POWER_LOSS]
+        return _shuffled({fault: costs[fault] for fault in again if fault not in failed}, draw)
 
     def new_at_events(self) -> Costs:
         """Return the open crashes after events that have not had their chance, also on an earlier

@@ -116,9 +116,10 @@ class CrashStates(Source):
         crash, site = fault_and_site(target_and_fault(planned_fault)[1])
         if not (self.is_on and isinstance(site, FileSite) and self.survey.can_try(crash)):
             return False
-        is_to_come = not self._crashes or bool(self._missing(self._turns))
-        will_come = self._is_recording or not self._is_late
-        return (is_to_come and will_come) or self.survey.has_moment_at(site)
+        unused = self._missing([turn for turn in self._turns if turn not in self._used])
+        is_to_come = not self._is_late and bool(unused or not self._used)
+        is_under_way = self._is_recording and self._recordings_begun <= len(self._turns)
+        return is_to_come or is_under_way or self.survey.has_moment_at(site)
 
     @property
     def goals(self) -> list[Goal]:

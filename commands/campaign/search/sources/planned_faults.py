@@ -26,7 +26,7 @@ class PlannedFaults(Source):
 
     def __init__(self, series: SeedSeries) -> None:
         self._series, self._checklist = series, series.checklist
-        self._rank, self._begun = series.checklist.rank, 0
+        self._rank, self._begun = series.checklist.rank, series.listed
 
     def claim(self, left_s: float) -> Claim | None:
         if self._series.is_over or self._checklist.is_empty:
@@ -44,7 +44,7 @@ class PlannedFaults(Source):
             return None
         if self._rank == "first":
             return Work.FAULTS_OF_AN_APPLICATION
-        is_early = self._rank == "early" or checklist.has_seen_events
+        is_early = self._rank == "early" or checklist.has_seen_events or checklist.is_of_a_night
         return Work.FIRST_FAULTS if is_early and self._begun < _FIRST_SEEDS else Work.NEW_FAULTS
 
     @property

@@ -8,7 +8,7 @@ from typing import Final
 from msgspec.structs import replace
 
 from reprise.commands.campaign.judge.goals import Goals
-from reprise.commands.campaign.judge.run_record import COUNTED, RunRecord
+from reprise.commands.campaign.judge.run_record import COUNTED, SEED, RunRecord
 from reprise.commands.campaign.judge.verdict import SEEDS_FOR_ALL_KINDS
 from reprise.commands.campaign.search.attempt_result import AttemptResult
 from reprise.commands.campaign.search.policy import Claim, Work
@@ -28,7 +28,8 @@ class RandomSeeds(Source):
     """Draws the seeds of `series`, after the `earlier` ones of a search that was interrupted."""
 
     def __init__(self, series: SeedSeries, earlier: Sequence[RunRecord]) -> None:
-        self._series, self._begun = series, len(earlier)
+        self._series = series
+        self._begun = sum(record.kind == SEED for record in earlier) - series.listed
         self._had_all_workloads = bool(earlier)
         mode = series.mode
         self._owed = {*mode.workloads} if mode.needs_all_guarantees else set()

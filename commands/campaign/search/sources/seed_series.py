@@ -60,6 +60,11 @@ class SeedSeries:
         return self.workload_turns.untried in self._trials
 
     @property
+    def listed(self) -> int:
+        """How many seeds have taken planned faults from the checklist."""
+        return len(self._listed)
+
+    @property
     def draw(self) -> Stream:
         """Orders the planned faults of the next seed, if they are repeats."""
         return self._draw_of(self.number)
