@@ -26,6 +26,8 @@ MESSAGE_CRASHES: Final = 12
 LINK_DELAY_MS: Final = 40
 SYNC_DELAY_MS: Final = 50
 """Long enough for the harness to inject a fault meanwhile, and short against election timeouts."""
+HELD_SYNC_MS: Final = 200
+"""Long enough for a few writes to arrive, also under a light load."""
 OUTAGES_MS: Final = (500, 3000, 10_000)
 ROUND_OUTAGES_MS: Final = (10, 300, 1500)
 """Shorter and longer than the time after which peers give up on an operation."""
@@ -214,11 +216,11 @@ class ProgramAuthor(Author):
         return steps
 
     def losses_in_syncs(self) -> Steps:
-        """All nodes lose power while they sync, again and again: one loss may well keep what was
-        acknowledged too early.
+        """The syncs of all nodes hang, and the power fails before the first has ended. So no write
+        that is acknowledged meanwhile is safe. A loss may keep it by chance, so this is repeated.
         """
-        steps = ["await-writes 3", *self.in_sync("all"), "await-calm"] * TURNS
-        return steps[:-1]
+        hang = [f"slow-disk all {2 * HELD_SYNC_MS}", f"sleep {HELD_SYNC_MS}", "power all"]
+        return (["await-writes 3", *hang, "await-calm"] * TURNS)[:-1]
 
     def interrupted_failovers(self) -> Steps:
         """A failover is cut short before one of the syncs with which a node takes part: one that
@@ -424,7 +426,7 @@ def possible_openings(scope: Scope) -> set[str]:
     has_peers = len(scope.nodes) > 1 or scope.among_services
     planned = ["between_rounds"] if has_peers and "cut" in scope.verbs else []
     planned += ["torn_writes"] if {"power", "arm"} <= {*scope.verbs} else []
-    planned += ["losses_in_syncs"] if "power" in scope.verbs else []
+    planned += ["losses_in_syncs"] if {"power", "slow-disk"} <= {*scope.verbs} else []
     drawn = {*program_openings(scope)}
     planned += ["lagging_followers"] if "bare_majorities" in drawn and "cut" in scope.verbs else []
     planned += ["failing_maintenance"] if "failing_disk" in drawn and scope.maintenance else []

@@ -19,8 +19,8 @@ class Work(Enum):
 
     CONTROL = auto()
     FAILED_SEED = auto()
-    FAULTS_AT_EVENTS = auto()
     FAULTS_OF_AN_APPLICATION = auto()
+    FAULTS_AT_EVENTS = auto()
     FIRST_FAULTS = auto()
     FIRST_SEEDS = auto()
     CHEAP_STATES = auto()
@@ -49,10 +49,10 @@ SHARES: Final = {
     Work.CONTROL: AT_ONCE,
     # The seed that has shown a known bug tells at once whether it is still there.
     Work.FAILED_SEED: AT_ONCE,
-    # Events show a mistake at the first restart. In real time these take half of the workers.
-    Work.FAULTS_AT_EVENTS: AT_ONCE,
     # Most bugs of an application need one fault at the right place, and the list has them all.
     Work.FAULTS_OF_AN_APPLICATION: AT_ONCE,
+    # Crashes after Raft events, which show a mistake at the first restart.
+    Work.FAULTS_AT_EVENTS: 48,
     # The head of the list, if only that tests a promise such as a rollback, or if nights add it up.
     Work.FIRST_FAULTS: 24,
     # Most bugs of a store need a sequence of faults, and the first seeds have each kind once.
