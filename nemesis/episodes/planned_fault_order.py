@@ -66,16 +66,16 @@ _FIRST: Final = (
     listed.REPLAY,
     listed.MINORITY_IS_DOWN,
     listed.MEMBER_IS_OUT,
-    listed.NEW_MEMBER,
     listed.SILENCE_AFTER_MAINTENANCE,
+    late_requests.LATE_REQUEST,
+    lasting_faults.HUNG_DISK,
     listed.RESTORE,
     listed.WIPE,
+    listed.UPGRADE,
+    listed.NEW_MEMBER,
+    late_requests.LATE_SNAPSHOT,
     listed.RESTORE_ELSEWHERE,
     listed.SNAPSHOT_WITHOUT_A_MEMBER,
-    listed.UPGRADE,
-    late_requests.LATE_REQUEST,
-    late_requests.LATE_SNAPSHOT,
-    lasting_faults.HUNG_DISK,
     listed.SILENCE_AFTER_NEW_MEMBERS,
     listed.SLOW_JOINER,
     listed.LIFE_OF_A_NEW_MEMBER,
@@ -85,7 +85,9 @@ _FIRST: Final = (
     listed.DOWNGRADE,
     lasting_faults.MIXED_VERSIONS,
 )
-"""What a replicated store must survive, and a random episode hardly ever brings about."""
+"""What a replicated store must survive, and a random episode hardly ever brings about. A search of
+a few minutes has time for a third of them, so each kind of fault comes once before its variants.
+"""
 
 
 def planned_faults_of(

@@ -30,6 +30,15 @@ def test_only_a_system_that_declares_what_must_happen_gets_an_old_disk():
     assert OLD_DISK not in listed(**STORE, world="ssh")
 
 
+def test_each_kind_of_fault_comes_before_the_variants_of_another():
+    """A short search would otherwise spend its time on members and restores alone."""
+    order = listed(**STORE).index
+    kinds = ["system follower: late request", "system leader: hung disk"]
+    variants = ["system: member with a new name and address", "system leader: restore to new nodes"]
+
+    assert max(map(order, kinds)) < min(map(order, variants))
+
+
 def test_the_steps_of_an_install_join_the_list_once_one_was_seen():
     """The first two of them come before all else."""
     before, after = listed(**ETCD), listed(SEEN, **ETCD)
