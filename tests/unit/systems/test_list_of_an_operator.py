@@ -124,11 +124,10 @@ def test_a_restore_to_new_nodes_is_placed_like_any_other():
     """It begins its seed, and a workload that cannot be restored does not get it."""
     elsewhere = "system leader: restore to new nodes"
     place = SeedPosition(5, due={"system follower: wiped disk": 6, elsewhere: 9})
-    etcd = replace(STORE, system="etcd", workload="set")
 
     plain, promise = (
-        plan_seed(scenario, resolve(etcd).system, set(), place).drawn.entries
-        for scenario in (etcd, replace(etcd, workload="jobs"))
+        plan_seed(scenario, resolve(STORE).system, set(), place).drawn.entries
+        for scenario in (STORE, replace(STORE, workload="jobs"))
     )
 
     assert (plain[0], elsewhere in promise) == (elsewhere, False)
