@@ -1,4 +1,4 @@
-"""``reprise report``: render the HTML report and the pictures of a run, or the index of a store."""
+"""``reprise report``: render the HTML report of a run, or the index of a store."""
 
 from __future__ import annotations
 
@@ -12,17 +12,19 @@ from reprise.commands.cli.help_page import Command
 
 @click.command(name="report", cls=Command, example="report store/latest")
 @click.argument("path", type=click.Path(path_type=Path), default=Path("store/latest"))
-def command(path: Path) -> int:
+@click.option(
+    "--plots",
+    is_flag=True,
+    help="Also draw latency-raw.png, latency-quantiles.png and rate.png beside the report.",
+)
+def command(path: Path, *, plots: bool) -> int:
     """Write the HTML report of the run in PATH (default: store/latest) and print its path.
 
-    Draw latency-raw.png, latency-quantiles.png and rate.png beside it. If PATH is a store, write an
-    index of its runs.
+    If PATH is a store, write an index of its runs.
     """
-    from reprise.harness.errors import UserMistake
     from reprise.harness.store import Store, open_run
     from reprise.reports.index_page import write_index
     from reprise.reports.loading import write_report
-    from reprise.reports.results.run_data import load, needs_analysis
 
     path = find_run_path(path)
     store = Store(path)
@@ -31,12 +33,9 @@ def command(path: Path) -> int:
         return 0
     run = open_run(path)
     write_report(run)
-    try:
-        needs_analysis()
-    except UserMistake as lacking:
-        click.echo(f"reprise: drawing no PNG files: {lacking}", err=True)
-    else:
+    if plots:
         from reprise.reports.results.plots import write_plots
+        from reprise.reports.results.run_data import load
 
         write_plots(load(run.path))
     click.echo(str(run.report))

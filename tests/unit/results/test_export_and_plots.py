@@ -43,8 +43,8 @@ def test_export_writes_every_frame(old_store: Path, tmp_path: Path, kind: str) -
     assert value["dek_id"] == operations[0].value["dek_id"]
 
 
-def test_report_draws_the_pictures(old_store: Path, tmp_path: Path) -> None:
-    """`reprise report` leaves the three PNG files beside the page."""
+def test_report_draws_the_pictures_on_request(old_store: Path, tmp_path: Path) -> None:
+    """`reprise report --plots` leaves the three PNG files beside the page."""
     source = Store(old_store).runs()[0]
     copy = tmp_path / "set" / "t"
     copy.mkdir(parents=True)
@@ -52,6 +52,8 @@ def test_report_draws_the_pictures(old_store: Path, tmp_path: Path) -> None:
         (copy / name).write_bytes((source.path / name).read_bytes())
 
     assert main(["report", str(copy)]) == 0
+    assert not list(copy.glob("*.png"))
+    assert main(["report", str(copy), "--plots"]) == 0
 
     for name in ("latency-raw.png", "latency-quantiles.png", "rate.png"):
         picture = (copy / name).read_bytes()
