@@ -15,6 +15,7 @@ import sys
 import time
 from typing import Any
 
+from reprise.commands.campaign.judge.run_record import COUNTED
 from reprise.commands.campaign.search.many_seeds import search
 from reprise.commands.campaign.search.mode import SearchMode
 from reprise.commands.campaign.subjects.reference.subject import USUAL
@@ -37,15 +38,16 @@ def measure(workload: str, first: int, seeds: int, jobs: int) -> dict[str, Any]:
         keep=lambda _attempt: "",
         mode=SearchMode(profiles=True, self_check=0.0),
     )
-    verdicts = [record.valid for record in found.records]
+    tally = found.tally
+    invalid = tally.ended[COUNTED, "failed"]
     return {
         "workload": workload,
-        "seeds": len(verdicts),
-        "invalid": verdicts.count(False),
-        "unknown": verdicts.count("unknown"),
-        "cpu_ms": round(1000 * found.cpu_s / len(verdicts), 1),
+        "seeds": tally.seeds,
+        "invalid": invalid,
+        "unknown": tally.not_valid - invalid,
+        "cpu_ms": round(1000 * tally.cpu_s / tally.seeds, 1),
         "wall_s": round(time.monotonic() - began_s, 1),
-        "not_valid": [(record.seed, record.cause) for record in found.records if record.cause],
+        "not_valid": [(group.seed, group.cause) for group in found.causes],
     }
 
 

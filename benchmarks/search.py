@@ -46,7 +46,11 @@ def searched(seeds: int, jobs: int) -> dict[str, float]:
         keep=lambda _attempt: "",
         mode=SearchMode(self_check=0.0),
     )
-    return {"wall_s": found.wall_s, "runs_s": found.cpu_s, "own_s": time.process_time() - own_s}
+    return {
+        "wall_s": found.wall_s,
+        "runs_s": found.tally.cpu_s,
+        "own_s": time.process_time() - own_s,
+    }
 
 
 def measure(seeds: int) -> dict[str, Any]:

@@ -33,6 +33,7 @@ _OF_RUNS = (
 _OF_SEARCHES = (
     "tests/unit/harness/test_judge.py",
     "tests/unit/harness/test_search_verdict.py",
+    "tests/unit/harness/test_tally.py",
     "tests/unit/systems/test_search_of_systems.py",
     "tests/property/harness/test_search_loop.py",
 )

@@ -291,6 +291,8 @@ class Summary(RunResult, frozen=True, kw_only=True):
     """How many seeds a search has tried; None for a single run."""
     seeds_unknown: int = 0
     seeds_not_valid: list[int] = []
+    seeds_not_listed: int = 0
+    """How many further seeds were not valid; the list has only the first thousand."""
     causes: list[dict[str, Any]] = []
     """The fields of a `harness.records.cause_groups.CauseGroup` for each cause that is not
     accepted.
@@ -365,6 +367,11 @@ class Summary(RunResult, frozen=True, kw_only=True):
     def seed_count(self) -> int:
         """How many seeds it stands for."""
         return 1 if self.seeds is None else self.seeds
+
+    @property
+    def not_valid_count(self) -> int:
+        """How many seeds were invalid or unknown."""
+        return len(self.seeds_not_valid) + self.seeds_not_listed
 
     @property
     def kept_runs(self) -> list[str]:

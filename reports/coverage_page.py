@@ -120,10 +120,11 @@ def matrix(
 
 def growth(coverage: Coverage) -> list[GrowthSpan]:
     """Return the number of new cells for each group of consecutive runs, and the total after it."""
-    length = max(1, -(-coverage.runs // _SPANS))
+    length = max(1, -(-len(coverage.opened) // _SPANS))
     spans, total = [], 0
-    for start in range(0, coverage.runs, length):
+    for start in range(0, len(coverage.opened), length):
         opened = sum(coverage.opened[start : start + length])
         total += opened
-        spans.append(GrowthSpan(min(start + length, coverage.runs), opened, total))
+        until = min((start + length) * coverage.span, coverage.runs)
+        spans.append(GrowthSpan(until, opened, total))
     return spans

@@ -570,7 +570,7 @@ def _headline(summary: Summary) -> str:
     accepted = _accepted_phrase([summary])
     if not summary.is_search:
         return headline(summary.valid, f"{where}, seed {summary.seed}{accepted}")
-    failed, seeds = len(summary.seeds_not_valid), summary.seed_count
+    failed, seeds = summary.not_valid_count, summary.seed_count
     unknown = summary.seeds_unknown
     result = "all valid" if summary.valid is True else "each valid on its own"
     if summary.crash_state:

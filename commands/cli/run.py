@@ -225,7 +225,7 @@ def _in_each_world(scenarios: list[Scenario], request: CommandRequest) -> list[S
 def _seeds_phrase(summary: Summary) -> str:
     """Return the seeds to which a search owes its verdict."""
     seeds = counted(summary.seed_count, "simulated seed")
-    invalid = len(summary.seeds_not_valid) - summary.seeds_unknown
+    invalid = summary.not_valid_count - summary.seeds_unknown
     return f"{invalid} of {seeds}" if 0 < invalid < summary.seed_count else seeds
 
 

@@ -21,6 +21,25 @@ from reprise.harness.records.finding_summaries import FindingSummary
 
 _CHANCE: Final = 0.1
 """The share of their runs in which unrelated bugs begin at one place: logs and rows are few."""
+_RUNS_OF_A_SIGNATURE: Final = 500
+"""So many runs tell well enough what a frequent signature is tied to."""
+
+
+class SampledRuns:
+    """The findings of enough `runs` to compare their causes: all that show a rare signature, and
+    the first of those that show only frequent ones.
+    """
+
+    def __init__(self) -> None:
+        self.runs: list[Sequence[FindingSummary]] = []
+        self._counts: Counter[tuple[Cause, str, bool]] = Counter()
+
+    def add(self, run: Sequence[FindingSummary]) -> None:
+        """Take the findings of one more run."""
+        signs = [(summary.signature, summary.follows, summary.is_accepted) for summary in run]
+        if any(self._counts[sign] < _RUNS_OF_A_SIGNATURE for sign in signs):
+            self.runs.append(run)
+            self._counts.update(signs)
 
 
 def consequences_by_cause(

@@ -15,6 +15,9 @@ from reprise.harness.records.cause_groups import CauseGroup
 from reprise.harness.records.coverage import Cell
 from reprise.harness.store import NotARunFolder, RunFolder
 
+OPENED_COUNTS_MAX = 1000
+"""A search with more runs than this counts their new cells in longer spans."""
+
 
 class Coverage(msgspec.Struct, frozen=True, kw_only=True):
     """The coverage of a search: its number of runs, how many runs reached each cell, how many cells
@@ -24,7 +27,8 @@ class Coverage(msgspec.Struct, frozen=True, kw_only=True):
     runs: int
     cells: list[tuple[Cell, int]]
     opened: list[int]
-    """Number of new cells, by run."""
+    """Number of new cells, for each `span` of consecutive runs."""
+    span: int = 1
     causes: list[CauseGroup]
 
 

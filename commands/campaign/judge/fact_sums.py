@@ -4,23 +4,13 @@ verdict, such as the number of kills or of acknowledged writes. Pure.
 
 from __future__ import annotations
 
-from collections.abc import Iterable, Mapping
+from collections.abc import Mapping
 from typing import Any, Final
 
-from reprise.commands.campaign.judge.run_record import RunRecord
 from reprise.commands.campaign.run.outcome import fact_total
 from reprise.harness.checkers.run.episode_facts import LAST_EPISODE
 
 _NOT_SUMMED: Final = ("latency_ns", "ok_fraction", LAST_EPISODE)
-
-
-def summed_facts(records: Iterable[RunRecord]) -> dict[str, Any]:
-    """Return the sums of the facts of these runs. Nothing has held through a masked one."""
-    total: dict[str, Any] = {}
-    for record in records:
-        if not record.is_masked:
-            sum_facts(total, record.facts)
-    return total
 
 
 def sum_facts(total: dict[str, Any], facts: Mapping[str, Any]) -> None:

@@ -16,7 +16,6 @@ from typing import Any, Final
 import msgspec
 
 from reprise.cluster.worlds.time_spent import SPENT, describe_long_wait
-from reprise.commands.campaign.judge.fact_sums import summed_facts
 from reprise.commands.campaign.judge.fixes import lack_of_passed_run
 from reprise.commands.campaign.judge.goals import Goals
 from reprise.commands.campaign.judge.run_record import (
@@ -30,6 +29,7 @@ from reprise.commands.campaign.judge.run_record import (
     AttemptKind,
     RunRecord,
 )
+from reprise.commands.campaign.judge.tally import Tally
 from reprise.commands.campaign.run.cutting_off import budget_for_a_run
 from reprise.commands.campaign.run.outcome import fact_total
 from reprise.harness.checkers.checker import Valid
@@ -75,48 +75,50 @@ class SearchVerdict(msgspec.Struct, frozen=True):
 
 def judge(goals: Goals, attempts: Sequence[RunRecord], wall_s: float = 0.0) -> SearchVerdict:
     """Return the verdict on all attempts that were begun for `goals`, in `wall_s` seconds."""
+    return judge_tally(goals, Tally(attempts), wall_s)
+
+
+def judge_tally(goals: Goals, tally: Tally, wall_s: float) -> SearchVerdict:
+    """Like `judge`, for attempts that are added up. Evidence of a fix is sought only in the seeds
+    whose records the tally has kept.
+    """
+    attempts = tally.records
     if failure := next((attempt for attempt in attempts if attempt.is_failure), None):
         return SearchVerdict(False, failure)
-    if doubt := _first_doubt(attempts):
+    if doubt := _first_doubt(tally):
         return SearchVerdict("unknown", doubt, _reasons_for(doubt))
     if lost := [attempt for attempt in attempts if attempt.outcome == "error"]:
         return SearchVerdict("unknown", reasons=[f"seed {lost[0].seed} could not be run"])
-    seeds = [attempt for attempt in attempts if attempt.state == COUNTED and not attempt.is_masked]
     if not any(attempt.state in (COUNTED, CRASH_STATE) for attempt in attempts):
         reason = f"no seed has ended; search longer (--budget {budget_for_a_run(wall_s)})"
         return SearchVerdict("unknown", reasons=_unmet(goals, attempts) or [reason])
     # Enough for all kinds of fault at this pace, and at least twice as long.
-    budget_s = wall_s * max(2, SEEDS_FOR_ALL_KINDS / max(1, len(seeds)))
-    is_masked = any(attempt.state == COUNTED and attempt.is_masked for attempt in attempts)
-    lacks = _what_seeds_lack(goals, seeds, _minutes(budget_s), is_masked=is_masked)
+    budget_s = wall_s * max(2, SEEDS_FOR_ALL_KINDS / max(1, tally.seeds - tally.masked))
+    lacks = _what_seeds_lack(goals, tally, _minutes(budget_s))
     if reasons := [*lacks, *_unmet(goals, attempts)]:
         return SearchVerdict("unknown", reasons=reasons)
+    seeds = [seed for seed in tally.telling_seeds if not seed.is_masked]
     evidence = [lack_of_passed_run(seed, goals.fix) for seed in seeds if seed.outcome == "passed"]
     lack: Lack | None = None if None in evidence else evidence[0] if evidence else UNPROVEN
-    return SearchVerdict(True, thin=_thin(goals, attempts, budget_s, wall_s), lack=lack)
+    return SearchVerdict(True, thin=_thin(goals, tally, budget_s, wall_s), lack=lack)
 
 
-def is_suspect(record: RunRecord, attempts: Sequence[RunRecord]) -> bool:
+def is_suspect(record: RunRecord, tally: Tally) -> bool:
     """Return whether an attempt that was cut off had waited far longer than passing ones do."""
     if not record.waited_s:
         return False
-    is_state = record.kind in OF_RECORDINGS
-    alike = [attempt for attempt in attempts if (attempt.kind in OF_RECORDINGS) == is_state]
-    usual_s = [
-        attempt.waited_s for attempt in alike if attempt.outcome == "passed" and attempt.waited_s
-    ]
+    usual = tally.waits[record.kind in OF_RECORDINGS]
     # One that was still in its first start is compared with the slowest start of the others.
-    start_s = record.first_start_s or max(
-        (attempt.first_start_s for attempt in attempts), default=0.0
-    )
-    starts = _FAR_LONGER if len(usual_s) >= _PASSES_MIN else _STARTS_UNTIL_MEASURED
-    limit_s = max(STUCK_MIN_S, starts * start_s, _FAR_LONGER * max(usual_s, default=0.0))
+    start_s = record.first_start_s or tally.slowest_start_s
+    starts = _FAR_LONGER if usual.runs >= _PASSES_MIN else _STARTS_UNTIL_MEASURED
+    limit_s = max(STUCK_MIN_S, starts * start_s, _FAR_LONGER * usual.longest_s)
     return bool(start_s) and record.waited_s >= limit_s
 
 
-def _first_doubt(attempts: Sequence[RunRecord]) -> RunRecord | None:
+def _first_doubt(tally: Tally) -> RunRecord | None:
     """Return an attempt that keeps the others from a pass, although none has failed."""
-    for attempt in sorted(attempts, key=lambda attempt: not attempt.run):
+    attempts = sorted(tally.records, key=lambda attempt: not attempt.run)
+    for attempt in attempts:
         is_lost_state = attempt.outcome == "error" and attempt.kind in OF_RECORDINGS
         # A node that does not come back may lack what `setup` did. Wrong data has no such excuse.
         is_wrong = attempt.kind == CONTROL and any(
@@ -125,21 +127,18 @@ def _first_doubt(attempts: Sequence[RunRecord]) -> RunRecord | None:
         )
         # Not every suspect is marked: the first is recorded with no other to compare it with.
         is_stuck = (attempt.state, attempt.outcome) == (COUNTED, "unknown") and is_suspect(
-            attempt, attempts
+            attempt, tally
         )
         is_off_disks = (attempt.state, attempt.outcome) == (DISK_CONTROL, "unknown")
         if attempt.blocks_pass or is_lost_state or is_wrong or is_stuck or is_off_disks:
             return attempt
     for state in (COUNTED, CRASH_STATE):
-        ended = sorted(
-            (attempt for attempt in attempts if attempt.state == state),
-            key=lambda attempt: not attempt.run,
-        )
+        ended = [attempt for attempt in attempts if attempt.state == state]
         unknown, masked, passed = (
             [attempt for attempt in ended if attempt.outcome == outcome]
             for outcome in ("unknown", "masked", "passed")
         )
-        if len(unknown) > UNKNOWN_SHARE_MAX * len(ended):
+        if tally.ended[state, "unknown"] > UNKNOWN_SHARE_MAX * tally.count(state):
             return unknown[0]
         if masked and not _makes_up_for(masked, passed):
             return masked[0]
@@ -168,23 +167,20 @@ def _unmet(goals: Goals, attempts: Sequence[RunRecord]) -> list[str]:
     return [*dict.fromkeys(filter(None, missing))]
 
 
-def _what_seeds_lack(
-    goals: Goals, seeds: Sequence[RunRecord], budget: str, *, is_masked: bool
-) -> list[str]:
-    facts = summed_facts(seeds)
+def _what_seeds_lack(goals: Goals, tally: Tally, budget: str) -> list[str]:
+    facts, seeds = tally.facts, tally.seeds - tally.masked
     has_no_fault = bool(_kinds_missing(goals, facts)) and not fired_kinds(facts)
     in_vain = kinds_without_effect(facts)
     reasons = []
     if workloads := ", ".join(goals.untested_workloads):
-        how = " without being stopped by an accepted cause" if is_masked else ""
+        how = " without being stopped by an accepted cause" if tally.masked else ""
         reasons.append(f"no seed of {workloads} has ended{how}; search longer (--budget {budget})")
     elif has_no_fault and in_vain:
         reasons.append(f"no fault had an effect ({', '.join(in_vain)}); choose another --nemesis")
     elif has_no_fault and not _had_other_faults(facts):
         reasons.append(f"no run with faults has ended; search longer (--budget {budget})")
     reasons += [
-        f"too little happened for a pass: over all seeds ({len(seeds)}), {fact} must be at "
-        f"least {least}"
+        f"too little happened for a pass: over all seeds ({seeds}), {fact} must be at least {least}"
         for fact, least in goals.facts.items()
         if fact_total(facts.get(fact)) < least
     ]
@@ -215,14 +211,12 @@ def _had_other_faults(facts: Mapping[str, Any]) -> bool:
     )
 
 
-def _thin(
-    goals: Goals, attempts: Sequence[RunRecord], budget_s: float, wall_s: float
-) -> dict[str, Any]:
+def _thin(goals: Goals, tally: Tally, budget_s: float, wall_s: float) -> dict[str, Any]:
     """Return `Summary.thin`. The missing kinds of fault alone would need `budget_s`."""
-    facts = summed_facts(attempt for attempt in attempts if attempt.state == COUNTED)
+    facts = tally.facts
     in_vain = kinds_without_effect(facts)  # more time is no remedy
     missing = [kind for kind in _kinds_missing(goals, facts) if kind not in in_vain]
-    covered = {name for attempt in attempts for name in attempt.covered}
+    covered = {name for attempt in tally.records for name in attempt.covered}
     left = [
         goal for goal in goals.wanted if not (goal.is_in(covered) or goal.name in goals.earlier)
     ]

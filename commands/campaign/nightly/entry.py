@@ -22,7 +22,7 @@ from reprise.commands.campaign.nightly.exploration import explore_entry
 from reprise.commands.campaign.nightly.list_progress import list_progress
 from reprise.commands.campaign.nightly.observer import NightObserver
 from reprise.commands.campaign.nightly.processes import lead_session, restart_as_root
-from reprise.commands.campaign.nightly.search_progress import search_progress
+from reprise.commands.campaign.nightly.search_progress import forget_seeds, search_progress
 from reprise.commands.campaign.project.extensions import reload
 from reprise.commands.campaign.run.process_note import inherited_note, writing_note
 from reprise.commands.campaign.run.real_worlds import Say, ignore
@@ -121,6 +121,8 @@ def run_entry(
                 stored = open_run(Path(summary.run))
                 write_report(stored)
                 write_run(folder, number, run_line(summary, _latencies_ns(stored)))
+                if not summary.interrupted:
+                    forget_seeds(folder)
     except KeyboardInterrupt:
         sys.exit(1)
     except Exception as error:  # noqa: BLE001 - reported to the parent in a file

@@ -28,8 +28,7 @@ from reprise.harness.checkers.run.crash_facts import fired_kinds
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.code_version import environment, release
 from reprise.harness.errors import HarnessError
-from reprise.harness.records.cause_families import consequences_by_cause
-from reprise.harness.records.finding_summaries import FindingSummary
+from reprise.harness.records.cause_families import SampledRuns, consequences_by_cause
 from reprise.harness.records.fix_evidence import Lack
 from reprise.harness.records.night_causes import FAILING, KnownCause
 from reprise.harness.records.night_evidence import (
@@ -144,7 +143,7 @@ class NightObserver:
             for cause in self._known
             if cause.state in FAILING and cause.first_seen.night != night.name
         ]
-        self._signs: list[Sequence[FindingSummary]] = []
+        self._signs = SampledRuns()
         self._stores = [memory_folder(store, plan) / "runs", store]
         known = [self._contents, *(cause.program.contents for cause in self._known)]
         self._gatherer = ContentsGatherer(
@@ -185,8 +184,7 @@ class NightObserver:
         self._needs_control |= record.needs_disk_control and self._step.kind == "search"
         if record.kind == DISK_CONTROL and record.state != REPLACED:
             self._controls.append(record.outcome == "passed")
-        if record.signs:
-            self._signs.append(record.signs)
+        self._signs.add(record.signs)
         if record.state == COUNTED:
             clean = not judge(Goals(), [record]).lack and bool(fired_kinds(record.facts))
             self._search = with_run(self._search, record.seed, is_hit=False, is_clean=clean)
@@ -236,7 +234,7 @@ class NightObserver:
 
     def write(self) -> None:
         """Store what was observed so far."""
-        consequences = consequences_by_cause(self._signs, self._open)
+        consequences = consequences_by_cause(self._signs.runs, self._open)
         seen = [
             replace(seen, hits=self._hits[key], consequences=(*consequences.get(seen.cause, ()),))
             for key, seen in self._seen.items()

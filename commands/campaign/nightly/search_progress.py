@@ -1,10 +1,12 @@
 """Record each finished seed of a nightly run's search in a file, and read these files again, so
-that the search continues after an interruption.
+that the search continues after an interruption. They are read line by line, since a long search
+writes hundreds of megabytes, and removed once the search has its result.
 """
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections import deque
+from collections.abc import Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from pathlib import Path
 from typing import Any
@@ -13,7 +15,6 @@ import msgspec
 
 from reprise.cluster.decoding import prepared
 from reprise.commands.campaign.judge.run_record import RunRecord
-from reprise.harness.records.night_folder import whole_lines
 
 
 class _FinishedSeed(msgspec.Struct, frozen=True):
@@ -24,19 +25,41 @@ class _FinishedSeed(msgspec.Struct, frozen=True):
 _finished_seeds: msgspec.json.Decoder[_FinishedSeed] = msgspec.json.Decoder(prepared(_FinishedSeed))
 
 
+class _EarlierSeeds:
+    """The records in `files`, which are read again for each pass."""
+
+    def __init__(self, files: Sequence[Path]) -> None:
+        self._files = files
+
+    def lines(self) -> Iterator[bytes]:
+        """Yield the lines, without one that a kill has cut short."""
+        for path in self._files:
+            with path.open("rb") as file:
+                yield from (line for line in file if line.endswith(b"\n"))
+
+    def __iter__(self) -> Iterator[RunRecord]:
+        return (_finished_seeds.decode(line).record for line in self.lines())
+
+
 @contextmanager
-def search_progress(step: Path) -> Iterator[tuple[list[RunRecord], float, Any]]:
+def search_progress(step: Path) -> Iterator[tuple[Iterable[RunRecord], float, Any]]:
     """Yield the seeds that earlier processes of a search finished, the seconds they took, and a
     function that records another.
 
     Each process writes its own file; the files are numbered in the order of the starts.
     """
     files = sorted(step.glob("seeds-*.jsonl"))
-    done = [line for file in files for line in _finished_seeds.decode_lines(whole_lines(file))]
-    records = [seed.record for seed in done]
+    earlier = _EarlierSeeds(files)
+    last = deque(earlier.lines(), maxlen=1)
     with (step / f"seeds-{len(files):06}.jsonl").open("xb", buffering=0) as file:
 
         def remember(record: RunRecord, spent_s: float) -> None:
             file.write(msgspec.json.encode(_FinishedSeed(record, spent_s)) + b"\n")
 
-        yield records, done[-1].spent_s if done else 0.0, remember
+        yield earlier, _finished_seeds.decode(last[0]).spent_s if last else 0.0, remember
+
+
+def forget_seeds(step: Path) -> None:
+    """Remove the files of a search that will never continue."""
+    for file in step.glob("seeds-*.jsonl"):
+        file.unlink()

@@ -9,13 +9,15 @@ So are disk controls.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping
 from typing import Any, Final
 
 import msgspec
+from msgspec.structs import replace
 
 from reprise.commands.campaign.judge.run_record import (
     CONTROL,
+    COUNTED,
     CRASH_STATE,
     CUT_OFF,
     DISK_CONTROL,
@@ -26,6 +28,7 @@ from reprise.commands.campaign.judge.run_record import (
     UNCHECKED,
     RunRecord,
 )
+from reprise.commands.campaign.judge.tally import Alike, Tally
 from reprise.harness.checkers.acceptance import Sighting
 from reprise.harness.checkers.checker import verdict_word
 from reprise.harness.checkers.signature import Cause
@@ -56,14 +59,17 @@ def outcome_of(record: RunRecord) -> str:
     return _WITHOUT_VERDICT.get(record.state) or verdict_word(record.valid)
 
 
-def accounts_of(seeds: Sequence[RunRecord], others: Sequence[RunRecord]) -> dict[str, Any]:
+def accounts_of(tally: Tally) -> dict[str, Any]:
     """Return the fields of a `harness.run_result.Summary` that account for these runs."""
     others = [
-        record
-        for record in others
-        if record.run or record.kind not in (*OF_RECORDINGS, DISK_CONTROL)
+        alike
+        for alike in tally.others
+        if alike.first.run or alike.first.kind not in (*OF_RECORDINGS, DISK_CONTROL)
     ]
-    counts = Counter(map(outcome_of, [*seeds, *others]))
+    valid, invalid = tally.ended[COUNTED, "passed"], tally.ended[COUNTED, "failed"]
+    counts = Counter(valid=valid, invalid=invalid, unknown=tally.not_valid - invalid)
+    for alike in others:
+        counts[outcome_of(alike.first)] += alike.runs
     return {
         "runs": {"begun": counts.total(), **{outcome: counts[outcome] for outcome in OUTCOMES}},
         "set_aside": msgspec.to_builtins(_groups(others)),
@@ -71,15 +77,21 @@ def accounts_of(seeds: Sequence[RunRecord], others: Sequence[RunRecord]) -> dict
     }
 
 
-def causes_in(seeds: Sequence[RunRecord], others: Sequence[RunRecord]) -> list[CauseGroup]:
+def causes_in(tally: Tally) -> list[CauseGroup]:
     """Return every cause of every seed, and of the findings among the other runs."""
-    of_seeds = _by_cause(seeds)
-    known = {group.signature for group in of_seeds}
-    # A late run adds to no count, which would then depend on the number of workers.
-    findings = [record for record in others if record.is_finding and record.speaks_of_program]
-    late = _by_cause(sorted(findings, key=lambda record: not record.run))
-    groups = [*of_seeds, *(group for group in late if group.signature not in known)]
-    return with_entries(groups, _sightings([*seeds, *others], accepted=False))
+    findings = [
+        alike for alike in tally.others if alike.first.is_finding and alike.first.speaks_of_program
+    ]
+    # A late run adds to no count of the seeds, which would then depend on the number of workers.
+    late: Counter[Cause] = Counter()
+    for alike in findings:
+        late.update({cause: alike.runs for cause in alike.first.causes if not tally.causes[cause]})
+    stored_first = sorted((alike.first for alike in findings), key=lambda record: not record.run)
+    groups = [
+        *_with_runs(_by_cause(tally.telling_seeds), tally.causes),
+        *_with_runs(_by_cause(stored_first), late),
+    ]
+    return with_entries(groups, _sightings(tally.records, accepted=False))
 
 
 def violations_of(records: Iterable[RunRecord]) -> list[dict[str, Any]]:
@@ -102,15 +114,19 @@ def violations_of(records: Iterable[RunRecord]) -> list[dict[str, Any]]:
     return [*found.values()]
 
 
-def accepted_in(records: Sequence[RunRecord]) -> list[CauseGroup]:
+def accepted_in(tally: Tally) -> list[CauseGroup]:
     """Return the accepted causes of these runs, each with a run that was kept."""
-    records = [record for record in records if record.state != LATE]
-    groups = merged(
+    runs = tally.accepted.copy()
+    for alike in tally.others:
+        if alike.first.state != LATE:
+            runs.update(dict.fromkeys(alike.first.accepted_causes, alike.runs))
+    records = [record for record in tally.records if record.state != LATE]
+    examples = (
         group_of_one(cause, record.seed, record.run)
         for record in sorted(records, key=lambda record: not record.run)
         for cause in record.accepted_causes
     )
-    return with_entries(groups, _sightings(records, accepted=True))
+    return with_entries(_with_runs(examples, runs), _sightings(records, accepted=True))
 
 
 def _sightings(records: Iterable[RunRecord], *, accepted: bool) -> list[Sighting]:
@@ -119,11 +135,20 @@ def _sightings(records: Iterable[RunRecord], *, accepted: bool) -> list[Sighting
 
 
 def _by_cause(records: Iterable[RunRecord]) -> list[CauseGroup]:
-    return merged(
+    return [
         group_of_one(cause, record.seed, record.run, valid=record.valid)
         for record in records
         for cause in record.causes
-    )
+    ]
+
+
+def _with_runs(examples: Iterable[CauseGroup], runs: Mapping[Cause, int]) -> list[CauseGroup]:
+    """Return the first example of each cause in `runs` with its count, the most frequent first."""
+    first: dict[Cause, CauseGroup] = {}
+    for group in examples:
+        if group.signature in runs:
+            first.setdefault(group.signature, replace(group, runs=runs[group.signature]))
+    return merged(first.values())
 
 
 def group_of(record: RunRecord) -> tuple[str | Cause, ...]:
@@ -133,21 +158,21 @@ def group_of(record: RunRecord) -> tuple[str | Cause, ...]:
     return CONTROL if is_control else record.state, outcome_of(record), what, *record.causes
 
 
-def _groups(records: Iterable[RunRecord]) -> list[RunGroup]:
+def _groups(others: Iterable[Alike]) -> list[RunGroup]:
     """Return the groups of these runs, in the order in which they came."""
-    groups: dict[tuple[str | Cause, ...], list[RunRecord]] = {}
-    for record in records:
-        groups.setdefault(group_of(record), []).append(record)
+    groups: dict[tuple[str | Cause, ...], list[Alike]] = {}
+    for alike in others:
+        groups.setdefault(group_of(alike.first), []).append(alike)
     found = []
-    for (why, *_), runs in groups.items():
-        example = next((record for record in runs if record.run), runs[0])
+    for (why, *_), members in groups.items():
+        example = next((alike.first for alike in members if alike.first.run), members[0].first)
         outcome, cause = outcome_of(example), next(iter(example.causes), None)
         found.append(
             RunGroup(
                 str(why),
                 outcome,
                 example.cause,
-                len(runs),
+                sum(alike.runs for alike in members),
                 example.seed,
                 example.run,
                 example.what,

@@ -12,14 +12,13 @@ from collections import Counter
 from collections.abc import Callable, Sequence
 from contextlib import ExitStack
 from functools import partial
-from math import inf
+from math import ceil, inf
 from pathlib import Path
 from typing import Any
 
 import msgspec
 
-from reprise.commands.campaign.judge.fact_sums import summed_facts
-from reprise.commands.campaign.judge.run_record import CUT_OFF
+from reprise.commands.campaign.judge.run_record import COUNTED, CUT_OFF
 from reprise.commands.campaign.run.cutting_off import cutting_off
 from reprise.commands.campaign.run.interrupts import deferring_interrupts, interruptible
 from reprise.commands.campaign.run.real_worlds import Say, ignore
@@ -41,7 +40,12 @@ from reprise.commands.campaign.subjects.searching import Searching
 from reprise.commands.campaign.subjects.single_run import run_seed
 from reprise.harness.checkers.checker_result import CheckerResult
 from reprise.harness.errors import HarnessError, RunFailed
-from reprise.harness.records.coverage_files import Coverage, coverage_file, page_file
+from reprise.harness.records.coverage_files import (
+    OPENED_COUNTS_MAX,
+    Coverage,
+    coverage_file,
+    page_file,
+)
 from reprise.harness.run_result import Summary
 from reprise.harness.scenario import Scenario, workloads_in
 from reprise.harness.store import RunFolder, Store, open_run
@@ -94,6 +98,7 @@ _OF_ALL_SEEDS = (
     "seeds",
     "seeds_unknown",
     "seeds_not_valid",
+    "seeds_not_listed",
     "causes",
     "violations",
     "accepted",
@@ -175,14 +180,14 @@ def run_seeds(
             say=say,
         )
         found = _with_a_run_for_each_window(found, runner)
-        if found.records:
+        if found.tally.seeds:
             folder = _run_to_show(found, runner)
             summary = _summary(subject.searching, scenario, found, mode, folder)
             _store_totals(summary, found, folder)
             store.point_latest_at(folder.path)
         else:
-            summary = Summary(valid=found.valid, seeds=0).replace(**accounts_of([], found.others))
-        for record in found.others:
+            summary = Summary(valid=found.valid, seeds=0).replace(**accounts_of(found.tally))
+        for record in found.tally.records:
             if record.run and record.state == CUT_OFF:  # nothing was wrong with its disks
                 RunFolder(Path(record.run)).settle_disks(keep=scenario.keep_disks)
     if found.not_started and found.valid is not False:
@@ -196,15 +201,15 @@ def run_seeds(
 def _with_a_run_for_each_window(found: SearchResult, runner: AttemptRunner) -> SearchResult:
     """Return `found` with the windows of its causes, and remove the spare runs that none needs."""
     # A night that was killed after this step goes on with the records of removed runs.
-    others = [
+    states = [
         msgspec.structs.replace(record, spare_run="")
         if record.spare_run and not Path(record.spare_run).exists()
         else record
-        for record in found.others
+        for record in found.tally.states_and_seeds
     ]
-    causes = with_windows(found.causes, others)
+    causes = with_windows(found.causes, states)
     needed = {window.run for group in causes for window in group.windows}
-    for record in others:
+    for record in states:
         if record.spare_run not in needed:
             runner.remove(record.spare_run)
     return msgspec.structs.replace(found, causes=causes)
@@ -224,7 +229,8 @@ def _run_to_show(found: SearchResult, runner: AttemptRunner) -> RunFolder:
             is_stored = example.run and RunFolder(Path(example.run)).results.exists()
             run = example.run if is_stored else runner.store_again(attempt)
     # A crash state whose worker has died has no run.
-    return open_run(Path(run or next(record.run for record in found.records if record.run)))
+    stored = (seed.run for seed in found.tally.telling_seeds if seed.run)
+    return open_run(Path(run or next(stored)))
 
 
 def _summary(
@@ -235,25 +241,26 @@ def _summary(
     folder: RunFolder,
 ) -> Summary:
     """Return the results of the run in `folder`, with the verdict and the runs of the search."""
-    summary = Summary.of_run(folder.read_results())
+    summary, tally = Summary.of_run(folder.read_results()), found.tally
     if scenario.simulated:
         summary = _of_all_seeds(summary, found, folder)
     summary = summary.replace(
         run=str(folder.path),
         report=str(folder.report),
         valid=found.valid,
-        seeds=len(found.records),
-        seeds_unknown=sum(record.valid == "unknown" for record in found.records),
-        seeds_not_valid=[record.seed for record in found.records if record.valid is not True],
+        seeds=tally.seeds,
+        seeds_unknown=tally.not_valid - tally.ended[COUNTED, "failed"],
+        seeds_not_valid=tally.first_not_valid,
+        seeds_not_listed=tally.not_valid - len(tally.first_not_valid),
         causes=msgspec.to_builtins(found.causes),
         accepted=msgspec.to_builtins(found.accepted),
         wall_s=round(found.wall_s, 3),
         interrupted=found.interrupted,
         thin=found.thin,
-        **accounts_of(found.records, found.others),
+        **accounts_of(tally),
     )
     if found.valid is False or found.accepted:
-        summary = summary.replace(violations=violations_of([*found.records, *found.others]))
+        summary = summary.replace(violations=violations_of(tally.records))
     if found.disk_control_s:
         summary = summary.replace(disk_control_s=round(found.disk_control_s, 3))
     if found.everyday:
@@ -278,17 +285,17 @@ def _of_all_seeds(shown: Summary, found: SearchResult, folder: RunFolder) -> Sum
     """Return the facts and the coverage of all seeds in place of the details of one run."""
     summary = _part_of(shown, _SHOWN).replace(
         cells=dict(Counter(str(cell[0]) for cell in found.cells)),
-        checked_twice=sum(record.checked for record in found.records) + found.confirmed,
-        facts=found.facts,
-        seeds_with=found.seeds_with,
-        cpu_s=round(found.cpu_s, 3),
+        checked_twice=found.tally.checked_twice + found.confirmed,
+        facts=found.tally.facts,
+        seeds_with=dict(found.tally.seeds_with),
+        cpu_s=round(found.tally.cpu_s, 3),
         coverage=str(page_file(folder)),
     )
     if found.valid is False:
         summary = summary.replace(confirmed=found.confirmed)
     if found.losses_that_matter:
         summary = summary.replace(losses_that_matter=found.losses_that_matter)
-    return with_cpu_parts(summary, [record.cpu_parts for record in found.records])
+    return with_cpu_parts(summary, [found.tally.cpu_parts])
 
 
 def _with_passed_seeds(
@@ -299,10 +306,9 @@ def _with_passed_seeds(
     mode: SearchMode,
 ) -> Summary:
     """Return the `summary` of an unknown search with what its valid seeds showed, if any."""
-    passed = [record for record in found.records if record.valid is True]
-    facts = summed_facts(passed)
+    passed, facts = found.tally.ended[COUNTED, "passed"], found.tally.passed_facts
     seen = _went_through(searching, scenario, facts, found, mode)
-    totals = Summary(valid=True, seeds=len(passed), facts=facts, accepted=summary.accepted)
+    totals = Summary(valid=True, seeds=passed, facts=facts, accepted=summary.accepted)
     totals = totals.replace(everyday=found.everyday, crash_states=summary.crash_states, **seen)
     return summary.replace(passed=totals.replace(checkers=_checkers(found))) if passed else summary
 
@@ -321,8 +327,10 @@ def _with_all_workloads(
         if summary.idle_stores:  # they may have had their turn in other seeds
             checked = {name.rpartition("/")[0] for name in summary.checkers}
             summary = summary.replace(idle_stores=sorted({*summary.idle_stores} - checked))
-    if seen := _went_through(searching, scenario, found.facts, found, mode):
-        summary = summary.replace(facts=found.facts, seeds_with=found.seeds_with, **seen)
+    if seen := _went_through(searching, scenario, found.tally.facts, found, mode):
+        summary = summary.replace(
+            facts=found.tally.facts, seeds_with=dict(found.tally.seeds_with), **seen
+        )
         given = summary.system_options.keys() & scenario.options  # the others are one seed's draws
         summary = summary.replace(
             system_options={name: summary.system_options[name] for name in sorted(given)}
@@ -357,7 +365,7 @@ def _checkers(found: SearchResult) -> dict[str, CheckerResult]:
 def _store_totals(summary: Summary, found: SearchResult, folder: RunFolder) -> None:
     """Add the verdict and the totals of a search to the run that it shows."""
     totals = _part_of(summary, _OF_ALL_SEEDS).replace(
-        facts=found.facts, seeds_with=found.seeds_with
+        facts=found.tally.facts, seeds_with=dict(found.tally.seeds_with)
     )
     folder.write_results(folder.read_results().replace(search=totals))
     if summary.coverage:
@@ -371,10 +379,16 @@ def _part_of(summary: Summary, fields: Sequence[str]) -> Summary:
 
 def write_coverage(folder: RunFolder, found: SearchResult) -> None:
     """Store the coverage of the search `found`."""
+    seeds = found.tally.seeds
+    span = ceil(seeds / OPENED_COUNTS_MAX)
+    opened = [0] * ceil(seeds / span)
+    for position, cells in found.tally.opened.items():
+        opened[position // span] += cells
     coverage = Coverage(
-        runs=len(found.records),
+        runs=seeds,
         cells=sorted(found.cells.items(), key=lambda cell: tuple(map(str, cell[0]))),
-        opened=[len(record.opened) for record in found.records],
+        opened=opened,
+        span=span,
         causes=found.causes,
     )
     coverage_file(folder).write_bytes(msgspec.json.encode(coverage))

@@ -7,19 +7,17 @@ keeps what is needed, `loop` drives these three, and `commands.campaign.judge` h
 from __future__ import annotations
 
 import time
-from collections import Counter
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import closing
 from typing import Any
 
 import msgspec
 
-from reprise.commands.campaign.judge.fact_sums import summed_facts
 from reprise.commands.campaign.judge.run_record import COUNTED, CRASH_STATE, DISK_CONTROL, RunRecord
-from reprise.commands.campaign.judge.verdict import judge
+from reprise.commands.campaign.judge.tally import Tally
+from reprise.commands.campaign.judge.verdict import judge_tally
 from reprise.commands.campaign.run.executor import RemoteWorkers, executor_for
 from reprise.commands.campaign.run.interrupts import deferring_interrupts
-from reprise.commands.campaign.run.outcome import fact_total
 from reprise.commands.campaign.run.real_worlds import Say, ignore
 from reprise.commands.campaign.search.accounts import accepted_in, causes_in
 from reprise.commands.campaign.search.attempt import Attempt
@@ -50,7 +48,8 @@ class SearchState(msgspec.Struct, frozen=True):
     next search should.
     """
 
-    records: Sequence[RunRecord]
+    records: Iterable[RunRecord]
+    """They are gone through several times, and need not be in memory."""
     spent_s: float
     remember: Callable[[RunRecord, float], None]
     listed: ChecklistProgress | None = None
@@ -62,10 +61,7 @@ NOTHING_YET = SearchState((), 0.0, ignore)
 
 
 class SearchResult(msgspec.Struct, frozen=True, kw_only=True):
-    """The result of a search. `valid`, `first`, `reasons` and `thin` are its `SearchVerdict`.
-
-    `records` has a run for each seed, `others` all other runs. `facts` are summed over the seeds.
-    """
+    """The result of a search. `valid`, `first`, `reasons` and `thin` are its `SearchVerdict`."""
 
     valid: Valid
     first: RunRecord | None
@@ -73,11 +69,7 @@ class SearchResult(msgspec.Struct, frozen=True, kw_only=True):
     thin: dict[str, Any] = {}
     everyday: dict[str, dict[str, str]] = {}
     crash_states: StateCounts | None = None
-    records: list[RunRecord]
-    others: list[RunRecord] = []
-    facts: dict[str, Any]
-    seeds_with: dict[str, int]
-    """Fact -> number of runs in which it was above zero."""
+    tally: Tally
     causes: list[CauseGroup]
     accepted: list[CauseGroup] = []
     cells: dict[Cell, int]
@@ -89,7 +81,6 @@ class SearchResult(msgspec.Struct, frozen=True, kw_only=True):
     """Whether `first` is a failure that was run again, and was the same."""
     losses_that_matter: str = ""
     wall_s: float
-    cpu_s: float
     disk_control_s: float = 0.0
     """The part of `wall_s` that disk controls have had."""
     interrupted: bool
@@ -131,7 +122,7 @@ def search(
     def on_record(record: RunRecord) -> None:
         memory.remember(record, time.monotonic() - began_s)
         if record.state == COUNTED:
-            progress(len(recorder.seeds), recorder.not_valid)
+            progress(recorder.seeds, recorder.tally.not_valid)
 
     runner, earlier = runner or AttemptRunner(), memory.records
     planner = Planner(
@@ -159,28 +150,24 @@ def search(
     )
     with deferring_interrupts(), closing(executor):
         loop.run()
-        counted = [record for record in recorder.attempts if record.state in (COUNTED, CRASH_STATE)]
+        tally = recorder.tally
+        counted = [record for record in tally.records if record.state in (COUNTED, CRASH_STATE)]
         if loop.error and not any(record.is_finding for record in counted):
-            for record in recorder.others:
-                runner.remove(record.run)  # no summary will name it
+            for alike in tally.others:
+                runner.remove(alike.first.run)  # no summary will name it
             raise loop.error
         if loop.interrupted and not recorder.seeds:
             raise KeyboardInterrupt
-        memory.keep_list(planner.for_next_night(recorder.attempts))
+        memory.keep_list(planner.for_next_night(tally.records))
         return _result(planner, recorder, loop, time.monotonic() - began_s)
 
 
 def _result(
     planner: Planner, recorder: SearchRecorder, loop: SearchLoop, wall_s: float
 ) -> SearchResult:
-    seeds, attempts = recorder.seeds, recorder.attempts
-    states = planner.states.counts(attempts)
-    verdict = judge(planner.goals(attempts), attempts, wall_s)
-    seeds_with: Counter[str] = Counter()
-    for record in seeds:
-        for name, value in record.facts.items():
-            seeds_with[name] += fact_total(value) > 0
-    example, failure = recorder.valid_example, recorder.first_failure
+    tally, failure = recorder.tally, recorder.first_failure
+    states = planner.states.counts(tally.states_and_seeds)
+    verdict = judge_tally(planner.goals(tally), tally, wall_s)
     return SearchResult(
         valid=verdict.valid,
         first=verdict.first,
@@ -188,19 +175,15 @@ def _result(
         thin=verdict.thin,
         everyday=planner.checklist.table(),
         crash_states=states if states != StateCounts() else None,
-        records=seeds,
-        others=recorder.others,
-        facts=summed_facts(seeds),
-        seeds_with=dict(seeds_with),
-        causes=causes_in(seeds, recorder.others),
-        accepted=accepted_in(attempts),
+        tally=tally,
+        causes=causes_in(tally),
+        accepted=accepted_in(tally),
         cells=dict(planner.runs_by_cell),
         passed=planner.passed,
-        valid_example=(example, planner.attempt_of(example)) if example else None,
+        valid_example=recorder.example_and_attempt,
         confirmed=failure is not None and loop.confirmations.get(failure.attempt.number, False),
         losses_that_matter=loop.losses_that_matter,
         wall_s=wall_s,
-        cpu_s=sum(record.cpu_s for record in seeds),
         disk_control_s=planner.spent_s.get(DISK_CONTROL, 0.0),
         interrupted=loop.interrupted,
         not_started=loop.not_started,

@@ -5,7 +5,7 @@ in the order of the policy, tells them each result, and collects their goals. Pu
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Sequence
 from math import inf
 
 from msgspec.structs import replace
@@ -19,6 +19,7 @@ from reprise.commands.campaign.judge.run_record import (
     AttemptKind,
     RunRecord,
 )
+from reprise.commands.campaign.judge.tally import Tally
 from reprise.commands.campaign.search.attempt import Attempt
 from reprise.commands.campaign.search.attempt_result import AttemptResult
 from reprise.commands.campaign.search.mode import SearchMode
@@ -56,7 +57,7 @@ class Planner:
         scenario: Scenario,
         seeds: int | None,
         mode: SearchMode,
-        earlier: Sequence[RunRecord],
+        earlier: Iterable[RunRecord],
         subject: Subject | None = None,
         *,
         listed: ChecklistProgress | None = None,
@@ -65,8 +66,7 @@ class Planner:
     ) -> None:
         self.scenario, self.mode, self.seeds = scenario, mode, seeds
         self.searching = (subject or subject_of(scenario.system)).searching
-        earlier_seeds = [record for record in earlier if record.state == COUNTED]
-        self.runs_by_cell = Counter(cell for record in earlier_seeds for cell in record.opened)
+        self.runs_by_cell: Counter[Cell] = Counter()
         """How many seeds have reached each cell. Of earlier attempts only the first is known."""
         self.passed: dict[str, dict[str, CheckerResult]] = {}
         """Workload -> the checkers' verdicts on its newest run that passed."""
@@ -84,11 +84,12 @@ class Planner:
         self.states = CrashStates(series, self.spent_s, None if seeds else budget_s, ages)
         self.states.survey.recall(earlier)
         for record in earlier:
+            self.runs_by_cell.update(record.opened)
             self.checklist.learn_events(record)
-        series.recall(earlier_seeds)
+        series.recall(record for record in earlier if record.state == COUNTED)
         own: list[Source] = [only or self.states]
         if not (only or mode.only_states):
-            own = [RandomSeeds(series, earlier_seeds), PlannedFaults(series), self.states]
+            own = [RandomSeeds(series, earlier), PlannedFaults(series), self.states]
         sources = [DiskControls(series, earlier), *own]
         self._turns = SourceTurns(sources, repeatable=scenario.simulated)
 
@@ -134,14 +135,14 @@ class Planner:
         return opened
 
     def attempt_of(self, record: RunRecord) -> Attempt:
-        """Return the attempt of a fresh simulated seed, which an earlier process may have run."""
+        """Return the attempt of a fresh simulated seed that an earlier process has run."""
         return self._series.attempt_of(record)
 
-    def goals(self, attempts: Sequence[RunRecord]) -> Goals:
+    def goals(self, tally: Tally) -> Goals:
         """Return what the verdict on these attempts asks for."""
         goals = Goals(spent_s=self.spent_s)
         for source in self._turns.sources:
-            goals = source.add_goals(goals, attempts)
+            goals = source.add_goals(goals, tally)
         return goals
 
     def for_next_night(self, attempts: Sequence[RunRecord]) -> ChecklistProgress:

@@ -9,7 +9,7 @@ Further failing crash states are held as `commands.campaign.search.spare_runs` s
 from __future__ import annotations
 
 from collections import defaultdict
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -23,6 +23,7 @@ from reprise.commands.campaign.judge.run_record import (
     UNCHECKED,
     RunRecord,
 )
+from reprise.commands.campaign.judge.tally import Tally
 from reprise.commands.campaign.judge.verdict import is_suspect
 from reprise.commands.campaign.run.real_worlds import Say
 from reprise.commands.campaign.search.accounts import group_of
@@ -46,7 +47,7 @@ class SearchRecorder:
         self,
         planner: Planner,
         runner: AttemptRunner,
-        earlier: Sequence[RunRecord],
+        earlier: Iterable[RunRecord],
         *,
         keep: Callable[[Attempt], str],
         on_record: Callable[[RunRecord], None],
@@ -56,16 +57,14 @@ class SearchRecorder:
         self._on_record, self._say = on_record, say
         self._searching = planner.searching
         self._is_simulated = planner.scenario.simulated
-        self.seeds: list[RunRecord] = []
-        self.others: list[RunRecord] = []
-        self.not_valid = 0
+        self.tally = Tally()
         self.has_failure = False
         self.first_failure: AttemptResult | None = None
         """None also if an earlier process has found it."""
         self.valid_example: RunRecord | None = None
-        self.announced = {
-            cause for record in earlier if record.is_failure for cause in record.causes
-        }
+        self._attempt_of_example: Attempt | None = None
+        """None also if an earlier process has run it."""
+        self.announced: set[Cause] = set()
         self._announced_runs: set[str] = set()
         self._kept_causes: dict[tuple[Valid, bool], set[Cause]] = defaultdict(set)
         self._kept_guarantees: set[str] = set()
@@ -74,12 +73,19 @@ class SearchRecorder:
         self._valid_runs: dict[Path | None, str] = {}
         self._spare_runs = SpareRuns()
         for record in earlier:
+            self.announced.update(record.causes if record.is_failure else ())
             self._add(record)
 
     @property
-    def attempts(self) -> list[RunRecord]:
-        """All that were recorded."""
-        return [*self.seeds, *self.others]
+    def seeds(self) -> int:
+        """How many seeds have a verdict."""
+        return self.tally.seeds
+
+    @property
+    def example_and_attempt(self) -> tuple[RunRecord, Attempt] | None:
+        """The valid run to show, and what repeats it."""
+        example = self.valid_example
+        return example and (example, self._attempt_of_example or self._planner.attempt_of(example))
 
     @property
     def known_causes(self) -> KnownCauses:
@@ -128,6 +134,8 @@ class SearchRecorder:
         if record.is_failure and not self.has_failure:
             self.first_failure = replace(result, record=record)
         older_example = self._add(record)
+        if record is self.valid_example:
+            self._attempt_of_example = result.attempt
         self._on_record(record)
         # Only now: a night that is killed must not remember a run that is gone.
         self._runner.remove(unneeded or older_example)
@@ -137,7 +145,7 @@ class SearchRecorder:
         if record.outcome == "cut off" and not has_stopped:
             # Without a seed, a search could not show what its time was spent on.
             is_only = result.attempt.is_first and not self.seeds
-            stuck = is_suspect(record, self.attempts)
+            stuck = is_suspect(record, self.tally)
             if record.kind in OF_RECORDINGS:
                 return result.with_record(blocks_pass=stuck)
             if is_only or stuck:
@@ -200,12 +208,9 @@ class SearchRecorder:
             self._kept_guarantees |= _guarantees_broken(record)
         elif record.run:
             self._kept_groups.add(group_of(record))
-        if record.state != COUNTED:
-            self.others.append(record)
-            return ""
-        self.seeds.append(record)
-        self.not_valid += record.valid is not True
-        if record.valid is not True or not self._is_better_example(record):
+        self.tally.add(record)
+        is_valid_seed = record.state == COUNTED and record.valid is True
+        if not (is_valid_seed and self._is_better_example(record)):
             return ""
         self.valid_example = record
         # In real time each workload keeps one, and each has its own folder in the store.

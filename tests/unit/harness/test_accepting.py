@@ -7,9 +7,9 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from reprise.cluster.trace import Repaired, Stopped, WorkLost
-from reprise.commands.campaign.judge.fact_sums import summed_facts
 from reprise.commands.campaign.judge.goals import Goals
 from reprise.commands.campaign.judge.run_record import RunRecord
+from reprise.commands.campaign.judge.tally import Tally
 from reprise.commands.campaign.judge.verdict import judge as judge_attempts
 from reprise.harness.checkers.accept_entries import (
     AcceptEntry,
@@ -188,7 +188,7 @@ def test_a_search_needs_data_that_was_read_back_after_faults(facts, valid):
     records = [masked, RunRecord(2, True, "", facts, 0.0)]
 
     assert judge_attempts(Goals(), records, 1.0).valid == valid
-    assert summed_facts(records) == facts
+    assert Tally(records).facts == facts
 
 
 def test_an_accepted_line_in_the_log_does_not_accept_an_exit():

@@ -13,6 +13,7 @@ from reprise.cluster.worlds.disks.mounted.crash_gate import CrashGate
 from reprise.cluster.worlds.world import DiskCrash
 from reprise.commands.campaign.judge.goals import Goals
 from reprise.commands.campaign.judge.run_record import RunRecord
+from reprise.commands.campaign.judge.tally import Tally
 from reprise.commands.campaign.judge.verdict import judge
 from reprise.commands.campaign.search.attempt_result import AttemptResult
 from reprise.commands.campaign.search.sources.file_crashes import FileCrashes
@@ -124,7 +125,7 @@ def test_crashes_that_were_not_reached_again_are_no_pass_alone(struck, valid) ->
     """Beside one that has struck they do no harm."""
     runs = [RunRecord(0, True, "", {"disk_crashes": count}, 0.0) for count in (0, struck)]
 
-    assert judge(explorer().add_goals(Goals(), runs), runs).valid == valid
+    assert judge(explorer().add_goals(Goals(), Tally(runs)), runs).valid == valid
 
 
 def crash(end_s: int, **value: Any) -> list[Operation]:

@@ -7,6 +7,7 @@ from reprise.commands.campaign.bisect.commit_runs import CommitRequest, count_se
 from reprise.commands.campaign.judge.goals import Fix, Goal, Goals, a_night_later
 from reprise.commands.campaign.judge.run_record import ERROR, REPLACED, RunRecord, record_of
 from reprise.commands.campaign.judge.second_tries import after_second_try, needs_second_try
+from reprise.commands.campaign.judge.tally import Tally
 from reprise.commands.campaign.judge.verdict import is_suspect, judge
 from reprise.commands.campaign.run.outcome import Finished
 from reprise.commands.campaign.search.attempt import Attempt
@@ -217,7 +218,7 @@ def test_a_wait_is_suspect_if_it_is_far_longer_than_those_of_passes(
     """Until there are some, the first start of two seconds is all that is known."""
     passes = [attempt(kind, "passed", waited_s=seconds) for seconds in usual_s]
 
-    assert is_suspect(attempt(kind, "cut off", waited_s=waited_s), passes) == expected
+    assert is_suspect(attempt(kind, "cut off", waited_s=waited_s), Tally(passes)) == expected
 
 
 def test_a_goal_is_forgotten_a_month_after_it_was_last_seen():

@@ -53,6 +53,13 @@ def searched(scenario: Scenario, mode: SearchMode, **fields: Any) -> SearchResul
     return search(scenario, mode=mode, progress=lambda _done, _failed: None, **{**given, **fields})
 
 
+def recorded(scenario: Scenario, mode: SearchMode, **fields: Any) -> tuple[list[RunRecord], Any]:
+    """The records of all runs of such a search, and its result."""
+    records: list[RunRecord] = []
+    memory = SearchState((), 0.0, lambda record, _spent_s: records.append(record))
+    return records, searched(scenario, mode, memory=memory, **fields)
+
+
 def without_cost(records: list[RunRecord]) -> list[RunRecord]:
     """What they came to, but for how long it took."""
     return [msgspec.structs.replace(record, cpu_s=0.0) for record in records]
@@ -61,19 +68,19 @@ def without_cost(records: list[RunRecord]) -> list[RunRecord]:
 @pytest.mark.slow
 def test_how_many_processes_carry_it_out_changes_nothing() -> None:
     """A wide search of one process and one of three try the same, in the same order."""
-    one, three = (searched(SHORT, WIDE, jobs=jobs) for jobs in (1, 3))
+    (of_one, one), (of_three, three) = (recorded(SHORT, WIDE, jobs=jobs) for jobs in (1, 3))
 
-    assert without_cost(one.records) == without_cost(three.records)
+    assert without_cost(of_one) == without_cost(of_three)
     assert one.cells == three.cells
 
 
 @pytest.mark.slow
 def test_a_plain_search_runs_the_seeds_of_the_scenario() -> None:
     """Nothing is drawn that the scenario says, and nothing is learnt."""
-    found = searched(SHORT, PLAIN, seeds=3)
+    records, _ = recorded(SHORT, PLAIN, seeds=3)
 
-    assert [record.seed for record in found.records] == [40, 41, 42]
-    for record in found.records:
+    assert [record.seed for record in records] == [40, 41, 42]
+    for record in records:
         again = simulate(msgspec.structs.replace(SHORT, seed=record.seed))
         assert again.results.fingerprint == record.fingerprint
 
@@ -128,8 +135,9 @@ def test_a_search_goes_on_where_it_was_ended() -> None:
 
     found = half(30)
 
-    assert [record.seed for record in found.records] == list(range(40, 70))
-    opened = [cell for record in found.records for cell in record.opened]
+    assert [record.seed for record in reported] == list(range(40, 70))
+    assert found.tally.seeds == 30
+    opened = [cell for record in reported for cell in record.opened]
     assert len(opened) == len(set(opened)) == len(found.cells)
     assert [40 + number for number in kept] == sorted({group.seed for group in found.causes})
 
@@ -137,13 +145,13 @@ def test_a_search_goes_on_where_it_was_ended() -> None:
 @pytest.mark.slow
 def test_a_search_stops_at_a_failure_and_not_at_a_seed_that_proved_nothing() -> None:
     """The next seed may show something; a search in which no seed did is unknown."""
-    stopped = searched(BROKEN, WIDE, stop_at_first=True)
-    assert [record.valid for record in stopped.records].index(False) == len(stopped.records) - 1
+    stopped, _ = recorded(BROKEN, WIDE, stop_at_first=True)
+    assert [record.valid for record in stopped].index(False) == len(stopped) - 1
 
     idle = msgspec.structs.replace(SHORT, stimuli={"kills": 10_000})
     for mode in (PLAIN, WIDE):
         unknown = searched(idle, mode, seeds=4, stop_at_first=True)
-        assert (len(unknown.records), unknown.valid) == (4, "unknown")
+        assert (unknown.tally.seeds, unknown.valid) == (4, "unknown")
         assert all(group.cause.endswith("stimuli: unknown") for group in unknown.causes)
 
 
@@ -191,12 +199,12 @@ LONG = msgspec.structs.replace(SHORT, nodes=5, time_limit_s=3000.0, rate=100.0)
 @pytest.mark.slow
 def test_the_budget_ends_a_run_that_lasts_too_long() -> None:
     """The search returns with the runs that were over."""
-    first = searched(SHORT, PLAIN, seeds=1)
-    memory = SearchState(first.records, 0.0, lambda _brief, _spent_s: None)
+    first, _ = recorded(SHORT, PLAIN, seeds=1)
+    memory = SearchState(first, 0.0, lambda _brief, _spent_s: None)
 
     found = searched(LONG, PLAIN, seeds=None, budget_s=0.1, memory=memory)
 
-    assert found.records == first.records
+    assert (found.tally.seeds, found.tally.telling_seeds) == (1, first)
 
 
 @pytest.mark.slow
@@ -241,7 +249,7 @@ def test_an_interrupt_that_python_drops_still_ends_the_search():
     finally:
         signal.signal(signal.SIGINT, before)
 
-    assert (found.interrupted, len(found.records)) == (True, 1)
+    assert (found.interrupted, found.tally.seeds) == (True, 1)
 
 
 def cut_off_after(looks: int, scenario: Scenario, monkeypatch) -> RunResult:

@@ -7,7 +7,6 @@ from msgspec.structs import replace
 
 from reprise.cluster.trace import Stopped
 from reprise.cluster.worlds.errors import SETUP_TIMED_OUT
-from reprise.commands.campaign.judge.fact_sums import summed_facts
 from reprise.commands.campaign.judge.goals import Goal, Goals
 from reprise.commands.campaign.judge.run_record import (
     COUNTED,
@@ -22,6 +21,7 @@ from reprise.commands.campaign.judge.run_record import (
     UNCHECKED,
     RunRecord,
 )
+from reprise.commands.campaign.judge.tally import Tally
 from reprise.commands.campaign.judge.verdict import judge
 from reprise.commands.campaign.search import reruns
 from reprise.commands.campaign.search.attempt import Attempt
@@ -106,7 +106,7 @@ def test_facts_of_any_form_are_summed_as_far_as_they_count():
     """A user's fact may change its form from run to run."""
     first, second = {"a": 1, "b": {"x": 1}, "c": None}, {"a": {"x": 2}, "b": {"x": 2}, "c": "text"}
 
-    assert summed_facts([seed(facts=first), seed(facts=second)]) == {"a": 3, "b": {"x": 3}}
+    assert Tally([seed(facts=first), seed(facts=second)]).facts == {"a": 3, "b": {"x": 3}}
 
 
 @pytest.mark.parametrize("outcome", OUTCOMES)

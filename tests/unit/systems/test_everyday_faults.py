@@ -596,7 +596,7 @@ def test_a_search_that_goes_on_knows_the_simulated_seeds_before_it():
     """It may have to run one of them again, for its report."""
     search = planner(world="sim")
     attempt = search.next_attempt()
-    record = finish(search, attempt, 1)
+    record = msgspec.structs.replace(finish(search, attempt, 1), run="stored")
 
     assert planner([record], world="sim").attempt_of(record) == attempt
 

@@ -9,10 +9,11 @@ jobs and nights. Pure.
 
 from __future__ import annotations
 
-from collections import Counter
+from collections import Counter, deque
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from copy import deepcopy
 from functools import cached_property
+from itertools import islice
 from math import inf
 from typing import Any, Final
 
@@ -56,6 +57,8 @@ _KNOWN_SHARE: Final = 2 / 3
 """A repeatable seed knows the results of this share of the listed seeds before it. The share is
 fixed so that ``--jobs`` changes nothing, and below 1 so that seeds can run in parallel.
 """
+_UNKNOWN_MAX: Final = 256
+"""But it lacks the results of no more than so many, since these wait in memory."""
 AGES: Final = "nights since the last try"
 """The part of `ChecklistProgress` with the `Ages` of all kinds of goal."""
 _TRIES: Final = "tries"
@@ -118,7 +121,9 @@ class Checklist:
         self.earlier_ages = dict.fromkeys(tried, 1) | self._progress.pop(AGES, {})
         self._turns: dict[int, _Turn] = {}
         """The seeds whose results do not count yet, by their number."""
-        self._numbers: list[int] = []
+        self._handed_out = 0
+        self._unknown: deque[int] = deque()
+        """The last seeds that got planned faults. No repeatable seed has waited for them yet."""
         self.failed: list[str] = []
         """The planned faults of the runs that were invalid. A fix must meet them again."""
         self._open_faults: Costs | None = None
@@ -156,8 +161,7 @@ class Checklist:
         results.
         """
         if not (found := self.new_at_events()):
-            known = int(_KNOWN_SHARE * len(self._numbers)) if self._is_repeatable else 0
-            if not self._take_results(self._numbers[:known]):
+            if not self._take_known_share():
                 return None
             if not (self._open() or self._take_results(self.awaited)):
                 return None
@@ -187,7 +191,9 @@ class Checklist:
         of them that now gets all its remaining ones.
         """
         self._turns[number], self._open_faults = _Turn(planned_faults, self.is_repeating), None
-        self._numbers.append(number)
+        self._handed_out += 1
+        if self._is_repeatable:
+            self._unknown.append(number)
         tried = self._progress.get(MESSAGES_TRIED, {})
         whole = [] if self.is_repeating else filter(self._fills_a_seed, planned_faults)
         return {fault: tuple(sorted(tried.get(fault, ()))) for fault in whole}
@@ -207,7 +213,7 @@ class Checklist:
         progress = {name: facts[name] for name in names if name in facts}
         progress[_TRIES] = dict.fromkeys([*turn.planned_faults[:1], *begun], 1)
         if record.valid is False:
-            self.failed += begun
+            self.failed += [fault for fault in begun if fault not in self.failed]
             progress[_ENDED_A_RUN] = dict.fromkeys([*begun][-1:], 1)
         turn.progress = progress
         if not self._is_repeatable:
@@ -240,6 +246,16 @@ class Checklist:
         """The kinds of Raft event that the system's own nodes have printed."""
         seen = self._progress.get(EVENTS_SEEN, {}).get(OWN, ())
         return frozenset(kind for kind in KINDS if str(EventSite(kind)) in seen)
+
+    def _take_known_share(self) -> bool:
+        """Let the results count that a repeatable seed knows; return whether they have all come."""
+        unknown = min(self._handed_out - int(_KNOWN_SHARE * self._handed_out), _UNKNOWN_MAX)
+        known = [*islice(self._unknown, max(0, len(self._unknown) - unknown))]
+        if not self._take_results(known):
+            return False
+        for _ in known:
+            self._unknown.popleft()
+        return True
 
     def _take_results(self, numbers: Iterable[int]) -> bool:
         """Let the results of these seeds count, and return whether they have all come."""

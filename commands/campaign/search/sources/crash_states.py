@@ -21,6 +21,7 @@ from reprise.commands.campaign.judge.run_record import (
     AttemptKind,
     RunRecord,
 )
+from reprise.commands.campaign.judge.tally import Tally
 from reprise.commands.campaign.judge.verdict import STATES_SHARE
 from reprise.commands.campaign.search.attempt import Attempt
 from reprise.commands.campaign.search.attempt_result import AttemptResult
@@ -193,9 +194,9 @@ class CrashStates(Source):
             turn = self._turn_of_seed[result.attempt.number]
             self._series.checklist.learn_from_recording(turn, result.record)
 
-    def add_goals(self, goals: Goals, attempts: Sequence[RunRecord]) -> Goals:
+    def add_goals(self, goals: Goals, tally: Tally) -> Goals:
         wanted = [*goals.wanted, *self.goals]
-        if self._only and not (counts := self.counts(attempts)).kinds_tried:
+        if self._only and not (counts := self.counts(tally.states_and_seeds)).kinds_tried:
             message = "; ".join(counts.gaps) or "no kind of crash state was tried; allow more time"
             wanted.append(Goal("any", CRASH_STATE, if_missing=message))
         return replace(goals, wanted=wanted)

@@ -8,13 +8,14 @@ that never touches a disk, has none. Pure.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable
 from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
 from reprise.commands.campaign.judge.goals import Goal, Goals
 from reprise.commands.campaign.judge.run_record import COUNTED, DISK_CONTROL, RunRecord
+from reprise.commands.campaign.judge.tally import Tally
 from reprise.commands.campaign.search.attempt import Attempt
 from reprise.commands.campaign.search.attempt_result import AttemptResult
 from reprise.commands.campaign.search.policy import Claim, Work
@@ -43,15 +44,15 @@ class DiskControls(Source):
     search.
     """
 
-    def __init__(self, series: SeedSeries, earlier: Sequence[RunRecord]) -> None:
+    def __init__(self, series: SeedSeries, earlier: Iterable[RunRecord]) -> None:
         self._series = series
         self._needed: dict[str, _Need] = {}
         """By the name of a workload. A long control replaces a short one."""
-        self._planned = {
-            goal for record in earlier if record.kind == DISK_CONTROL for goal in record.covered
-        }
+        self._planned: set[str] = set()
         for record in earlier:
-            if record.state == COUNTED:
+            if record.kind == DISK_CONTROL:
+                self._planned.update(record.covered)
+            if record.state == COUNTED and record.needs_disk_control:
                 self._note(series.workload_of(record.seed - series.scenario.seed), record)
 
     def claim(self, left_s: float) -> Claim | None:
@@ -76,7 +77,7 @@ class DiskControls(Source):
     def learn(self, result: AttemptResult) -> None:
         self._note(result.attempt.scenario.workload, result.record)
 
-    def add_goals(self, goals: Goals, attempts: Sequence[RunRecord]) -> Goals:
+    def add_goals(self, goals: Goals, tally: Tally) -> Goals:
         names = (_goal(name, is_long=need.is_long) for name, need in self._needed.items())
         own = [Goal(name, DISK_CONTROL, if_missing=_IF_MISSING) for name in names]
         return replace(goals, wanted=[*goals.wanted, *own])

@@ -10,7 +10,7 @@ missing.
 from __future__ import annotations
 
 from collections import Counter, deque
-from collections.abc import Mapping, Sequence
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Any, Final, NamedTuple, cast
 
@@ -24,6 +24,7 @@ from reprise.commands.campaign.explore.operation_crashes import (
 )
 from reprise.commands.campaign.judge.goals import Goal, Goals
 from reprise.commands.campaign.judge.run_record import DISK_CONTROL, RunRecord
+from reprise.commands.campaign.judge.tally import Tally
 from reprise.commands.campaign.search.attempt import Attempt
 from reprise.commands.campaign.search.attempt_result import AttemptResult
 from reprise.commands.campaign.search.many_seeds import SearchResult
@@ -114,7 +115,7 @@ class FileCrashes(Source):
         ranked = sorted(self._planned.values(), key=rank)
         self._faults.extend(map(self._crashing, ranked[: self._most]))
 
-    def add_goals(self, goals: Goals, attempts: Sequence[RunRecord]) -> Goals:
+    def add_goals(self, goals: Goals, tally: Tally) -> Goals:
         return replace(goals, wanted=[*goals.wanted, *map(Goal, self._planned)], facts={_FIRED: 1})
 
     def result(self, found: SearchResult) -> OperationCrashes:
@@ -122,21 +123,19 @@ class FileCrashes(Source):
         if found.first and not found.first.goals:
             what = _first_findings(found.first)
             raise RunFailed(f"the system fails without crashes: {what}; see {found.first.run}")
-        crashes, operations = (
-            [record for record in found.records if record.goals],
-            self._operations(),
-        )
+        seeds, records = found.tally.telling_seeds, found.tally.records
+        crashes, operations = [seed for seed in seeds if seed.goals], self._operations()
         doubts = [record for record in crashes if record.run and record.outcome == "unknown"]
-        controls = [record for record in found.others if record.state == DISK_CONTROL]
+        controls = [record for record in records if record.state == DISK_CONTROL]
         doubts += [control for control in controls if control.outcome == "unknown"]
-        errors = [record.what for record in found.others if record.outcome == "error"]
+        errors = [record.what for record in records if record.outcome == "error"]
         return OperationCrashes(
             valid=found.valid,
             operations={kind: operations[kind] for kind in KINDS},
             crashes=len(crashes),
             struck=sum(bool(record.facts.get(_FIRED)) for record in crashes),
             left_out=len(self._planned) - len(crashes),
-            start_s=found.records[0].first_start_s,
+            start_s=seeds[0].first_start_s,
             findings=[self._finding(record) for record in crashes if record.is_failure],
             unknown=[
                 *errors,

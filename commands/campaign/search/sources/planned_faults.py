@@ -4,13 +4,12 @@ are open. Pure.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
 from typing import Final
 
 from msgspec.structs import replace
 
 from reprise.commands.campaign.judge.goals import Goal, Goals
-from reprise.commands.campaign.judge.run_record import RunRecord
+from reprise.commands.campaign.judge.tally import Tally
 from reprise.commands.campaign.search.policy import Claim, Work
 from reprise.commands.campaign.search.sources.seed_series import SeedSeries
 from reprise.commands.campaign.search.sources.source import WAIT, Answer, Source
@@ -62,6 +61,6 @@ class PlannedFaults(Source):
         self._begun += 0 if at_events else self._series.number - before
         return answer
 
-    def add_goals(self, goals: Goals, attempts: Sequence[RunRecord]) -> Goals:
+    def add_goals(self, goals: Goals, tally: Tally) -> Goals:
         own = [Goal(name, cost_s=cost_s) for name, cost_s in self._checklist.wanted().items()]
         return replace(goals, wanted=[*goals.wanted, *own], earlier=self._checklist.earlier_ages)

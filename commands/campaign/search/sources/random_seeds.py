@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Iterable
 from typing import Final
 
 from msgspec.structs import replace
 
 from reprise.commands.campaign.judge.goals import Goals
 from reprise.commands.campaign.judge.run_record import COUNTED, SEED, RunRecord
+from reprise.commands.campaign.judge.tally import Tally
 from reprise.commands.campaign.judge.verdict import SEEDS_FOR_ALL_KINDS
 from reprise.commands.campaign.search.attempt_result import AttemptResult
 from reprise.commands.campaign.search.policy import Claim, Work
@@ -25,21 +26,22 @@ _OF_ONE_WORKLOAD: Final = (CRASH, FULL_SPEED, QUIET, RECORDING_RUN)
 
 
 class RandomSeeds(Source):
-    """Draws the seeds of `series`, after the `earlier` ones of a search that was interrupted."""
+    """Draws the seeds of `series`, after the `earlier` attempts of an interrupted search."""
 
-    def __init__(self, series: SeedSeries, earlier: Sequence[RunRecord]) -> None:
+    def __init__(self, series: SeedSeries, earlier: Iterable[RunRecord]) -> None:
         self._series = series
-        self._begun = sum(record.kind == SEED for record in earlier) - series.listed
-        self._had_all_workloads = bool(earlier)
+        self._begun = -series.listed
+        self._had_all_workloads = False
         mode = series.mode
         self._owed = {*mode.workloads} if mode.needs_all_guarantees else set()
         """The workloads for which the valid seeds of others do not make up."""
         self._passed: set[str] = set()
-        self._passed_earlier = {
-            series.workload_of(record.seed - series.scenario.seed)
-            for record in earlier
-            if record.valid is True
-        }
+        self._passed_earlier: set[str] = set()
+        for seed in (record for record in earlier if record.state == COUNTED):
+            self._begun += seed.kind == SEED
+            self._had_all_workloads = True
+            if seed.valid is True:
+                self._passed_earlier.add(series.workload_of(seed.seed - series.scenario.seed))
 
     def claim(self, left_s: float) -> Claim | None:
         if self._series.is_over:
@@ -61,14 +63,13 @@ class RandomSeeds(Source):
             self._owed.add(scenario.workload)
         self._had_all_workloads |= scenario.kind not in _OF_ONE_WORKLOAD
 
-    def add_goals(self, goals: Goals, attempts: Sequence[RunRecord]) -> Goals:
+    def add_goals(self, goals: Goals, tally: Tally) -> Goals:
         scenario, mode, searching = self._series.scenario, self._series.mode, self._series.searching
-        seeds = sum(attempt.state == COUNTED for attempt in attempts)
         return replace(
             goals,
             untested_workloads=self._untested_workloads(),
             kinds_of_fault=searching.kinds_of_fault(scenario, profiles=mode.profiles),
-            facts=searching.needed_facts(scenario, seeds),
+            facts=searching.needed_facts(scenario, tally.seeds),
             guarantees=searching.needed_guarantees(scenario) if mode.needs_all_guarantees else {},
             all_operations=EXACT not in scenario.options,
         )

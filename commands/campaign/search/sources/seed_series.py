@@ -4,9 +4,12 @@ and its workload, and turns it into a run (*attempt*). Pure.
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from array import array
+from bisect import bisect_left
+from collections.abc import Iterable, Iterator
+from heapq import heappop, heappush
 from math import inf
-from typing import Any
+from typing import Any, Final
 
 from msgspec.structs import replace
 
@@ -24,6 +27,9 @@ from reprise.commands.campaign.subjects.searching import Searching
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.run.episode_facts import PLANNED_BEGUN
 from reprise.harness.scenario import Scenario
+
+_OVERTAKEN_MAX: Final = 1024
+"""No seed with planned faults is recorded after more later ones than this."""
 
 
 class SeedSeries:
@@ -43,9 +49,12 @@ class SeedSeries:
         """That of the next seed."""
         self.workload_turns = WorkloadTurns(mode.workloads, scenario.system)
         self._workloads: dict[int, str] = {}
+        """Those of the first seed, and of the seeds that do not count yet."""
         self._trials: list[str] = []
-        self._listed: dict[int, Attempt] = {}
-        """The seeds that took planned faults from the checklist, by their number."""
+        self._listed = array("q")
+        """The numbers of the seeds that took planned faults from the checklist, in order."""
+        self._recalled: dict[int, Attempt] = {}
+        """Those of them whose runs an earlier process has stored."""
         self._recorded: list[int] = []
         self._lasting_exits: dict[str, None] = {}
 
@@ -104,30 +113,33 @@ class SeedSeries:
         self.number += 1
         return self.number - 1
 
-    def recall(self, earlier: Sequence[RunRecord]) -> None:
+    def recall(self, earlier: Iterable[RunRecord]) -> None:
         """Go on after the seeds of an interrupted search. They are planned again, to know which
         planned faults they had. Seeds that were cut off leave gaps, and are not run again.
         """
-        first = self.scenario.seed
-        self.number = max([len(earlier), *(record.seed - first + 1 for record in earlier)])
-        for record in sorted(earlier, key=lambda record: record.seed):
+        for count, record in enumerate(_by_seed(earlier), 1):
+            number = record.seed - self.scenario.seed
+            self.number = max(self.number, count, number + 1)
             if PLANNED_BEGUN not in record.facts or record.kind == RECORDING:
                 continue
-            number = record.seed - first
             attempt = self._attempt(number, {})
             if attempt.scenario.kind != CRASH:
                 attempt = self._attempt(number, self.checklist.due(self._draw_of(number)) or {})
-            self._noted(attempt)
+            attempt = self._noted(attempt)
+            if self.scenario.simulated and record.run and record.valid is True:
+                self._recalled[number] = attempt
             self.checklist.learn(number, record)
 
     def attempt_of(self, record: RunRecord) -> Attempt:
-        """Return the attempt of a fresh simulated seed, which an earlier process may have run."""
+        """Return the attempt of a fresh simulated seed that an earlier process has run."""
         number = record.seed - self.scenario.seed
-        attempt = self._listed.get(number) or self._attempt(number, {})
+        attempt = self._recalled.get(number) or self._attempt(number, {})
         return attempt.longer() if record.longer else attempt
 
     def learn(self, result: AttemptResult) -> None:
         """Note after which exits a node has stayed down, so that later seeds do not wait for it."""
+        if result.attempt.number:
+            self._workloads.pop(result.attempt.number, None)
         if result.record.valid is True:
             return
         for checker in result.checkers.values():
@@ -146,7 +158,7 @@ class SeedSeries:
             left_s,
             is_long=self.mode.is_long,
             due=due,
-            listed=sum(other < number for other in (*self._listed, *self._recorded)),
+            listed=bisect_left(self._listed, number) + bisect_left(self._recorded, number),
             transfer_turn=checklist.transfer_turn,
             # A simulated seed is planned again when it fails, and must be the same then.
             events=frozenset() if self.scenario.simulated else checklist.kinds_of_event,
@@ -164,8 +176,18 @@ class SeedSeries:
             return attempt
         tried = self.checklist.hand_out(number, planned_faults)
         is_repeat = self.checklist.is_repeating
-        self._listed[number] = _with_drawn(attempt, messages_tried=tried, is_repeat=is_repeat)
-        return self._listed[number]
+        self._listed.append(number)
+        return _with_drawn(attempt, messages_tried=tried, is_repeat=is_repeat)
+
+
+def _by_seed(records: Iterable[RunRecord]) -> Iterator[RunRecord]:
+    """Sort records that are nearly in order, without holding them all."""
+    waiting: list[tuple[int, int, RunRecord]] = []
+    for position, record in enumerate(records):
+        heappush(waiting, (record.seed, position, record))
+        if len(waiting) > _OVERTAKEN_MAX:
+            yield heappop(waiting)[-1]
+    yield from (record for *_, record in sorted(waiting))
 
 
 def _with_drawn(attempt: Attempt, **changes: Any) -> Attempt:

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Final, Literal
 
 from reprise.commands.campaign.judge.goals import Goals
-from reprise.commands.campaign.judge.run_record import RunRecord
+from reprise.commands.campaign.judge.tally import Tally
 from reprise.commands.campaign.search.attempt import Attempt
 from reprise.commands.campaign.search.attempt_result import AttemptResult
 from reprise.commands.campaign.search.policy import Claim
@@ -38,6 +38,6 @@ class Source(ABC):
     def learn(self, result: AttemptResult) -> None:  # noqa: B027 - nor this
         """Take a seed of any source, when it counts."""
 
-    def add_goals(self, goals: Goals, attempts: Sequence[RunRecord]) -> Goals:
+    def add_goals(self, goals: Goals, tally: Tally) -> Goals:
         """Return `goals` with what it asks of these attempts before the search passes."""
         return goals

@@ -171,12 +171,11 @@ class Survey:
                 return order
         return None
 
-    def recall(self, attempts: Sequence[RunRecord]) -> None:
+    def recall(self, attempts: Iterable[RunRecord]) -> None:
         """Take what an interrupted search has tried."""
-        self.covered.update(name for attempt in attempts for name in attempt.covered)
-        self.recordings += sum(
-            attempt.kind == RECORDING and bool(attempt.covered) for attempt in attempts
-        )
+        for attempt in attempts:
+            self.covered.update(attempt.covered)
+            self.recordings += attempt.kind == RECORDING and bool(attempt.covered)
         self._goals |= {name: self._goal(name) for name in self._of_crashes(self.covered)}
 
     def learn(self, *tries: RunRecord) -> None:
