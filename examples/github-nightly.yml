@@ -68,6 +68,9 @@ jobs:
         # The plan's `build` builds your program. A cancelled job signals only the step's own process, hence `exec`.
         run: exec reprise nightly night.toml --store store
         timeout-minutes: 110
+        env:
+          # To get the summary in a chat, store the webhook's address under this name among the repository's secrets.
+          REPRISE_WEBHOOK: ${{ secrets.REPRISE_WEBHOOK }}
       - uses: actions/cache/save@v6
         if: always() && steps.memory.outcome == 'success'  # above all when the night has failed
         with:

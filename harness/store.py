@@ -10,6 +10,10 @@
 Paths inside the store are built here only. Files and links appear complete or not at all (write,
 then rename), and folders are created exclusively, so several harnesses can share a store. The
 caller gives the start time.
+
+A run's results are written last, when all its other files are on the disk. So a folder with results
+is complete, also after a power loss. A search saves that time for the seeds that it may throw away,
+see `RunFolder.is_provisional`.
 """
 
 from __future__ import annotations
@@ -27,7 +31,7 @@ from typing import Any, BinaryIO, Literal
 
 import msgspec
 
-from reprise.cluster.atomic_files import write_atomically
+from reprise.cluster.atomic_files import sync_tree, write_atomically
 from reprise.cluster.decoding import prepared
 from reprise.cluster.trace import Event
 from reprise.cluster.worlds.file_tree import entries_below, is_folder
@@ -72,6 +76,8 @@ class RunFolder:
         """Whether the load began; see `Store.new_run`."""
         self.is_evidence = False
         """Whether the folder stays although the load did not begin: the start has failed."""
+        self.is_provisional = False
+        """Whether it is left out of `sync` if it passes. Whoever names it then has to sync it."""
         self._on_begin = on_begin
         self.scenario = path / "scenario.toml"
         self.history = path / "history.jsonl"
@@ -124,7 +130,7 @@ class RunFolder:
 
     def write_scenario(self, text: str) -> None:
         """Write ``scenario.toml``, which makes the folder a run."""
-        write_atomically(self.scenario, text.encode())
+        self._write(self.scenario, text.encode())
 
     def open_history(self) -> BinaryIO:
         return self.history.open("ab")
@@ -135,7 +141,7 @@ class RunFolder:
 
     def write_trace(self, events: Sequence[Event]) -> None:
         """Write ``trace.jsonl``: one event per line."""
-        write_atomically(self.trace, msgspec.json.Encoder().encode_lines(events))
+        self._write(self.trace, msgspec.json.Encoder().encode_lines(events))
 
     def read_trace(self) -> list[Event]:
         """Read ``trace.jsonl``. Raises FileNotFoundError, and NotARunFolder if it is damaged."""
@@ -153,7 +159,7 @@ class RunFolder:
 
     def write_tape(self, draws: dict[str, list[int]]) -> None:
         """Write ``tape.msgpack``: the random draws of the run, by stream."""
-        write_atomically(self.tape, msgspec.msgpack.encode(draws))
+        self._write(self.tape, msgspec.msgpack.encode(draws))
 
     def read_tape(self) -> dict[str, list[int]]:
         """Read ``tape.msgpack``. Raises NotARunFolder if it is missing or damaged."""
@@ -163,8 +169,20 @@ class RunFolder:
             raise NotARunFolder(f"{self.tape}: the tape cannot be read: {error}") from None
 
     def write_results(self, results: RunResult) -> None:
+        """Write ``results.json``, which makes the run complete."""
         encoded = msgspec.json.format(msgspec.json.encode(results.as_json()), indent=2)
-        write_atomically(self.results, encoded + b"\n")
+        self.is_provisional &= results.valid is True and not results.sightings
+        self.sync()
+        write_atomically(self.results, encoded + b"\n", is_synced=not self.is_provisional)
+
+    def sync(self) -> None:
+        """Put the run on the disk, unless it `is_provisional`."""
+        if not self.is_provisional:
+            sync_tree(self.path)
+
+    def _write(self, file: Path, content: bytes) -> None:
+        """Only a file of a complete run needs a sync of its own."""
+        write_atomically(file, content, is_synced=self.results.exists())
 
     def read_results(self) -> RunResult:
         """Read ``results.json``. Raises NewerFormat, and NotARunFolder if it is damaged, or missing

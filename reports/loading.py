@@ -6,6 +6,7 @@ results.json and damaged files raise `harness.store.NotARunFolder`.
 
 import msgspec
 
+from reprise.cluster.atomic_files import write_atomically
 from reprise.cluster.decoding import prepared
 from reprise.cluster.trace import Reported
 from reprise.cluster.worlds.activity import ACTIVITY, Activity
@@ -56,4 +57,4 @@ def write_report(folder: RunFolder) -> None:
     from reprise.reports.page import render  # noqa: PLC0415
 
     write_coverage_page(folder)
-    folder.report.write_text(render(read_run(folder)), encoding="utf-8")
+    write_atomically(folder.report, render(read_run(folder)).encode())

@@ -141,7 +141,7 @@ EDGES = {
     "harness/own_release.py": "asks git for the commit of Reprise",
     "harness/formats/unpacking.py": "a temporary copy of a file",
     "harness/git.py": "runs git",
-    "harness/records/night_folder.py": "a journal that is locked and synced",
+    "harness/records/night_folder.py": "a journal that is synced",
     "workloads/promise/load.py": "gives a user's function a random.Random, seeded from the tape",
     "workloads/promise/parts.py": "tries that function once, with a fixed seed",
     "commands/templates/": "files for users, with clients and servers of their own",

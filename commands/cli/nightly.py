@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
 from typing import Any, Final
@@ -20,6 +22,7 @@ from reprise.harness.records.night_folder import NightFolder
 from reprise.harness.records.night_plan import NightPlan
 from reprise.harness.toml_locations import located
 
+_KILLED: Final = "the night before has not finished: it was killed, or its machine has stopped"
 _EXITS: Final[dict[str, Exit]] = {
     "error": Exit.INTERNAL,
     "failed": Exit.INVALID,
@@ -50,22 +53,41 @@ def command(
     Write an index page, JUnit XML and a text summary to STORE/nights. They list every cause as
     new, open, accepted, fixed or back. The exit code is that of the worst entry.
     """
+    from reprise.commands.campaign.nightly.announcing import announcing
     from reprise.commands.campaign.nightly.loading import build_and_load
-    from reprise.commands.campaign.nightly.night import NightOutput, run_night
+    from reprise.commands.campaign.nightly.lock import only_night
+    from reprise.commands.campaign.nightly.night import NightOutput, begin_night, run_night
+    from reprise.commands.campaign.nightly.plan import name_and_build
     from reprise.commands.campaign.run.real_worlds import ignore
     from reprise.commands.cli.nightly_entry import ENTRY_OUTPUT
 
-    check_store(store)
-    text = read_text(plan)
+    say = ignore if quiet else print_notice
+    with announcing(plan, store, print_notice) as announcer:
+        check_store(store)
+        text = read_text(plan)
+        with _naming_the_line(plan, text):
+            name, _ = name_and_build(text)
+        with only_night(store, name) as was_killed:
+            if was_killed:
+                say(_KILLED)
+                announcer.post_news(_KILLED)
+            with _naming_the_line(plan, text):
+                loaded, built = build_and_load(plan, text, accepting, say)
+            night = begin_night(loaded, store, print_notice)
+            announcer.summary = night.summary
+            output = NightOutput(partial(progress, quiet=quiet), print_notice, ENTRY_OUTPUT)
+            run_night(loaded, built, night, scheduler, output)
+            if announcer.post(night.summary.read_text(encoding="utf-8")):
+                say("the summary was sent")
+    return _print_result(loaded, night, json=json, quiet=quiet)
+
+
+@contextmanager
+def _naming_the_line(plan: Path, text: str) -> Iterator[None]:
     try:
-        loaded, built = build_and_load(
-            plan, text, store, accepting, ignore if quiet else print_notice
-        )
+        yield
     except UserMistake as mistake:
         raise UserMistake(located(str(mistake), plan, text)) from None
-    output = NightOutput(partial(progress, quiet=quiet), print_notice, ENTRY_OUTPUT)
-    night = run_night(loaded, built, store, scheduler, output)
-    return _print_result(loaded, night, json=json, quiet=quiet)
 
 
 def _print_result(plan: NightPlan, night: NightFolder, *, json: bool, quiet: bool) -> int:

@@ -9,13 +9,11 @@
                                          copied alone
 
 A journal line is on disk before anything relies on it. A process killed while writing leaves a line
-without a newline, which the next start removes. A lock on the journal keeps two processes out of
-one folder; the kernel releases it when the process ends.
+without a newline, which the next start removes.
 """
 
 from __future__ import annotations
 
-import fcntl
 import os
 import re
 from collections.abc import Iterator
@@ -23,11 +21,11 @@ from contextlib import contextmanager
 from datetime import datetime, timedelta
 from itertools import takewhile
 from pathlib import Path
-from typing import Any, BinaryIO
+from typing import Any
 
 import msgspec
 
-from reprise.cluster.atomic_files import write_atomically
+from reprise.cluster.atomic_files import append_whole, make_folders, write_atomically
 from reprise.cluster.decoding import prepared
 from reprise.cluster.masking.written import with_stand_ins
 from reprise.harness.errors import UserMistake
@@ -103,7 +101,7 @@ class NightFolder:
     def step(self, number: int) -> Path:
         """Return the folder of an entry; create it if necessary."""
         folder = self.path / "steps" / str(number)
-        folder.mkdir(parents=True, exist_ok=True)
+        make_folders(folder)
         return folder
 
     def include(self, run: Path) -> None:
@@ -111,40 +109,20 @@ class NightFolder:
         copy_run(run, self.runs / run.parent.name / run.name)
 
     @contextmanager
-    def writing(self) -> Iterator[_Journal]:
-        """Lock the journal for the length of the block. Raises UserMistake if another process holds
-        the lock.
-        """
-        with self.journal.open("r+b") as file:
-            self._lock(file)
-            file.truncate(len(whole_lines(self.journal)))
-            file.seek(0, os.SEEK_END)
-            yield _Journal(file)
-
-    def require_no_writer(self) -> None:
-        """Raise UserMistake if another process is running this night."""
-        with self.journal.open("rb") as file:
-            self._lock(file, fcntl.LOCK_SH)
-
-    def _lock(self, journal: BinaryIO, mode: int = fcntl.LOCK_EX) -> None:
-        try:
-            fcntl.flock(journal, mode | fcntl.LOCK_NB)
-        except BlockingIOError:
-            raise UserMistake(
-                f"another process is running the night in {self.path}; wait for it, or stop it"
-            ) from None
+    def writing(self) -> Iterator[Journal]:
+        """Yield the journal, without a last line that was cut short."""
+        os.truncate(self.journal, len(whole_lines(self.journal)))
+        yield Journal(self.journal)
 
 
-class _Journal:
+class Journal:
     """Appends lines to the journal."""
 
-    def __init__(self, file: BinaryIO) -> None:
+    def __init__(self, file: Path) -> None:
         self._file = file
 
     def write(self, line: JournalLine) -> None:
-        self._file.write(msgspec.json.encode(line) + b"\n")
-        self._file.flush()
-        os.fsync(self._file.fileno())
+        append_whole(self._file, msgspec.json.encode(line) + b"\n")
 
 
 def copy_run(run: Path, folder: Path) -> None:
@@ -177,7 +155,7 @@ def open_night(
     the same plan and `inputs` (see `NightBegan`). The folder's copy of the plan has no webhook and
     no password: folders are published.
     """
-    kept = with_stand_ins(_WEBHOOK.sub(r'\1""  # not kept', plan), "plan.toml")
+    kept = without_secrets(plan)
     newest = next(iter(nights_of(store, name)), None)
     if newest is not None and newest.plan.read_text(encoding="utf-8") in (plan, kept):
         progress = newest.progress()
@@ -190,12 +168,17 @@ def open_night(
         seed += SEEDS_A_SECOND
         later = datetime.fromisoformat(path.name) + timedelta(seconds=1)
         path = path.with_name(later.strftime(START_FORMAT))
-    path.mkdir(parents=True)
+    make_folders(path)
     night = NightFolder(path)
-    night.plan.write_text(kept, encoding="utf-8")
+    write_atomically(night.plan, kept.encode())
     # Written last: a start that was killed earlier leaves no journal, and its folder is ignored.
     write_atomically(night.journal, msgspec.json.encode(NightBegan(now_s, inputs, seed)) + b"\n")
     return night
+
+
+def without_secrets(plan: str) -> str:
+    """Return the text of a plan as a night's folder has it."""
+    return with_stand_ins(_WEBHOOK.sub(r'\1""  # not kept', plan), "plan.toml")
 
 
 def nights_of(store: Path, name: str) -> list[NightFolder]:

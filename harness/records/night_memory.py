@@ -3,6 +3,7 @@
     STORE/memory/<plan>/
         causes.json                       the `CauseMemory` after the last night that has ended
         unfinished.json                   the same with the finished entries of a later night
+        spare.json                        a copy of causes.json, in case that gets damaged
         lists/<hash of entry>.json        how far a search has come with its list of faults
         bisections/<hash of cause>.json   see `night_bisections`
         runs/<test name>/<start time>/    the reproducers
@@ -20,7 +21,7 @@ from typing import Any
 
 import msgspec
 
-from reprise.cluster.atomic_files import write_atomically
+from reprise.cluster.atomic_files import make_folders, sync, sync_tree, write_atomically
 from reprise.harness.errors import UserMistake
 from reprise.harness.migration.formats import decode_stored
 from reprise.harness.migration.nights import migrated_memory, migrated_observation
@@ -32,7 +33,7 @@ from reprise.harness.toml_reader import NotToml, parse_toml
 
 RECHECK, OWN_RUNS, RATES, FIXES = "1-reproducers", "2-runs", "3-rates", "4-fixes"
 """The parts of an entry's work. They name the files of its observations, which sort by time."""
-_ENDED, _UNFINISHED = "causes.json", "unfinished.json"
+ENDED, UNFINISHED, SPARE = "causes.json", "unfinished.json", "spare.json"
 
 
 def memory_folder(store: Path, plan: str) -> Path:
@@ -50,7 +51,7 @@ def read_observation(file: Path) -> Observation:
     try:
         return decode_stored(file.read_bytes(), Observation, file, migrated_observation)
     except msgspec.MsgspecError as error:
-        raise UserMistake(f"{file} is damaged: {error}; remove it") from None
+        raise UserMistake(f"{file} is damaged: {error}; the next night rebuilds it") from None
 
 
 def observations_of(night: NightFolder) -> list[Observation]:
@@ -67,7 +68,7 @@ def read_memory(store: Path, plan: str) -> CauseMemory:
     known = set(memory.nights)
     for night in reversed(nights_of(store, plan)):
         if night.path.name not in known:
-            entries = _planned_entries(night)
+            entries = planned_entries(night)
             expects = {name: entry.get("expect", "valid") for name, entry in entries.items()}
             observations = observations_of(night) or observations_from_journal(night, entries)
             memory = after_night(memory, night.path.name, expects, observations)
@@ -79,22 +80,21 @@ def _newest_checkpoint(store: Path, plan: str) -> CauseMemory:
     ran out of time. Otherwise the night may have come further.
     """
     folder = memory_folder(store, plan)
-    ended, unfinished = _checkpoint(folder / _ENDED), _checkpoint(folder / _UNFINISHED)
+    ended, unfinished = read_checkpoint(folder / ENDED), read_checkpoint(folder / UNFINISHED)
     is_newer = len(unfinished.nights) > len(ended.nights)
     if is_newer and not (store / "nights" / plan / unfinished.nights[-1]).exists():
         return unfinished
     return ended
 
 
-def _checkpoint(file: Path) -> CauseMemory:
+def read_checkpoint(file: Path) -> CauseMemory:
+    """Read one of the checkpoints; a missing one is empty. Raises UserMistake."""
     try:
         return decode_stored(file.read_bytes(), CauseMemory, file, migrated_memory)
     except FileNotFoundError:
         return CauseMemory()
     except msgspec.MsgspecError as error:
-        raise UserMistake(
-            f"{file} is damaged: {error}; remove it, and it is rebuilt from the stored nights"
-        ) from None
+        raise UserMistake(f"{file} is damaged: {error}; the next night rebuilds it") from None
 
 
 def causes_of_step(entry: str, step: Path) -> list[KnownCause]:
@@ -106,20 +106,26 @@ def causes_of_step(entry: str, step: Path) -> list[KnownCause]:
 def save_memory(store: Path, plan: str, *, has_ended: bool = True) -> None:
     """Write the checkpoint of the newest night, and keep the reproducers beside it."""
     memory, folder = read_memory(store, plan), memory_folder(store, plan)
-    folder.mkdir(parents=True, exist_ok=True)
+    make_folders(folder)
     runs = reproducer_folders(memory)
     for run in runs:
         _copy_if_missing(store / run, folder / "runs" / run)
     if not has_ended:
         # The unfinished night of another machine must not be overwritten before it is taken over.
-        write_atomically(folder / _ENDED, msgspec.json.encode(_newest_checkpoint(store, plan)))
-        write_atomically(folder / _UNFINISHED, msgspec.json.encode(memory))
+        _write_checkpoint(folder, _newest_checkpoint(store, plan))
+        write_atomically(folder / UNFINISHED, msgspec.json.encode(memory))
         return
-    write_atomically(folder / _ENDED, msgspec.json.encode(memory))
-    (folder / _UNFINISHED).unlink(missing_ok=True)
+    _write_checkpoint(folder, memory)
+    (folder / UNFINISHED).unlink(missing_ok=True)
     for kept in sorted(folder.glob("runs/*/*")):
         if f"{kept.parent.name}/{kept.name}" not in runs:
             shutil.rmtree(kept, ignore_errors=True)
+
+
+def _write_checkpoint(folder: Path, memory: CauseMemory) -> None:
+    """The nights from which it could be rebuilt may be gone, so it is stored twice."""
+    for name in (ENDED, SPARE):
+        write_atomically(folder / name, msgspec.json.encode(memory))
 
 
 def restore_reproducers(store: Path, plan: str) -> None:
@@ -145,10 +151,13 @@ def _copy_if_missing(run: Path, copy: Path) -> None:
         partial = copy.with_name(f".{copy.name}.part")
         partial.mkdir(parents=True, exist_ok=True)
         copy_run(run, partial)
+        sync_tree(partial)
         partial.rename(copy)
+        sync(copy.parent)
 
 
-def _planned_entries(night: NightFolder) -> dict[str, Any]:
+def planned_entries(night: NightFolder) -> dict[str, Any]:
+    """Return the tables of the entries in the plan of `night`, by name."""
     with suppress(OSError, NotToml, KeyError):
         entries = parse_toml(night.plan.read_text(encoding="utf-8"))["entries"]
         return {entry["name"]: entry for entry in entries}

@@ -73,7 +73,6 @@ class NightPlan(msgspec.Struct, frozen=True, kw_only=True):
     """The time for all bisections; None if the plan leaves that to the night."""
     keep_s: float = 0.0
     """0: runs that passed are kept for ever."""
-    webhook: str = ""
     build: str = ""
     """The shell command that builds the user's program."""
     keep_variables: frozenset[str] = frozenset()

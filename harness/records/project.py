@@ -89,8 +89,9 @@ def _head_of(copies: Path, name: str) -> bytes:
 
 
 def write_project(run: Path, project: Project) -> None:
-    """Write the record of `project` to the folder of a run."""
-    write_atomically(run / _RECORD, msgspec.json.format(msgspec.json.encode(project)) + b"\n")
+    """Write the record of `project` to the folder of a run; `RunFolder.sync` syncs it."""
+    content = msgspec.json.format(msgspec.json.encode(project)) + b"\n"
+    write_atomically(run / _RECORD, content, is_synced=False)
 
 
 def has_project(run: Path) -> bool:

@@ -102,6 +102,7 @@ class GitHub:
             "github.run_number": str(self.number),
             "github.run_attempt": "1",
             "inputs.allow_empty": allow_empty,
+            "secrets.REPRISE_WEBHOOK": "",
         }
         workflow = yaml.safe_load((ROOT / "examples" / "github-nightly.yml").read_text())
         failed = []

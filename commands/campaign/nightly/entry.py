@@ -7,10 +7,14 @@ Its output goes to the entry's log, each finished run leaves a line in the entry
 
 from __future__ import annotations
 
+import errno
+import os
+import signal
 import sys
 import time
 import traceback
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
 from typing import NamedTuple
@@ -24,6 +28,7 @@ from reprise.commands.campaign.nightly.observer import NightObserver
 from reprise.commands.campaign.nightly.processes import lead_session, restart_as_root
 from reprise.commands.campaign.nightly.search_progress import forget_seeds, search_progress
 from reprise.commands.campaign.project.extensions import reload
+from reprise.commands.campaign.run.full_disk import has_room, is_from_full_disk, with_room
 from reprise.commands.campaign.run.process_note import inherited_note, writing_note
 from reprise.commands.campaign.run.real_worlds import Say, ignore
 from reprise.commands.campaign.run.timestamps import start_time_now
@@ -49,6 +54,8 @@ from reprise.reports.loading import write_report
 
 ERROR_FILE = "error.txt"
 LOG_FILE = "log.txt"
+EXIT_DISK_FULL = errno.ENOSPC
+EXIT_INTERRUPTED = 128 + signal.SIGINT
 
 _SEEDS_SHARE = 0.5
 """The part of its budget in which an entry with ``run`` begins seeds. It has no time to overrun."""
@@ -74,16 +81,16 @@ def run_entry(
     note: str = "",
     began_s: float | None = None,
 ) -> None:
-    """Run the scenarios of `step` that are not finished in `folder`. Exit with 0, or with 1 and an
-    ``error.txt``.
+    """Run the scenarios of `step` that are not finished in `folder`. Exit with 0, with 1 and an
+    ``error.txt``, or with one of the two other codes above.
 
     `seed` is the first seed if the step names none. A search uses the workers of `scheduler`, if
     there is one. `files` are the workloads and nemeses of `registered_files`. `note` is the
     path of a `ProcessNote`; the budget counts from `began_s` (`time.time`).
     """
-    lead_session(folder / LOG_FILE)
     began_s = began_s or time.time()
-    try:
+    with _exit_on_errors(folder):
+        lead_session(folder / LOG_FILE)
         if step.explore is not None:
             write_run(folder, 0, explore_entry(step, store, folder, output.exploration))
             return
@@ -123,14 +130,24 @@ def run_entry(
                 write_run(folder, number, run_line(summary, _latencies_ns(stored)))
                 if not summary.interrupted:
                     forget_seeds(folder)
+
+
+@contextmanager
+def _exit_on_errors(folder: Path) -> Iterator[None]:
+    """Tell the parent why the block has failed. It takes any other exit for the client's."""
+    try:
+        yield
     except KeyboardInterrupt:
-        sys.exit(1)
+        sys.exit(EXIT_INTERRUPTED)
     except Exception as error:  # noqa: BLE001 - reported to the parent in a file
-        traceback.print_exc()
-        expected = isinstance(error, HarnessError)
-        message = str(error) if expected else mistake_in_file(error) or describe_error(error)
-        (folder / ERROR_FILE).write_text(message, encoding="utf-8")
-        sys.exit(1)
+        if not is_from_full_disk(error) and has_room(folder):
+            expected = isinstance(error, HarnessError)
+            message = str(error) if expected else mistake_in_file(error) or describe_error(error)
+            with suppress(OSError):
+                traceback.print_exc()
+                (folder / ERROR_FILE).write_text(message, encoding="utf-8")
+                sys.exit(1)
+        os._exit(EXIT_DISK_FULL)  # a usual exit would fail to flush the log, and change the code
 
 
 def _latencies_ns(run: RunFolder) -> list[int]:
@@ -167,7 +184,7 @@ def _run_scenario(
     with search_progress(folder) as (records, spent_s, write_down):
 
         def remember(record: RunRecord, spent_s: float) -> None:
-            write_down(record, spent_s)
+            with_room(store, partial(write_down, record, spent_s))
             observer.add_own_run(record)
 
         for record in records:

@@ -38,7 +38,7 @@ def list_progress(
     kept = memory_folder(night.store, night.path.parent.name) / "lists" / f"{name}.json"
     # A night that is continued after an interruption must plan its seeds as it did before.
     begun = step / f"list-{number}.json"
-    progress = _read(begun if begun.exists() else kept)
+    progress = read_list(begun if begun.exists() else kept)
 
     def keep(reached: ChecklistProgress) -> None:
         if reached or kept.exists():
@@ -49,12 +49,11 @@ def list_progress(
     return progress, keep
 
 
-def _read(file: Path) -> ChecklistProgress:
+def read_list(file: Path) -> ChecklistProgress:
+    """Read one of these files; a missing one is empty. Raises UserMistake."""
     try:
         return decode_stored(file.read_bytes(), _Stored, file, migrated_list_progress).progress
     except FileNotFoundError:
         return {}
     except msgspec.MsgspecError as error:
-        raise UserMistake(
-            f"{file} is damaged: {error}; remove it, and the faults and crash states begin anew"
-        ) from None
+        raise UserMistake(f"{file} is damaged: {error}") from None

@@ -23,21 +23,18 @@ from reprise.commands.campaign.project.systems import load_system
 from reprise.commands.campaign.run.real_worlds import Say
 from reprise.commands.campaign.subjects.known_names import known
 from reprise.harness.errors import UserMistake
-from reprise.harness.records.night_folder import nights_of
 from reprise.harness.records.night_plan import NightPlan
 from reprise.harness.toml_reader import read_toml_text
 
 
 def build_and_load(
-    plan: Path, text: str, store: Path, accepting: dict[str, Any], notice: Say
+    plan: Path, text: str, accepting: dict[str, Any], notice: Say
 ) -> tuple[NightPlan, Build]:
     """Build the user's program, and then check the entries, which may need its files.
 
     `accepting` has the options of the command for `PlanContext`. Raises UserMistake.
     """
-    name, build_command = name_and_build(text)
-    for newest in nights_of(store, name)[:1]:
-        newest.require_no_writer()  # two nights would share one program and one memory
+    _, build_command = name_and_build(text)
     if build_command:
         notice(f"building: {with_stand_ins(build_command, 'build.sh')}")
     began_s = time.time()

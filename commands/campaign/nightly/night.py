@@ -9,20 +9,23 @@ from __future__ import annotations
 
 import time
 from datetime import UTC, datetime
+from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from reprise.cluster.atomic_files import sync_tree
 from reprise.cluster.systems.secrets_around import secrets_around
 from reprise.cluster.worlds.masked_folder import masking
 from reprise.commands.campaign.nightly.bisecting import bisect_causes
 from reprise.commands.campaign.nightly.causes import study_causes, try_known_causes
+from reprise.commands.campaign.nightly.damaged_files import set_damaged_files_aside
 from reprise.commands.campaign.nightly.entry import LOG_FILE, EntryOutput
 from reprise.commands.campaign.nightly.entry_budget import run_within_budget
 from reprise.commands.campaign.nightly.passwords import supply_passwords
 from reprise.commands.campaign.nightly.project import BUILD_LOG, Build, inputs_of
 from reprise.commands.campaign.nightly.pruning import prune
 from reprise.commands.campaign.nightly.skipping import skipped
-from reprise.commands.campaign.nightly.webhook import post_summary
+from reprise.commands.campaign.run.full_disk import with_room
 from reprise.commands.campaign.run.progress import ProgressReporter, ShowProgress
 from reprise.commands.campaign.run.real_worlds import Say
 from reprise.harness.fetching import is_installed
@@ -49,21 +52,42 @@ class NightOutput(NamedTuple):
     entry: EntryOutput
 
 
-def run_night(
-    plan: NightPlan, built: Build, store: Path, scheduler: str, output: NightOutput
-) -> NightFolder:
-    """Run a new night of `plan`, or continue the one that was interrupted; return its folder."""
+def begin_night(plan: NightPlan, store: Path, notice: Say) -> NightFolder:
+    """Return the folder of a new night of `plan`, or of the one that was interrupted."""
+    inputs = inputs_of(plan, store)
+    set_damaged_files_aside(store, plan, inputs, notice)
     restore_reproducers(store, plan.name)
     now = datetime.now(UTC)
     start_time = now.strftime(START_FORMAT)
-    inputs = inputs_of(plan, store)
-    night = open_night(store, plan.name, plan.text, int(now.timestamp()), start_time, inputs=inputs)
+    return open_night(store, plan.name, plan.text, int(now.timestamp()), start_time, inputs=inputs)
+
+
+def run_night(
+    plan: NightPlan, built: Build, night: NightFolder, scheduler: str, output: NightOutput
+) -> None:
+    """Do what is left of `night`. After a full disk it goes on as after any interruption."""
     secrets = secrets_around(Path(plan.steps[0].folder), kept=plan.keep_variables)
     with (
-        night.writing() as journal,
         masking(night.path, secrets, ("shrink.txt", "steps/*/*.txt")),
         output.progress("nightly", len(plan.steps)) as bar,
     ):
+        go_on = partial(_go_on, plan, built, night, bar, scheduler=scheduler, output=output)
+        with_room(night.store, go_on)
+        with_room(night.store, partial(_finish_night, plan, night, night.store, bar))
+
+
+def _go_on(
+    plan: NightPlan,
+    built: Build,
+    night: NightFolder,
+    bar: ProgressReporter,
+    *,
+    scheduler: str,
+    output: NightOutput,
+) -> None:
+    """Run the entries and bisections that are left, and end the journal."""
+    store = night.store
+    with night.writing() as journal:
         if plan.build:
             (night.path / BUILD_LOG).write_text(built.output, encoding="utf-8")
         if built.failure:
@@ -77,8 +101,6 @@ def run_night(
             write_pages(plan, night)
             raise
         journal.write(NightEnded())
-        _finish_night(plan, night, store, bar)
-    return night
 
 
 def _fail_entries(plan: NightPlan, night: NightFolder, journal: Any, built: Build) -> None:
@@ -142,7 +164,7 @@ def _run_entries(
 
 
 def _finish_night(plan: NightPlan, night: NightFolder, store: Path, bar: ProgressReporter) -> None:
-    """Write memory and pages, delete old runs that passed, and send the summary."""
+    """Write memory and pages, and delete old runs that passed."""
     save_memory(store, plan.name)
     write_pages(plan, night)
     # Nobody watches a night, so it installs nothing for a picture.
@@ -157,7 +179,5 @@ def _finish_night(plan: NightPlan, night: NightFolder, store: Path, bar: Progres
         bar.say(
             f"deleted {pruned.deleted} old runs that passed; kept {pruned.kept} that show a failure"
         )
-    if plan.webhook:
-        failure = post_summary(plan.webhook, night.summary.read_text(encoding="utf-8"))
-        bar.say(f"the summary was not sent: {failure}" if failure else "the summary was sent")
+    sync_tree(night.path)
     bar.at(len(plan.steps), "done")

@@ -53,6 +53,8 @@ from reprise.workloads.antithesis import TEST_COMMANDS
 from reprise.workloads.on_systems import ON_SYSTEMS
 
 ENTRIES_MAX = 1_000
+ADDRESS = r"^(https?://\S+)?$"
+"""That of a webhook, or none."""
 _CHANGES = tuple(name for name in Scenario.__struct_fields__ if name not in ("workload", "world"))
 _NAME = r"^[A-Za-z0-9][A-Za-z0-9._+-]*\Z"
 _NAME_IN_WORDS = "a letter or digit, and then letters, digits and . _ + -"
@@ -95,9 +97,7 @@ class _File(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=Tru
     shrink: _Duration = "1m"
     bisect: _Duration = ""
     keep: _Duration = ""
-    webhook: Annotated[
-        str, msgspec.Meta(pattern=r"^(https?://\S+)?$", description="an http(s) URL")
-    ] = ""
+    webhook: Annotated[str, msgspec.Meta(pattern=ADDRESS, description="an http(s) URL")] = ""
     entries: Annotated[list[WrittenEntry], msgspec.Meta(min_length=1, max_length=ENTRIES_MAX)]
 
 
@@ -153,7 +153,6 @@ def load_plan(text: str, about: PlanContext) -> NightPlan:
         shrink_s=_seconds_or_zero(file.shrink, "shrink"),
         bisect_s=_seconds_or_zero(file.bisect, "bisect") if file.bisect else None,
         keep_s=_seconds(file.keep, "keep") if file.keep else 0.0,
-        webhook=file.webhook,
         build=file.build,
     )
 

@@ -5,8 +5,6 @@ changed.
 
 from __future__ import annotations
 
-import os
-import signal
 import subprocess
 import tempfile
 from contextlib import suppress
@@ -32,6 +30,16 @@ from reprise.harness.records.night_plan import NightPlan, PlanEntry
 BUILD_LOG: Final = "build.txt"
 BUILD_MAX_S: Final = 2 * 3600
 _LINES_SHOWN: Final = 15
+_GUARDED: Final = """
+exec 3<&0 </dev/null
+( (trap '' TERM; read -r _ <&3 || { kill -s TERM 0; sleep 1; kill -s KILL 0; }) & )
+exec /bin/sh -c "$1" 3<&-
+"""
+"""Runs a command beside a guard, which ends their process group if its input ends without a line.
+
+SIGTERM comes first, so that make removes a half-written file, and ninja or ``timeout`` end the
+groups that they have started.
+"""
 
 
 class Build(NamedTuple):
@@ -86,25 +94,30 @@ def with_commit(step: PlanEntry) -> PlanEntry:
 
 
 def build(command: str, folder: Path) -> Build:
-    """Run the plan's build `command` in `folder`. Its output is not masked yet."""
+    """Run the plan's build `command` in `folder`. Its output is not masked yet.
+
+    The build ends with this call, and with this process, even if that is killed.
+    """
     # A pipe would stay open as long as a build server that the command has left running.
     with tempfile.TemporaryFile() as log:
-        process = subprocess.Popen(
-            ["/bin/sh", "-c", command],
+        with subprocess.Popen(
+            ["/bin/sh", "-c", _GUARDED, "sh", command],
             cwd=folder,
-            stdin=subprocess.DEVNULL,
+            stdin=subprocess.PIPE,
             stdout=log,
             stderr=log,
+            bufsize=0,
             start_new_session=True,
-        )
-        try:
-            ending = f"exited with {process.wait(BUILD_MAX_S)}"
-        except subprocess.TimeoutExpired:
-            ending = f"did not end within {BUILD_MAX_S // 3600} hours"
-        finally:
-            if process.poll() is None:
-                with suppress(ProcessLookupError):
-                    os.killpg(process.pid, signal.SIGKILL)
+        ) as process:
+            assert process.stdin is not None, "it is a pipe"
+            try:
+                ending = f"exited with {process.wait(BUILD_MAX_S)}"
+                with suppress(BrokenPipeError):  # the build has killed its own group
+                    process.stdin.write(b"\n")
+            except subprocess.TimeoutExpired:
+                ending = f"did not end within {BUILD_MAX_S // 3600} hours"
+            finally:
+                process.stdin.close()
                 process.wait()
         log.seek(0)
         built = Build(log.read().decode(errors="replace"), ending if process.returncode else "")

@@ -13,6 +13,7 @@ from typing import Any
 
 import msgspec
 
+from reprise.cluster.atomic_files import append_whole, sync_tree, write_atomically
 from reprise.cluster.decoding import prepared
 from reprise.commands.campaign.judge.run_record import RunRecord
 
@@ -51,12 +52,29 @@ def search_progress(step: Path) -> Iterator[tuple[Iterable[RunRecord], float, An
     files = sorted(step.glob("seeds-*.jsonl"))
     earlier = _EarlierSeeds(files)
     last = deque(earlier.lines(), maxlen=1)
-    with (step / f"seeds-{len(files):06}.jsonl").open("xb", buffering=0) as file:
+    own = step / f"seeds-{len(files):06}.jsonl"
+    write_atomically(own, b"")
 
-        def remember(record: RunRecord, spent_s: float) -> None:
-            file.write(msgspec.json.encode(_FinishedSeed(record, spent_s)) + b"\n")
+    def remember(record: RunRecord, spent_s: float) -> None:
+        # A seed without a stored run needs no sync: after a power loss it is run again.
+        if record.run:
+            sync_tree(Path(record.run))
+        line = msgspec.json.encode(_FinishedSeed(record, spent_s)) + b"\n"
+        append_whole(own, line, is_synced=bool(record.run))
 
-        yield earlier, _finished_seeds.decode(last[0]).spent_s if last else 0.0, remember
+    yield earlier, _finished_seeds.decode(last[0]).spent_s if last else 0.0, remember
+
+
+def first_damage(path: Path) -> int | None:
+    """Return the offset of the first line in one of these files that is whole, but no record."""
+    offset = 0
+    for line in _EarlierSeeds([path]).lines():
+        try:
+            _finished_seeds.decode(line)
+        except (msgspec.MsgspecError, UnicodeDecodeError):
+            return offset
+        offset += len(line)
+    return None
 
 
 def forget_seeds(step: Path) -> None:

@@ -1,4 +1,4 @@
-"""Send the summary of a nightly run to an address that the plan names, as chats expect it.
+"""Send the summary of a nightly run to the address of a webhook, as chats expect it.
 
 Any part of the address may be a secret, so no message repeats it.
 """
@@ -40,9 +40,7 @@ def post_summary(address: str, summary: str) -> str:
     except (httpx.HTTPError, httpx.InvalidURL, ValueError) as error:
         return _reason(error)
     if httpx.codes.is_redirect(answer.status_code):
-        return (
-            f"it answered {answer.status_code}, a redirect; write the final address into the plan"
-        )
+        return f"it answered {answer.status_code}, a redirect; give the final address"
     return "" if answer.is_success else f"it answered {answer.status_code}"
 
 

@@ -215,6 +215,8 @@ def store_run(finished: Finished, folder: RunFolder) -> None:
     # Which files a run opens is known only now. Stars in JSON must not hit a name or a number.
     mask_folder(folder.path, in_files)
     mask_folder(folder.path, Secrets((*filter(is_generated, in_files.passwords),)), _RECORDS)
+    if any(in_files):
+        folder.sync()  # or a power loss would bring the secrets back
 
 
 def stored_text(scenario: Scenario) -> str:

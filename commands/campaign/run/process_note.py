@@ -29,7 +29,8 @@ from reprise.harness.store import RunFolder
 
 _FATAL = "Fatal Python error"
 _FRAME = re.compile(r'^  File "(.*)", line (\d+) in (.*)$', re.MULTILINE)
-_FROM_OUTSIDE = (signal.SIGKILL, signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
+FROM_OUTSIDE = (signal.SIGKILL, signal.SIGTERM, signal.SIGINT, signal.SIGHUP)
+"""The signals that end a process without a fault of its own."""
 
 
 class ProcessNote:
@@ -113,7 +114,7 @@ def client_crash(system: str, exit_code: int, output: str) -> HarnessError:
     """Return the error for the end of the process in which the client of `system` runs; a negative
     `exit_code` is a signal. `output` may end with the stack that `faulthandler` writes.
     """
-    if -exit_code in _FROM_OUTSIDE:
+    if -exit_code in FROM_OUTSIDE:
         hint = ", perhaps for lack of memory" if -exit_code == signal.SIGKILL else ""
         name = signal.Signals(-exit_code).name
         return RunFailed(f"the process with the client of {system} was killed by {name}{hint}")

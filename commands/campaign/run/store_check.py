@@ -16,6 +16,13 @@ _PROBE_BYTES: Final = 1 << 16
 _NOT_PERMITTED: Final = frozenset({errno.EACCES, errno.EPERM, errno.EROFS})
 
 
+def write_probe(folder: Path) -> None:
+    """Write a file without a name to `folder`. Raises OSError."""
+    with tempfile.TemporaryFile(dir=folder) as file:
+        file.write(bytes(_PROBE_BYTES))
+        file.flush()
+
+
 def check_store(store: Path) -> None:
     """Raise UserMistake if run folders cannot be written below `store`, before any work is done.
 
@@ -29,9 +36,7 @@ def check_store(store: Path) -> None:
             existing = existing.parent
         if not existing.is_dir():
             raise UserMistake(f"cannot write runs to {store}: {existing} is not a folder")
-        with tempfile.TemporaryFile(dir=existing) as file:
-            file.write(bytes(_PROBE_BYTES))
-            file.flush()
+        write_probe(existing)
         Store(store).require_own_latest()
     except OSError as error:
         reason = "is not writable" if error.errno in _NOT_PERMITTED else f"fails: {error.strerror}"

@@ -26,6 +26,7 @@ from reprise.commands.campaign.judge.run_record import (
     COUNTED,
     ERROR,
     NOT_STARTED,
+    REPLACED,
     UNCHECKED,
     RunRecord,
 )
@@ -33,7 +34,9 @@ from reprise.commands.campaign.judge.second_tries import after_second_try
 from reprise.commands.campaign.project.systems import is_python_file
 from reprise.commands.campaign.run.cutting_off import OutOfTime
 from reprise.commands.campaign.run.executor import STOP_S, CallEnd, Executor, Inline
+from reprise.commands.campaign.run.full_disk import DiskFull, wait_for_room
 from reprise.commands.campaign.run.interrupts import is_interrupted
+from reprise.commands.campaign.run.process_note import FROM_OUTSIDE
 from reprise.commands.campaign.run.stages import CHECKERS
 from reprise.commands.campaign.run.worker_process import WorkerDied
 from reprise.commands.campaign.search.attempt import Attempt
@@ -64,6 +67,8 @@ _FIRST_CHECKED: Final = 20
 """Which seed of a system is the first to be run twice. Its first would delay every finding."""
 _QUICK_SEEDS_AHEAD: Final = 16
 """At least so many quick seeds may be planned before the first of them is recorded."""
+_KILLED: Final = frozenset(-number for number in FROM_OUTSIDE)
+"""The exit codes of a worker that was ended from outside."""
 
 
 class _Pending:
@@ -76,6 +81,8 @@ class _Pending:
         self.started_s: float | None = None
         self.results: list[AttemptResult] = []
         self.has_ended = False
+        self.was_lost = False
+        """Whether the machine has ended one of its tries, see `_is_lost_to_machine`."""
         self.is_last = False
         """Whether the search stops once this is recorded."""
         self.standing: WaitStatus = "works"
@@ -85,6 +92,15 @@ class _Pending:
         """Whether it is a short run that was cut off because others were waiting too."""
         is_cut_off = any(result.record.outcome == "cut off" for result in self.results)
         return self.standing == "must end" and is_cut_off
+
+
+def _is_lost_to_machine(error: BaseException | None) -> bool:
+    """Return whether a call has met a full disk, or its worker was killed, as for lack of memory.
+
+    A worker that has crashed or exited by itself shows a bug, which a second try could hide.
+    """
+    is_killed = isinstance(error, WorkerDied) and error.exit_code in _KILLED
+    return is_killed or isinstance(error, DiskFull)
 
 
 def _waiting_among(tasks: Iterable[_Pending]) -> int:
@@ -301,6 +317,9 @@ class SearchLoop:
 
     def _receive_run(self, seed: _Pending, end: CallEnd) -> None:
         seed.has_ended = True
+        if _is_lost_to_machine(end.error) and not (seed.was_lost or self.interrupted):
+            self._try_again(seed, end)
+            return
         result = end.value if end.error is None else self._result_of_error(end)
         if result is None:  # it was too late to begin
             return
@@ -343,6 +362,15 @@ class SearchLoop:
             last = replace(seed.results[-1], recording=None if seed.is_last else recording)
             self._planner.end(seed.planned, [*seed.results[:-1], last], seed.took_s)
 
+    def _try_again(self, seed: _Pending, end: CallEnd) -> None:
+        """Let the same attempt begin once more. If that is lost too, it may be the reason."""
+        seed.results.append(without_results(seed.attempt, REPLACED, str(end.error)))
+        if end.note and (folder := end.note.folder()):
+            self._runner.remove(str(folder.path))
+        if self._runner.store and not self._must_stop:
+            wait_for_room(self._runner.store.root)
+        seed.was_lost, seed.started_s, seed.has_ended, seed.standing = True, None, False, "works"
+
     def _result_of_error(self, end: CallEnd) -> AttemptResult:
         attempt, error, note = end.task.attempt, end.error, end.note
         assert error is not None
@@ -375,6 +403,8 @@ class SearchLoop:
             self._unconfirmed.append(failure)
         else:
             self.confirmations[failure.attempt.number] = end.error is None
+            if _is_lost_to_machine(end.error):  # the failure stands, though it is not confirmed
+                return
             if (stacks := end.result()) and failure.record.run:
                 with suppress(FileNotFoundError):  # an earlier seed has taken its place
                     add_to_explanation(Path(failure.record.run), stacks=stacks)

@@ -29,6 +29,7 @@ from reprise.cluster.worlds.linux.archives import unpack
 from reprise.commands.campaign.judge.run_record import NOT_STARTED, UNCHECKED
 from reprise.commands.campaign.run.cutting_off import OutOfTime, cutting_off, give_up_at
 from reprise.commands.campaign.run.evidence import ERROR_FILE, keeping_evidence
+from reprise.commands.campaign.run.full_disk import disk_full, has_room, is_from_full_disk
 from reprise.commands.campaign.run.interrupts import interruptible
 from reprise.commands.campaign.run.outcome import Finished
 from reprise.commands.campaign.run.stages import StageTimes, listening
@@ -85,7 +86,7 @@ class AttemptRunner(msgspec.Struct, frozen=True):
     """The process of the search, see `RecordedRun`."""
 
     def run(self, order: AttemptOrder) -> AttemptResult | None:
-        """Return the result, or None if it is too late to begin. Raises NotDeterministic."""
+        """Return the result; None if it is too late to begin. Raises NotDeterministic, DiskFull."""
         attempt, began_s, times = order.attempt, time.time(), StageTimes()
         if began_s >= order.cut_s and not attempt.is_first:
             return None
@@ -97,8 +98,12 @@ class AttemptRunner(msgspec.Struct, frozen=True):
             return without_results(attempt, UNCHECKED, times.describe(time.time()))
         except NotDeterministic:
             raise
-        except RunFailed as failure:
-            return without_results(attempt, NOT_STARTED, str(failure))
+        except Exception as error:
+            if self.store and (is_from_full_disk(error) or not has_room(self.store.root)):
+                raise disk_full(self.store.root) from None
+            if not isinstance(error, RunFailed):
+                raise
+            return without_results(attempt, NOT_STARTED, str(error))
 
     def _run_in_real_time(self, order: AttemptOrder) -> AttemptResult:
         attempt = order.attempt
@@ -224,6 +229,7 @@ class AttemptRunner(msgspec.Struct, frozen=True):
     def _new_run(self, scenario: Scenario) -> Iterator[RunFolder]:
         name = self._subject_of(scenario).run_name(scenario)
         with self._store.new_run(name, self.start_time) as folder:
+            folder.is_provisional = scenario.simulated
             yield folder
 
 

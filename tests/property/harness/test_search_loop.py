@@ -6,6 +6,7 @@ workers and the clock.
 
 from __future__ import annotations
 
+import errno
 import json
 import signal
 from contextlib import redirect_stdout
@@ -22,6 +23,7 @@ from hypothesis import strategies as st
 
 from reprise.commands.campaign.run.cutting_off import OutOfTime
 from reprise.commands.campaign.run.executor import CallEnd, Executor
+from reprise.commands.campaign.run.full_disk import DiskFull
 from reprise.commands.campaign.run.worker_process import WorkerDied
 from reprise.commands.campaign.search import job, loop, many_seeds, runner
 from reprise.commands.campaign.search.attempt_result import result_of
@@ -50,7 +52,8 @@ UNKNOWN_BY = {"idle": "stimuli", "blocked": "harness"}
 
 class Run(NamedTuple):
     """A run `ends` as valid, idle, blocked, invalid, shared (invalid, with shared data shown),
-    not started, lost (with its worker) or differs (invalid, and its second run is another).
+    not started, lost (its worker has crashed), killed (its worker), full (the disk) or differs
+    (invalid, and its second run is another).
     """
 
     ends: str = "valid"
@@ -120,12 +123,14 @@ class Script(Executor):
                 del self.running[call]
                 self.now_s, self._run = began_s, run
                 try:
-                    if run.ends == "lost":
+                    if run.ends in ("lost", "killed"):
                         self.begun += 1
-                        outcomes.append(CallEnd(task, error=WorkerDied("a worker died")))
+                        died = WorkerDied("a worker died")
+                        died.exit_code = -(signal.SIGSEGV if run.ends == "lost" else signal.SIGKILL)
+                        outcomes.append(CallEnd(task, error=died))
                     else:
                         outcomes.append(CallEnd(task, call()))
-                except NotDeterministic as error:
+                except (NotDeterministic, DiskFull) as error:
                     outcomes.append(CallEnd(task, error=error))
         self.now_s = now_s
         return outcomes
@@ -134,6 +139,8 @@ class Script(Executor):
         attempt, run = order.attempt, self._run
         self.begun += 1
         self.now_s += run.takes_s
+        if run.ends == "full":
+            raise OSError(errno.ENOSPC, "No space left on device")
         if run.ends == "not started":
             raise RunFailed("it did not start")
         results = self.judged[attempt.number, attempt.is_second_try] = run.results(attempt.scenario)
@@ -205,7 +212,7 @@ def searched(folder, subject, runs, *, jobs=2, interrupt_s=inf, **options) -> Sc
             found = job.run_seeds(scenario, script.store, "now", progress=job.ignore, **options)
         except job.DidNotStart as error:
             found = error.summary
-        except (WorkerDied, KeyboardInterrupt) as error:
+        except (WorkerDied, DiskFull, KeyboardInterrupt) as error:
             script.error = error
             return script
         finally:
@@ -221,7 +228,10 @@ def searched(folder, subject, runs, *, jobs=2, interrupt_s=inf, **options) -> Sc
 RUNS = st.builds(
     Run,
     st.sampled_from(
-        [*["valid", "idle", "invalid"] * 3, "blocked", "shared", "differs", "not started", "lost"]
+        [
+            *["valid", "idle", "invalid"] * 3,
+            *["blocked", "shared", "differs", "not started", "lost", "killed"],
+        ]
     ),
     st.sampled_from([1.0, 1.0, 2.0, 3.0, 7.0, 15.0, 50.0]),
     st.lists(st.sampled_from(["lost", "stale", "twice", "torn"]), min_size=1, unique=True),
@@ -271,7 +281,8 @@ def test_nothing_that_a_run_has_found_is_lost(subject, runs, options) -> None:
         assert script.store.latest().read_results().search.valid == summary.valid
         assert summary.runs["begun"] == script.begun
         assert summary.error == "" or summary.error.startswith(("a worker died", "its second run"))
-        assert max(map(script.started.count, script.started)) <= 2
+        tries_max = 3 if any(run.ends == "killed" for run in runs) else 2
+        assert max(map(script.started.count, script.started)) <= tries_max
 
 
 def others(script: Script) -> list[tuple[str, int]]:
@@ -316,6 +327,24 @@ def test_an_error_is_printed_beside_a_failure(tmp_path, runs, error, confirmed) 
 
     assert (script.code, script.summary.confirmed) == (1, confirmed)
     assert f"error:     {error}" in script.text
+
+
+@pytest.mark.parametrize("subject", ["reference", "simulated", "real"])
+@pytest.mark.parametrize(("loss", "why"), [("killed", "a worker died"), ("full", "disk is full")])
+def test_a_seed_that_the_machine_has_ended_is_tried_again(tmp_path, subject, loss, why) -> None:
+    """The search goes on, and its account names the loss."""
+    script = searched(tmp_path, subject, [Run(), Run(loss), Run()], jobs=1)
+
+    assert (script.started, script.code, script.summary.seeds) == ([0, 1, 1, 2], 0, 3)
+    assert others(script) == [("replaced", 1)]
+    assert why in script.text
+
+
+def test_a_seed_whose_worker_is_killed_twice_is_an_error(tmp_path) -> None:
+    """It may be what uses up the memory."""
+    script = searched(tmp_path, "real", [Run(), Run("killed"), Run("killed")], jobs=1)
+
+    assert isinstance(script.error, WorkerDied)
 
 
 def test_a_lost_worker_among_valid_seeds_is_an_error(tmp_path) -> None:

@@ -212,7 +212,7 @@ def test_the_output_of_a_build_shows_the_variables_that_a_system_keeps(root, mon
     plan = 'name = "n"\nbuild = "echo $LISTED $OTHER; false"\n[[entries]]\nname = "e"\n'
     plan += 'search = "set"\nbudget = "1m"\nscenario.system = "./db.toml"'
 
-    loaded, built = build_and_load(root / "plan", plan, root / "store", {}, print)
+    loaded, built = build_and_load(root / "plan", plan, {}, print)
 
     assert built.output == "dummy-1a2b3c4d ***\n"
     assert built.failure.endswith("dummy-1a2b3c4d ***")

@@ -160,7 +160,7 @@ def test_a_damaged_memory_is_refused(tmp_path):
     whole_night(tmp_path, 1, TORN)
     (tmp_path / "memory/plan/causes.json").write_text("{")
 
-    with pytest.raises(UserMistake, match=r"causes\.json is damaged.*rebuilt"):
+    with pytest.raises(UserMistake, match=r"causes\.json is damaged.*the next night rebuilds it"):
         read_memory(tmp_path, "plan")
 
 

@@ -64,7 +64,7 @@ def test_a_redirect_does_not_count_as_sent(chat, status):
     host, posts = chat
     reason = post_summary(f"http://{host}/{status}", "night")
 
-    assert reason == f"it answered {status}, a redirect; write the final address into the plan"
+    assert reason == f"it answered {status}, a redirect; give the final address"
     assert posts == []
 
 

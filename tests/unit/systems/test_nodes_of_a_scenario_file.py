@@ -34,7 +34,7 @@ def test_the_system_that_runs_decides(tmp_path: Path, keys: str, system: str, no
     request = request_from(run.command.make_context("run", words).params)
     [typed] = scenarios_from(request, workload=None, worlds=())
     plan += f'scenario.system = "{system}"'
-    loaded, _ = build_and_load(tmp_path / "plan", plan, tmp_path, {}, ignore)
+    loaded, _ = build_and_load(tmp_path / "plan", plan, {}, ignore)
     [entry] = loaded.steps
 
     assert (typed.nodes, entry.scenarios[0].nodes) == (nodes, nodes)

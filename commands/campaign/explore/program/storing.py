@@ -8,7 +8,7 @@ from pathlib import Path
 
 import msgspec
 
-from reprise.cluster.atomic_files import write_atomically
+from reprise.cluster.atomic_files import sync_tree, write_atomically
 from reprise.cluster.worlds.masked_folder import masking
 from reprise.commands.campaign.explore.program.exploration import ExplorationRequest, Explorer
 from reprise.commands.campaign.explore.program.step_secrets import secrets_of_steps
@@ -42,6 +42,7 @@ def explore_and_store(
 
         exploration.report = str(folder / "report.html")
         results = msgspec.json.format(msgspec.json.encode(exploration))
+        sync_tree(folder)
         write_atomically(folder / "results.json", results + b"\n")
         write_atomically(Path(exploration.report), render_crash_page(exploration).encode())
     return exploration

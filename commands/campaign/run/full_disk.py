@@ -1,0 +1,78 @@
+"""Tell a full disk from the errors that it causes, and wait until it has room again.
+
+Another program may fill the disk of the store for a moment. That must neither end a long search,
+nor be blamed on the program under test or its client.
+"""
+
+from __future__ import annotations
+
+import errno
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import Final
+
+from reprise.commands.campaign.run.interrupts import interruptible
+from reprise.commands.campaign.run.store_check import write_probe
+from reprise.harness.errors import RunFailed
+
+ROOM_WAIT_S = 10.0
+"""A disk that is full for longer needs a person, who should hear of it soon."""
+TRIES_MAX: Final = 3
+"""The work itself may fill the disk, each time that it is tried."""
+_POLL_S: Final = 0.25
+_NO_ROOM: Final = (errno.ENOSPC, errno.EDQUOT)
+
+
+class DiskFull(RunFailed):
+    """The disk of a store has stayed full."""
+
+
+def disk_full(store: Path) -> DiskFull:
+    """Return the error for `store`."""
+    return DiskFull(f"the disk is full; make room for {store}, and run the command again")
+
+
+def has_room(store: Path) -> bool:
+    """Return whether a small file can be written to `store`, as far as space decides that."""
+    try:
+        write_probe(store)
+    except OSError as error:
+        return error.errno not in _NO_ROOM
+    return True
+
+
+def is_from_full_disk(error: BaseException) -> bool:
+    """Return whether a write without room has raised `error`, or one that has led to it."""
+    link: BaseException | None = error
+    while link is not None:
+        if isinstance(link, DiskFull) or (isinstance(link, OSError) and link.errno in _NO_ROOM):
+            return True
+        link = link.__context__
+    return False
+
+
+def wait_for_room(store: Path) -> None:
+    """Return when `store` has room. Raises DiskFull after `ROOM_WAIT_S`."""
+    end_s = time.monotonic() + ROOM_WAIT_S
+    while not has_room(store):
+        if time.monotonic() >= end_s:
+            raise disk_full(store)
+        with interruptible():
+            time.sleep(_POLL_S)
+
+
+def with_room(store: Path, work: Callable[[], object]) -> None:
+    """Do `work`, and again if it has met a full disk that then gets room. Raises DiskFull."""
+    for _ in range(TRIES_MAX):
+        try:
+            work()
+        except DiskFull:  # it has waited already
+            raise
+        except Exception as error:
+            if not is_from_full_disk(error):
+                raise
+        else:
+            return
+        wait_for_room(store)
+    raise disk_full(store)
