@@ -218,12 +218,15 @@ class _WithVerdict(msgspec.Struct):
 
 class Store:
     """A folder of runs, created with its first run. New runs are no more open than the file
-    `source`, which has their scenario.
+    `source`, which has their scenario. The name of each new folder is added to `list_file`.
     """
 
-    def __init__(self, root: Path, source: Path | None = None) -> None:
+    def __init__(
+        self, root: Path, source: Path | None = None, list_file: Path | None = None
+    ) -> None:
         self.root = root.absolute()
         self.source = source and source.absolute()
+        self.list_file = list_file
 
     def create(self, test_name: str, start_time: str) -> RunFolder:
         """Create the folder of a new run and point ``latest`` at it.
@@ -298,9 +301,13 @@ class Store:
         check_folder_name("test name", test_name)
         check_folder_name("start time", start_time)
         try:
-            return self._fresh_folder(self.root / test_name, start_time)
+            path = self._fresh_folder(self.root / test_name, start_time)
+            if self.list_file:
+                with self.list_file.open("a", encoding="utf-8") as names:
+                    names.write(f"{test_name}/{path.name}\n")
         except OSError as error:
             raise UserMistake(f"cannot store a run in {self.root}: {error}") from None
+        return path
 
     def _fresh_folder(self, parent: Path, start_time: str) -> Path:
         # Another process may remove `parent` at any moment, with the last run in it.

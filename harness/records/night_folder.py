@@ -5,6 +5,7 @@
         steps/<number>/   log.txt, one JSON file per finished run, the finished seeds of a search,
                           and what the runs have shown about causes (`night_memory`)
         index.html  junit.xml  summary.txt  results.json
+        stored.json       what ``keep`` may delete (`commands.campaign.nightly.own_files`)
         runs/<test name>/<start time>/   the runs that the page links, so that the folder can be
                                          copied alone
 

@@ -9,7 +9,8 @@
         runs/<test name>/<start time>/    the reproducers
 
 The nights are the truth, and ``causes.json`` is a checkpoint of them: a reader adds each night that
-it lacks. So a kill loses nothing, and either the nights or this folder may be deleted.
+it lacks. So a kill loses nothing, and either the nights or this folder may be deleted. Before
+``keep`` deletes nights, it leaves a copy of the checkpoint in their place.
 """
 
 from __future__ import annotations
@@ -39,6 +40,11 @@ ENDED, UNFINISHED, SPARE = "causes.json", "unfinished.json", "spare.json"
 def memory_folder(store: Path, plan: str) -> Path:
     """Return the folder that holds the memory of a plan."""
     return store.absolute() / "memory" / plan
+
+
+def checkpoint_of_nights(store: Path, plan: str) -> Path:
+    """Return the copy of the memory that stands for the nights which ``keep`` has deleted."""
+    return store.absolute() / "nights" / plan / "causes.json"
 
 
 def observation_file(step: Path, part: str) -> Path:
@@ -80,7 +86,9 @@ def _newest_checkpoint(store: Path, plan: str) -> CauseMemory:
     ran out of time. Otherwise the night may have come further.
     """
     folder = memory_folder(store, plan)
-    ended, unfinished = read_checkpoint(folder / ENDED), read_checkpoint(folder / UNFINISHED)
+    copies = (folder / ENDED, checkpoint_of_nights(store, plan))
+    ended = max(map(read_checkpoint, copies), key=lambda memory: len(memory.nights))
+    unfinished = read_checkpoint(folder / UNFINISHED)
     is_newer = len(unfinished.nights) > len(ended.nights)
     if is_newer and not (store / "nights" / plan / unfinished.nights[-1]).exists():
         return unfinished

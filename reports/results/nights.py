@@ -49,11 +49,19 @@ def load_nights(store: str | Path = "store", plan: str = "*") -> pd.DataFrame:
     Values that a nightly run did not record are missing. `plan` is the name of a plan; by default
     all are read.
     """
+    return _frame(_results_files(store, plan))
+
+
+def _results_files(store: str | Path, plan: str) -> list[Path]:
+    return sorted(Path(store).glob(f"nights/{plan}/*Z/results.json"))
+
+
+def _frame(files: list[Path]) -> pd.DataFrame:
     needs_analysis()
     import pandas as pd  # noqa: PLC0415 - takes seconds to import
 
     rows = []
-    for path in sorted(Path(store).glob(f"nights/{plan}/*Z/results.json")):
+    for path in files:
         try:
             results = NightFolder(path.parent).read_results()
         except msgspec.MsgspecError:
@@ -91,11 +99,10 @@ def write_trends(store: Path, plan: str, file: Path) -> bool:
     """Draw the trends of `plan` into `file`. Return False if there are fewer than two nights."""
     from matplotlib.figure import Figure  # noqa: PLC0415 - takes seconds to import
 
-    frame = load_nights(store, plan)
-    nights = sorted(frame["started"].unique())[-NIGHTS_MAX:]
+    frame = _frame(_results_files(store, plan)[-NIGHTS_MAX:])
+    nights = sorted(frame["started"].unique())
     if len(nights) < 2:
         return False
-    frame = frame[frame["started"] >= nights[0]]
     x_of = {night: number for number, night in enumerate(nights)}
     shown = [name for name in _PICTURES if frame[name].notna().any()]
     entries = list(dict.fromkeys(frame["entry"]))[:ENTRIES_MAX]

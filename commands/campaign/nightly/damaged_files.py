@@ -36,6 +36,7 @@ from reprise.harness.records.night_memory import (
     OWN_RUNS,
     SPARE,
     UNFINISHED,
+    checkpoint_of_nights,
     memory_folder,
     observation_file,
     planned_entries,
@@ -69,6 +70,7 @@ def set_damaged_files_aside(store: Path, plan: NightPlan, inputs: str, notice: S
         _check_entries_under_way(nights[0], aside)
     memory = memory_folder(store, plan.name)
     _check_memory(memory, aside)
+    aside.move_damaged([checkpoint_of_nights(store, plan.name)], read_checkpoint)
     for name in reproducer_folders(read_memory(store, plan.name)):
         is_whole = [_check_run(top / name, aside) for top in (memory / "runs", aside.store)]
         if not any(is_whole):  # it comes back from the newest night that has it whole

@@ -25,6 +25,7 @@ from reprise.commands.campaign.judge.run_record import RunRecord, record_of
 from reprise.commands.campaign.nightly.exploration import explore_entry
 from reprise.commands.campaign.nightly.list_progress import list_progress
 from reprise.commands.campaign.nightly.observer import NightObserver
+from reprise.commands.campaign.nightly.own_files import store_of_step
 from reprise.commands.campaign.nightly.processes import lead_session, restart_as_root
 from reprise.commands.campaign.nightly.search_progress import forget_seeds, search_progress
 from reprise.commands.campaign.project.extensions import reload
@@ -175,11 +176,10 @@ def _run_scenario(
     output: EntryOutput,
 ) -> Summary:
     prepare(scenario, output.say)
+    runs = store_of_step(store, folder)
     if step.kind == "run":
-        return _as_the_command_run(step, scenario, Store(store), observer)
-    workloads = (
-        _all_workloads(step, scenario, Store(store), output.say) if step.all_workloads else ()
-    )
+        return _as_the_command_run(step, scenario, runs, observer)
+    workloads = _all_workloads(step, scenario, runs, output.say) if step.all_workloads else ()
     listed, keep_list = list_progress(folder, step.name, number)
     with search_progress(folder) as (records, spent_s, write_down):
 
@@ -191,7 +191,7 @@ def _run_scenario(
             observer.add_own_run(record)
         summary = run_seeds(
             scenario,
-            Store(store),
+            runs,
             start_time_now(),
             seeds=None,
             budget_s=step.budget_s,

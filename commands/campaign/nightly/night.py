@@ -13,7 +13,6 @@ from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
-from reprise.cluster.atomic_files import sync_tree
 from reprise.cluster.systems.secrets_around import secrets_around
 from reprise.cluster.worlds.masked_folder import masking
 from reprise.commands.campaign.nightly.bisecting import bisect_causes
@@ -164,7 +163,7 @@ def _run_entries(
 
 
 def _finish_night(plan: NightPlan, night: NightFolder, store: Path, bar: ProgressReporter) -> None:
-    """Write memory and pages, and delete old runs that passed."""
+    """Write memory and pages, and delete old nights."""
     save_memory(store, plan.name)
     write_pages(plan, night)
     # Nobody watches a night, so it installs nothing for a picture.
@@ -175,9 +174,9 @@ def _finish_night(plan: NightPlan, night: NightFolder, store: Path, bar: Progres
         if write_trends(store, plan.name, night.path / "trends.png"):
             write_pages(plan, night)
     if plan.keep_s:
-        pruned = prune(store, plan.name, plan.keep_s, time.time())
+        pruned = prune(night, plan.keep_s, time.time())
         bar.say(
-            f"deleted {pruned.deleted} old runs that passed; kept {pruned.kept} that show a failure"
+            f"old nights deleted: {pruned.nights}; old runs deleted: {pruned.runs}, "
+            f"kept: {pruned.kept}"
         )
-    sync_tree(night.path)
     bar.at(len(plan.steps), "done")

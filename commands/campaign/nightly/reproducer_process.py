@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from reprise.commands.campaign.nightly.observer import NightObserver, reproducer_of
+from reprise.commands.campaign.nightly.own_files import store_of_step
 from reprise.commands.campaign.nightly.processes import (
     lead_session,
     restart_as_root,
@@ -38,7 +39,6 @@ from reprise.harness.records.night_memory import (
     observation_file,
 )
 from reprise.harness.records.night_plan import NightPlan, PlanEntry
-from reprise.harness.store import Store
 
 REPRODUCERS_LOG = "reproducers.txt"
 REPRODUCERS_SHARE: Final = 1 / 3
@@ -120,7 +120,7 @@ def try_reproducers(
         causes=causes_of_step(step.name, file.parent),
         stores=stores,
         known=known(),
-        runner=AttemptRunner(Store(stores[-1]), start_time_now()),
+        runner=AttemptRunner(store_of_step(stores[-1], file.parent), start_time_now()),
         observer=NightObserver(step, today, file, stores[-1]),
         end_s=end_s,
     )

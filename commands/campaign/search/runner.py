@@ -223,7 +223,7 @@ class AttemptRunner(msgspec.Struct, frozen=True):
     @property
     def _store(self) -> Store:
         assert self.store is not None
-        return _StoreOfWholeRuns(self.store.root, self.store.source)
+        return _StoreOfWholeRuns(self.store.root, self.store.source, self.store.list_file)
 
     @contextmanager
     def _new_run(self, scenario: Scenario) -> Iterator[RunFolder]:

@@ -165,16 +165,16 @@ def test_a_damaged_memory_is_refused(tmp_path):
 
 
 def test_pruning_spares_the_reproducer_of_an_accepted_cause(tmp_path):
-    """Its other runs go. A reproducer that somebody has deleted comes back from the memory."""
-    for day in (1, 2):
+    """Its older runs go. A reproducer that somebody has deleted comes back from the memory."""
+    for day in range(1, 5):
         run = Store(tmp_path).create("set", str(day))
         run.write_scenario('workload = "set"\n')
         run.write_results(RunResult.from_json({"valid": True}))
-        whole_night(
+        night = whole_night(
             tmp_path, day, msgspec.structs.replace(TORN, run=f"set/{day}", is_accepted=True)
         )
 
-    assert prune(tmp_path, "plan", 1, 2e9).deleted == 1
+    assert prune(night, 1, 2e9).runs == 2
     shutil.rmtree(run.path)
     shutil.rmtree(tmp_path / "nights")
     restore_reproducers(tmp_path, "plan")

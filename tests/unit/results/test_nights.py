@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import threading
 from collections.abc import Iterator
-from datetime import UTC, datetime
 from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from typing import Any
@@ -13,7 +12,6 @@ from typing import Any
 import pytest
 
 import reprise
-from reprise.commands.campaign.nightly.pruning import Pruned, prune
 from reprise.commands.campaign.nightly.webhook import post_summary
 from reprise.harness.records.night_plan import NightPlan, PlanEntry
 from reprise.harness.records.night_progress import (
@@ -27,8 +25,6 @@ from reprise.harness.run_result import RunResult
 from reprise.harness.store import Store
 from reprise.reports.night_summary import PastNight, night_view
 from reprise.reports.results.nights import write_trends
-
-NOW_S = datetime(2026, 3, 1, tzinfo=UTC).timestamp()
 
 
 def night(store: Path, start: str, runs: list[tuple[str, Any]]) -> None:
@@ -54,26 +50,6 @@ def night(store: Path, start: str, runs: list[tuple[str, Any]]) -> None:
     (path / "journal.jsonl").touch()
     entry = {"name": "seeds", "kind": "search", "grade": "passed", "runs": lines}
     (path / "results.json").write_text(json.dumps({"entries": [entry]}))
-
-
-def test_old_runs_that_passed_are_deleted_and_failures_stay(tmp_path: Path) -> None:
-    """Only valid runs of nights beyond the limit go, also when the store was moved since."""
-    night(
-        tmp_path,
-        "20260101T000000Z",
-        [("old-valid", True), ("old-invalid", False), ("old-unknown", "unknown")],
-    )
-    night(tmp_path, "20260227T000000Z", [("new-valid", True)])
-    Store(tmp_path).create("set", "by-hand").write_scenario("")
-
-    assert prune(tmp_path, "plan", 30 * 86400, NOW_S) == Pruned(deleted=1, kept=2)
-    assert prune(tmp_path, "plan", 30 * 86400, NOW_S) == Pruned(deleted=0, kept=2)
-    assert {run.start_time for run in Store(tmp_path).runs()} == {
-        "old-invalid",
-        "old-unknown",
-        "new-valid",
-        "by-hand",
-    }
 
 
 @pytest.mark.slow
