@@ -8,7 +8,9 @@ from unittest.mock import Mock
 
 import pytest
 
-from reprise.cluster.atomic_files import replacing, write_atomically
+from reprise.cluster.atomic_files import append_whole, replacing, write_atomically
+from reprise.harness.run_result import RunResult
+from reprise.harness.store import Store
 
 
 def test_the_content_is_synced_before_the_rename_and_the_folder_after_it(tmp_path, monkeypatch):
@@ -59,3 +61,30 @@ def test_only_a_file_system_that_cannot_sync_at_all_is_excused(tmp_path, monkeyp
     with pytest.raises(OSError, match="broken"):
         write_atomically(tmp_path / "file", b"second")
     assert (tmp_path / "file").read_bytes() == b"first"
+
+
+def test_a_line_that_cannot_be_synced_is_taken_back(tmp_path, monkeypatch):
+    """The next line would otherwise be joined to a part of it."""
+    file = tmp_path / "journal"
+    file.write_bytes(b"one\n")
+    monkeypatch.setattr(os, "fsync", Mock(side_effect=OSError(errno.ENOSPC, "full")))
+
+    with pytest.raises(OSError, match="full"):
+        append_whole(file, b"two\n")
+    assert file.read_bytes() == b"one\n"
+
+
+@pytest.mark.parametrize(("valid", "is_synced"), [(True, False), (False, True), ("unknown", True)])
+def test_only_a_provisional_run_that_passes_needs_no_sync(tmp_path, monkeypatch, valid, is_synced):
+    """A search has thousands of these. Of any other, the logs and folders are synced too."""
+    synced = set()
+    monkeypatch.setattr(os, "fsync", lambda descriptor: synced.add(os.fstat(descriptor).st_ino))
+    run = Store(tmp_path / "store").create("set", "now")
+    run.is_provisional = True
+    run.write_scenario("")
+    (run.node("n1") / "node.log").touch()
+
+    run.write_results(RunResult(valid=valid))
+
+    needed = {path.stat().st_ino for path in [tmp_path, *tmp_path.rglob("*")]}
+    assert synced >= needed if is_synced else not synced

@@ -22,6 +22,8 @@ TRIES_MAX: Final = 3
 """The work itself may fill the disk, each time that it is tried."""
 _POLL_S: Final = 0.25
 _NO_ROOM: Final = (errno.ENOSPC, errno.EDQUOT)
+_full_since_s: dict[Path, float] = {}
+"""By store. The writes that follow one which has waited in vain do not each wait again."""
 
 
 class DiskFull(RunFailed):
@@ -53,13 +55,14 @@ def is_from_full_disk(error: BaseException) -> bool:
 
 
 def wait_for_room(store: Path) -> None:
-    """Return when `store` has room. Raises DiskFull after `ROOM_WAIT_S`."""
-    end_s = time.monotonic() + ROOM_WAIT_S
+    """Return when `store` has room. Raises DiskFull once it has had none for `ROOM_WAIT_S`."""
+    since_s = _full_since_s.setdefault(store, time.monotonic())
     while not has_room(store):
-        if time.monotonic() >= end_s:
+        if time.monotonic() >= since_s + ROOM_WAIT_S:
             raise disk_full(store)
         with interruptible():
             time.sleep(_POLL_S)
+    del _full_since_s[store]
 
 
 def with_room(store: Path, work: Callable[[], object]) -> None:
@@ -67,8 +70,6 @@ def with_room(store: Path, work: Callable[[], object]) -> None:
     for _ in range(TRIES_MAX):
         try:
             work()
-        except DiskFull:  # it has waited already
-            raise
         except Exception as error:
             if not is_from_full_disk(error):
                 raise

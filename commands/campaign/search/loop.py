@@ -364,7 +364,8 @@ class SearchLoop:
 
     def _try_again(self, seed: _Pending, end: CallEnd) -> None:
         """Let the same attempt begin once more. If that is lost too, it may be the reason."""
-        seed.results.append(without_results(seed.attempt, REPLACED, str(end.error)))
+        why = "the disk was full" if isinstance(end.error, DiskFull) else "its worker was killed"
+        seed.results.append(without_results(seed.attempt, REPLACED, why))
         if end.note and (folder := end.note.folder()):
             self._runner.remove(str(folder.path))
         if self._runner.store and not self._must_stop:

@@ -330,7 +330,7 @@ def test_an_error_is_printed_beside_a_failure(tmp_path, runs, error, confirmed) 
 
 
 @pytest.mark.parametrize("subject", ["reference", "simulated", "real"])
-@pytest.mark.parametrize(("loss", "why"), [("killed", "a worker died"), ("full", "disk is full")])
+@pytest.mark.parametrize(("loss", "why"), [("killed", "was killed"), ("full", "disk was full")])
 def test_a_seed_that_the_machine_has_ended_is_tried_again(tmp_path, subject, loss, why) -> None:
     """The search goes on, and its account names the loss."""
     script = searched(tmp_path, subject, [Run(), Run(loss), Run()], jobs=1)
