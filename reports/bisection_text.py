@@ -20,18 +20,25 @@ _ENDS_OF_A_NIGHT: Final = {
 }
 
 
-def without_commit(result: Bisection, good: str, *, is_dirty: bool) -> str:
-    """Return why a night blames no commit after the `good` one. Candidates may follow."""
-    if result.end == "already there" and result.tested[-1].commit != good:
-        return (
-            f"No commit is blamed: it shows in {result.tested[-1].commit[:7]} too, from which on "
-            "the branch was rewritten. That may have dropped a fix."
-        )
+def without_commit(result: Bisection, *, is_dirty: bool) -> str:
+    """Return why a night blames no commit. Candidates may follow."""
+    if result.obstacle:
+        return f"No commit is blamed: {result.obstacle}."
     if result.end == "already there":
+        oldest = result.oldest_bad or result.tested[-1].commit
         return (
-            f"No commit is blamed: it shows in {result.tested[-1].commit[:7]} too, so it is older "
-            "than the last good night. Only chance had hidden it, unless that night differed in "
-            "something that is not committed."
+            "No commit is blamed: it shows in each commit that could be tested, back to "
+            f"{oldest[:7]}. It is that old, or comes from something that is not committed."
+        )
+    if result.oldest_bad and not result.candidates:
+        return (
+            f"It shows in {result.oldest_bad[:7]} too, so it is older than the last good night. "
+            f"The bisection has not found a good commit yet, and {_GOES_ON}."
+        )
+    if result.end == "not shown" and (first := result.tested[0]).runs.error:
+        return (
+            f"No commit is blamed, because {first.commit[:7]} could not be tested: "
+            f"{first.runs.error}. See {first.log}."
         )
     if result.end == "not shown":
         bad, reason = result.tested[0], "It may be rare, or need a file that git does not track."

@@ -139,7 +139,7 @@ class CauseRow(msgspec.Struct, frozen=True, kw_only=True):
         if self.bisection is None:
             return ""
         is_dirty = self.last_seen.commit.is_dirty
-        return without_commit(self.bisection, self.good_commit, is_dirty=is_dirty)
+        return without_commit(self.bisection, is_dirty=is_dirty)
 
     @property
     def explained(self) -> str:
@@ -188,7 +188,8 @@ def cause_rows(plan: NightPlan, night: NightFolder, *, is_portable: bool) -> lis
         if cause.example.run and not row.is_history:
             # Of a run that is gone or damaged, the row shows what the memory has.
             with suppress(HarnessError, OSError):
-                row = _with_reproducer(row, cause, night.store, _build_from_here(plan), kept.good)
+                good = (kept.result and kept.result.good) or kept.good
+                row = _with_reproducer(row, cause, night.store, _build_from_here(plan), good)
         worded = portable_command if is_portable else as_called
         row = replace(
             row, commands={name: worded(command) for name, command in row.commands.items()}
@@ -242,10 +243,11 @@ def commit_lines(cause: CauseRow) -> list[str]:
     if result and result.commit:
         guilty = f"{result.commit[:7]} {result.candidates[result.commit]}"
         hunks = cure_lines(result.cure) if result.cure else []
-        return [f"  guilty commit since then: {guilty}", *(f"  {line}" for line in hunks)]
+        when = "before that" if result.oldest_bad else "since then"
+        return [f"  guilty commit {when}: {guilty}", *(f"  {line}" for line in hunks)]
     lines = [cause.why_no_commit] if cause.why_no_commit else []
     commits = [*result.candidates.items()] if result else []
-    is_older = result is not None and result.end == "already there"
+    is_older = result is not None and (result.end == "already there" or bool(result.oldest_bad))
     if cause.changes and cause.state != "open" and not (commits or is_older):
         commits = [(commit.id or "edits,", commit.subject) for commit in cause.changes.commits]
     lines += [

@@ -33,7 +33,7 @@ _HEADLINES: Final = {
     "not shown": "the bad commit does not show it; check --bad and --build, commit your changes, "
     "or shrink the run so that more seeds fail",
     "already there": "the good commit shows it too; give an older one with --good, and check that "
-    "the system names its program by a path relative to its own file",
+    "--build renews the program that the system starts",
     "budget": "the budget is used up; give a longer --budget, or go on with what is known",
     "interrupted": "interrupted",
 }
@@ -63,6 +63,11 @@ _OF_REFERENCE_CLUSTER: Final = {
 @click.option(
     "--hunks", is_flag=True, help="Also find the hunks of that commit, by reverting parts of it."
 )
+@click.option(
+    "--no-overlay",
+    is_flag=True,
+    help="Let builds change this machine, for one that needs Docker or sudo.",
+)
 @click.option("--budget", "budget_s", type=DURATION, help="Stop after this time (default: never).")
 @cause_option
 @jobs_option
@@ -72,7 +77,7 @@ _OF_REFERENCE_CLUSTER: Final = {
 def command(run: Path, budget_s: float | None, json: bool, quiet: bool, **values: Any) -> int:
     """Find the commit that brought the failure of the run in the folder RUN.
 
-    It drives git bisect in a temporary clone, and leaves your checkout as it is. Shrink the run
+    It builds and runs each commit in an overlay, and leaves your files as they are. Shrink the run
     first: a small scenario is faster, and fails with more seeds. For the reference cluster, the
     commits are those of Reprise's own checkout.
 
@@ -83,21 +88,31 @@ def command(run: Path, budget_s: float | None, json: bool, quiet: bool, **values
     """  # noqa: D301 - click needs the backspace itself
     import msgspec
 
-    from reprise.commands.campaign.bisect.job import BisectionOrder, bisect_run
+    from reprise.commands.campaign.bisect.job import BisectionOrder, bisect_run, why_no_overlay
     from reprise.commands.campaign.run.real_worlds import ignore
     from reprise.commands.campaign.run.replay import failure_of
     from reprise.commands.campaign.subjects.catalogue import subject_of_run
-    from reprise.commands.cli.output import print_json
+    from reprise.commands.cli.output import print_json, print_notice
     from reprise.harness.store import open_run
 
     folder = open_run(run)
     cause = failure_of(folder, "bisect", UserMistake, values["cause"] or "")
+    is_ours = bool(subject_of_run(folder).own_code)
+    obstacle = (
+        "you gave --no-overlay" if values["no_overlay"] or is_ours else why_no_overlay(folder)
+    )
+    if obstacle and values["build"] and not is_ours:
+        print_notice(
+            f"{obstacle}, so what the builds of old commits install stays; "
+            "run your build again afterwards"
+        )
     order = BisectionOrder(
         run=folder,
         cause=cause,
         revisions=(values["good"], values["bad"]),
         here=Path.cwd(),
         build=values["build"],
+        with_overlay=not obstacle,
         with_hunks=values["hunks"],
         end_s=time.monotonic() + (budget_s or math.inf),
         jobs=values["jobs"],
@@ -105,7 +120,7 @@ def command(run: Path, budget_s: float | None, json: bool, quiet: bool, **values
         say=ignore if quiet else partial(click.echo, err=True),
     )
     result, logs = bisect_run(order)
-    headlines = _HEADLINES | (_OF_REFERENCE_CLUSTER if subject_of_run(folder).own_code else {})
+    headlines = _HEADLINES | (_OF_REFERENCE_CLUSTER if is_ours else {})
     if not (json and quiet):
         click.echo(
             "\n".join([cause.signature.words, *_lines(result, headlines), f"  logs: {logs}"])
@@ -120,7 +135,10 @@ def _lines(result: Bisection, headlines: dict[str, str]) -> list[str]:
     from reprise.reports.bisection_text import cure_lines, runs_phrase
 
     lines = [f"  {step.mark:4} {step.commit[:12]}  {runs_phrase(step)}" for step in result.tested]
-    lines.append(headlines[result.end])
+    if result.end == "not shown" and result.tested[0].runs.error:
+        lines.append("the bad commit could not be tested; see its log")
+    else:
+        lines.append(result.obstacle or headlines[result.end])
     candidates = [f"  {commit[:12]} {subject}" for commit, subject in result.candidates.items()]
     if candidates and result.end in ("budget", "interrupted"):
         lines.append("it came with one of these:")

@@ -113,6 +113,12 @@ class Bisection(msgspec.Struct, kw_only=True):
     tested: list[TestedCommit] = []
     cure: Cure | None = None
     """If the hunks of `commit` were asked for."""
+    good: str = ""
+    """The commit from which it has started. A night goes further back if the given one fails."""
+    oldest_bad: str = ""
+    """If the given good commit shows the cause: the oldest commit on the way back that does."""
+    obstacle: str = ""
+    """Why no commit is named, if `end` does not tell it."""
 
     @property
     def guilty_hunks(self) -> list[Hunk]:

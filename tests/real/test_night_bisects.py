@@ -158,18 +158,17 @@ def test_two_mistakes_of_one_run_get_two_cards_once_their_hunks_are_known(tmp_pa
 
 
 @pytest.mark.long("variants")
-def test_a_bug_that_is_older_than_the_last_green_night_blames_nobody(tmp_path):
+def test_a_bug_that_is_older_than_the_last_green_night_is_traced_further_back(tmp_path):
     """The first night has missed it."""
     checkout = Checkout(tmp_path, ["kill n1"])
-    checkout.commit("Old", REPLAYS)
+    guilty = checkout.commit("Old", REPLAYS)
     assert checkout.night() == []
     checkout.commit("Innocent", *HARMLESS)
     checkout.set_steps(IN_CHECKPOINT)
 
     [cause] = checkout.night()
 
-    assert (cause["bisection"]["end"], cause["bisection"]["commit"]) == ("already there", None)
-    assert "older than the last good night" in checkout.page("index.html")
+    assert (cause["bisection"]["commit"], added_lines(cause)) == (guilty, [REPLAYS[1]])
     assert "since then" not in checkout.page("summary.txt")
 
 
@@ -218,7 +217,7 @@ def test_hunks_that_a_broken_build_has_hidden_are_named_in_the_next_night(tmp_pa
 def with_a_build_that_waits(tmp_path):
     """Return a red checkout whose first commit does not end its build while a file is there."""
     checkout, hold = Checkout(tmp_path, IN_CHECKPOINT), tmp_path / "hold"
-    wait = f"test -e done || while test -e {hold}; do touch {hold}.reached; sleep 0.1; done"
+    wait = f"test -e done || while test -e {hold}; do echo waiting; sleep 0.1; done"
     build = f"{wait}; {BUILD}"
     checkout.night(build=build)
     (checkout.folder / "done").touch()
@@ -254,7 +253,7 @@ def test_a_night_that_ends_in_its_bisection_leaves_the_checkout_alone(tmp_path, 
     while not (checkout.store / "memory/n/unfinished.json").exists():
         time.sleep(0.05)
     before = checkout.files()
-    while not Path(f"{hold}.reached").exists():
+    while not any("waiting" in log.read_text() for log in checkout.store.rglob("bisect/*.log")):
         assert night.poll() is None
         time.sleep(0.05)
 

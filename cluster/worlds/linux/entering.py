@@ -97,7 +97,7 @@ def mount_layers(image: str, folder: str) -> None:
         mount("image", f"{folder}/merged", "overlay", options=options + rights)
     except OSError:
         mount(image, f"{folder}/merged", flags=_BIND)
-        _protect(f"{folder}/merged")
+        protect(f"{folder}/merged")
     for layer in layers:
         os.close(layer)
 
@@ -116,7 +116,7 @@ def mount_machine(root: str) -> None:
     for name in ("sys", "sysrq-trigger", "irq", "bus", "fs"):
         if os.path.exists(path := f"{proc}/{name}"):
             mount(path, path, flags=_BIND | _RECURSIVE)
-            _protect(path)
+            protect(path)
     mount("sys", sys, "sysfs", _READ_ONLY | _LOCKED_FLAGS)
 
 
@@ -136,7 +136,7 @@ def mount_all(entry: Entry) -> None:
         protected += [mount_point] if is_read_only else []
     _mount_point(root, entry["folder"])
     for mount_point in protected:
-        _protect(mount_point)
+        protect(mount_point)
     _write("/proc/sys/net/ipv4/ip_unprivileged_port_start", "0")  # as Docker does
 
 
@@ -274,7 +274,8 @@ def _mount_point(root: str, path: str, *, is_folder: bool = True) -> str:
     return mount_point
 
 
-def _protect(path: str) -> None:
+def protect(path: str) -> None:
+    """Make the mount at `path` read-only."""
     locked = os.statvfs(path).f_flag & _LOCKED_FLAGS
     mount("none", path, flags=_REMOUNT | _BIND | _READ_ONLY | locked)
 

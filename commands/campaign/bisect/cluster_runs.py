@@ -38,6 +38,7 @@ from reprise.commands.campaign.bisect.commit_runs import (
 from reprise.commands.campaign.bisect.rules import mark_of
 from reprise.commands.campaign.run.executor import Inline, Processes
 from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.run.worker_process import WorkerDied
 from reprise.commands.campaign.subjects.catalogue import subject_of_run
 from reprise.commands.campaign.subjects.known_names import known_in
 from reprise.harness.checkers.signature import Cause
@@ -115,6 +116,8 @@ def _runs(request: ClusterRequest, execute: _Execute, keep: Callable[[Runs], Non
         if needed is None and not runs.hits:
             count(try_later(0))
             count_fresh_seeds()
+    except WorkerDied:  # that says nothing about the commit, so its parent tries again
+        raise
     except Exception as error:  # noqa: BLE001 - the code of a commit may raise anything
         traceback.print_exc()
         kind = "" if isinstance(error, RunFailed) else f"it does not run: {type(error).__name__}: "

@@ -42,6 +42,7 @@ from reprise.commands.campaign.run.cutting_off import give_up_at
 from reprise.commands.campaign.run.executor import Threads
 from reprise.commands.campaign.run.outcome import Finished
 from reprise.commands.campaign.run.progress import no_progress
+from reprise.commands.campaign.run.worker_process import WorkerDied
 from reprise.commands.campaign.subjects.known_names import known_in
 from reprise.commands.campaign.subjects.single_run import isolate, prepare
 from reprise.commands.campaign.systems.repeats import Failure, Repeater
@@ -66,7 +67,7 @@ Seed = DecidingRun[Finished | None]
 
 
 class CommitRequest(msgspec.Struct, frozen=True, kw_only=True):
-    """What the process of a commit is to do. `root` is the folder of the project in the clone."""
+    """What the process of a commit is to do. `root` is where it finds the commit's project."""
 
     run: str
     cause: Cause
@@ -118,6 +119,8 @@ def run_commit(request_file: str) -> None:
                 write_answer(file, runs)
                 if request.is_answered_by(runs):
                     break
+    except WorkerDied:  # that says nothing about the commit, so its parent tries again
+        raise
     except HarnessError as error:
         sys.stderr.write(f"{error}\n")
         runs.error = str(error).partition("\n")[0]

@@ -11,7 +11,7 @@ import signal
 import subprocess
 import sys
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -29,14 +29,20 @@ from reprise.commands.campaign.bisect.commit_runs import (
     CommitRequest,
     list_kept_variables,
 )
+from reprise.commands.campaign.bisect.history import History
+from reprise.commands.campaign.bisect.overlay import Overlay
 from reprise.commands.campaign.bisect.rules import mark_of
 from reprise.commands.campaign.bisect.todays_files import TodaysFiles
 from reprise.commands.campaign.run.cutting_off import OutOfTime
+from reprise.commands.campaign.run.guarded_shell import guarded_shell
 from reprise.harness.errors import UserMistake
 from reprise.harness.git import own_environment
 from reprise.harness.records.bisection import Runs, TestedCommit
 
 _CUT_OFFS_MAX: Final = 2
+_TRIES: Final = 3
+"""A build or a process of runs that is killed, as for lack of memory, is started so often."""
+_KILLED: Final = (-signal.SIGKILL, 128 + signal.SIGKILL)
 _CLEANUP_S: Final = 20.0
 """How long an interrupted run may take to undo its faults."""
 
@@ -52,6 +58,7 @@ class CommitTester(msgspec.Struct, kw_only=True):
     original: Path
     """The folder of the project in the user's checkout."""
     build_folder: Path
+    """In the clone."""
     logs: Path
     end_s: float
     kept: list[str] | None = None
@@ -78,7 +85,7 @@ class CommitTester(msgspec.Struct, kw_only=True):
             )
         return TestedCommit(
             commit=commit,
-            subject=self.clone.subject(commit),
+            subject=History(self.clone.folder).subject(commit),
             mark=mark_of(runs, clean_needed or 1, self.request.runs_per_useful_run) or "skip",
             runs=runs,
             log=str(log),
@@ -120,22 +127,40 @@ class CommitTester(msgspec.Struct, kw_only=True):
 
     def _make_runs(self, key: str, request: CommitRequest, log: Path) -> None:
         """Add them to `made`, also if they are cut off."""
-        self._answer.write_bytes(b"")  # even an early Ctrl-C must not find that of another commit
-        try:
-            exit_code = self._ask(self.work, request, log)
-        finally:
-            answer = self._answer.read_bytes()
-            runs = msgspec.json.decode(answer, type=prepared(Runs)) if answer else request.earlier
-            runs.error = self.masked(runs.error)
-            self.made[key] = runs
-        if not request.is_answered_by(runs):
-            runs.error = f"its runs ended with exit code {exit_code}"
+        for _ in range(_TRIES):
+            self._answer.write_bytes(b"")  # an early Ctrl-C must not find that of another commit
+            try:
+                exit_code = self._ask(self.work, request, log, self._as_commit)
+            finally:
+                answer = self._answer.read_bytes()
+                runs = (
+                    msgspec.json.decode(answer, type=prepared(Runs)) if answer else request.earlier
+                )
+                runs.error = self.masked(runs.error)
+                self.made[key] = runs
+            if request.is_answered_by(runs):
+                return
+            request = msgspec.structs.replace(request, earlier=runs)
+        ending = "was killed" if exit_code in _KILLED else f"ended with exit code {exit_code}"
+        runs.error = f"the process of its runs {ending}, {_TRIES} times"
 
     @property
     def _answer(self) -> Path:
-        return self.clone.folder.with_name(ANSWER_FILE)
+        folder = self.clone.scratch / "exchange"
+        folder.mkdir(mode=0o711, exist_ok=True)
+        return folder / ANSWER_FILE
 
-    def _ask(self, work: Callable[[str], None], request: CommitRequest, log: Path) -> int:
+    def _as_commit(self, command: Sequence[str]) -> Sequence[str]:
+        """Return what runs `command` so that it sees the files of the commit."""
+        return command
+
+    def _ask(
+        self,
+        work: Callable[[str], None],
+        request: CommitRequest,
+        log: Path,
+        wrapped: Callable[[Sequence[str]], Sequence[str]] = list,
+    ) -> int:
         """Do `work` in a new process, which may write an `_answer`; return its exit code."""
         file = self._answer.with_name("request.json")
         file.write_bytes(msgspec.json.encode(request))
@@ -144,7 +169,7 @@ class CommitTester(msgspec.Struct, kw_only=True):
             "from reprise.cluster.python_path import restore_python_path; restore_python_path()"
         )
         with hidden_python_path():
-            return self._call([sys.executable, "-P", "-c", f"{restore}; {code}"], log)
+            return self._call(wrapped([sys.executable, "-P", "-c", f"{restore}; {code}"]), log)
 
     def _secrets(self) -> Secrets:
         return secrets_around(self.original, kept=self.kept or ())
@@ -178,22 +203,47 @@ class SystemTester(CommitTester, kw_only=True):
 
     today: TodaysFiles
     build: str
+    root: Path
+    """The folder that stands for `original` in or around the clone."""
+    beside: Collection[str]
+    """The files of the project that lie outside the repository."""
+    overlay: Overlay | None
 
     def _build(self, log: Path) -> str:
         if self.kept is None:
             self.kept = self._kept_today(log)
-        if self.build and self._call(["sh", "-c", f"exec </dev/null\n{self.build}"], log):
+        if self.overlay is None:
+            self._add_todays_files(self.beside, {})
+        for _ in range(_TRIES):
+            if (exit_code := self._try_build(log)) not in _KILLED:
+                break
+        if exit_code:
             return "it does not build"
-        self._add_todays_files()
+        self._add_todays_files(self.today.if_missing, self.today.rules)
         return ""
 
-    def _add_todays_files(self) -> None:
-        root = Path(self.request.root)
-        missing = [name for name in self.today.if_missing if not os.path.lexists(root / name)]
-        for name, target_name in [*((name, name) for name in missing), *self.today.rules.items()]:
-            source, target = self.original / name, root / target_name
+    def _try_build(self, log: Path) -> int:
+        command = guarded_shell(self.build)
+        if self.overlay:
+            self.overlay.reset()
+            command = self.overlay.for_build(command, self._here)
+        return self._call(command, log) if self.build else 0
+
+    def _as_commit(self, command: Sequence[str]) -> Sequence[str]:
+        if self.overlay is None:
+            return command
+        return self.overlay.for_runs(command, self._here, self._answer.parent)
+
+    @property
+    def _here(self) -> Path:
+        return self.clone.original / self.build_folder.relative_to(self.clone.folder)
+
+    def _add_todays_files(self, if_missing: Collection[str], always: Mapping[str, str]) -> None:
+        missing = {name: name for name in if_missing if not os.path.lexists(self.root / name)}
+        for name, target_name in [*missing.items(), *always.items()]:
+            source, target = self.original / name, self.root / target_name
             # A link of the commit may lead to the user's own files.
-            if source.is_file() and target.parent.resolve().is_relative_to(self.clone.folder):
+            if source.is_file() and target.parent.resolve().is_relative_to(self.clone.scratch):
                 target.parent.mkdir(parents=True, exist_ok=True)
                 target.unlink(missing_ok=True)
                 shutil.copy(source, target)

@@ -5,8 +5,10 @@ are noted with the run, so that ``replay --debug`` can stop there.
 
 from __future__ import annotations
 
+import os
 import tomllib
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+from contextlib import contextmanager, nullcontext
 from pathlib import Path
 from typing import Any, Final
 
@@ -17,22 +19,18 @@ from reprise.cluster.masking.written import keys_among, passwords_written_in, wi
 from reprise.cluster.python_path import ROOT
 from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
 from reprise.commands.campaign.bisect.bisection import bisect, cure_of
-from reprise.commands.campaign.bisect.clone import (
-    Clone,
-    cloned,
-    commit_range,
-    has_changes,
-    top_of,
-    tracked_files,
-)
+from reprise.commands.campaign.bisect.clone import Clone, cloned, has_changes, top_of, tracked_files
 from reprise.commands.campaign.bisect.cluster_runs import ClusterRequest, run_cluster_commit
 from reprise.commands.campaign.bisect.commit_runs import SystemCommitRequest, run_commit
 from reprise.commands.campaign.bisect.commit_tester import CommitTester, SystemTester
+from reprise.commands.campaign.bisect.history import History, commit_range
+from reprise.commands.campaign.bisect.old_builds import building_without_overlay
+from reprise.commands.campaign.bisect.overlay import Overlay, overlay_obstacle
 from reprise.commands.campaign.bisect.reverts import Reverts
 from reprise.commands.campaign.bisect.todays_files import TodaysFiles, todays_files
 from reprise.commands.campaign.extras import require_encryption
 from reprise.commands.campaign.project.commits import commit_of_checkout
-from reprise.commands.campaign.project.copies import ProgramCopy
+from reprise.commands.campaign.project.copies import ProgramCopy, listed
 from reprise.commands.campaign.project.masked_copies import is_closed
 from reprise.commands.campaign.project.private_files import has_private_name
 from reprise.commands.campaign.project.references import script_of
@@ -63,6 +61,8 @@ class BisectionOrder(msgspec.Struct, frozen=True, kw_only=True):
     here: Path
     """The folder in which the user would type `build`."""
     build: str
+    with_overlay: bool
+    """See `why_no_overlay`. Without one, the caller must run `build` again afterwards."""
     with_hunks: bool
     end_s: float
     """By the monotonic clock."""
@@ -71,34 +71,60 @@ class BisectionOrder(msgspec.Struct, frozen=True, kw_only=True):
     say: Say
     likely: Sequence[Bisection] = ()
     """Those of other causes, which may have the same guilty change."""
+    older: Sequence[str] | None = None
+    """Commits that may be good if the given one is not, the newest first; see `Narrowing`."""
     made: dict[str, Runs] = {}
     """See `CommitTester.made`. It gets the new runs, and `keep` is called after each commit."""
     keep: Callable[[], None] = ignore
 
 
+def why_no_overlay(run: RunFolder) -> str:
+    """Return why the commits of the system of `run` cannot be tested in an overlay, if so."""
+    project = read_project(run.path)
+    if run.read_results().world in ("docker", "ssh") or (project and project.deployment):
+        return "an overlay does not reach into Docker or other hosts"
+    return overlay_obstacle()
+
+
+@contextmanager
+def testing_commits(order: BisectionOrder) -> Iterator[CommitTester]:
+    """Yield what builds any commit and repeats the run of `order` on it. Raises UserMistake."""
+    if subject_of_run(order.run).own_code:
+        _check_cluster_run(order.run, order.cause, order.build)
+    project, repository, subfolder = find_program(order.run, order.here)
+    logs = folder_for_repeats(order.run, ProgramCopy()) / "bisect"
+    logs.mkdir(exist_ok=True)
+    around = Path(os.path.commonpath([repository, (repository / subfolder).resolve()]))
+    is_exposed = order.build and not order.with_overlay
+    with (
+        building_without_overlay(repository) if is_exposed else nullcontext(),
+        cloned(repository, around) as clone,
+    ):
+        yield _tester(order, clone, subfolder, project, logs)
+
+
 def bisect_run(order: BisectionOrder) -> tuple[Bisection, Path]:
     """Return the result, and the folder with the logs of the commits. Raises UserMistake."""
     run, code = order.run, subject_of_run(order.run).own_code
-    if code:
-        _check_cluster_run(run, order.cause, order.build)
     project, repository, subfolder = find_program(run, order.here)
-    good, bad = commit_range(repository, *order.revisions)
+    ends = commit_range(repository, *order.revisions)
     if code and has_changes(repository / subfolder / code):
         order.say(f"the uncommitted changes in {code} are not tested")
-    logs = folder_for_repeats(run, ProgramCopy()) / "bisect"
-    logs.mkdir(exist_ok=True)
-    with cloned(repository, good, bad) as clone:
-        tester = _tester(order, clone, (repository, subfolder), project, logs)
+    with testing_commits(order) as tester:
+        clone, logs, history = tester.clone, tester.logs, History(tester.clone.folder)
 
         def test(commit: str, clean_needed: int | None) -> TestedCommit:
-            order.say(f"testing {commit[:12]} {clone.subject(commit)}")
+            order.say(f"testing {commit[:12]} {history.subject(commit)}")
             try:
                 return tester.test(commit, clean_needed)
             finally:
                 order.keep()
 
         likely = [*dict.fromkeys(earlier.commit for earlier in order.likely if earlier.commit)]
-        result = bisect(clone, good, bad, test, likely)
+        result = bisect(history, ends, test, likely, order.older)
+        if project and result.end == "already there":
+            result.obstacle = _code_of_today(order, project, repository, subfolder)
+            result.end = "skipped" if result.obstacle else result.end
         if order.with_hunks and result.commit:
             reverts = Reverts(clone.folder, result.commit, str(subfolder / code) if code else ".")
             alike = (
@@ -106,7 +132,7 @@ def bisect_run(order: BisectionOrder) -> tuple[Bisection, Path]:
             )
             result.cure = cure_of(result.commit, reverts, test, next(filter(None, alike), ()))
     keeps_program = tomllib.loads(run.read_scenario()).get("keep_program", True)
-    private = {(subfolder / name).as_posix() for name in project.private} if project else set()
+    private = {*_paths_from(repository, subfolder, project.private).values()} if project else set()
 
     def is_public(file: str) -> bool:
         if file in private or is_closed(repository / file, repository, run.scenario):
@@ -141,23 +167,24 @@ def note_guilty_hunks(run: RunFolder, cause: Cause, result: Bisection) -> None:
 def _tester(
     order: BisectionOrder,
     clone: Clone,
-    home: tuple[Path, Path],
+    subfolder: Path,
     project: Project | None,
     logs: Path,
 ) -> CommitTester:
-    """`home` is the top of the repository, and the path from there to the program."""
-    repository, subfolder = home
+    """`subfolder` is the path from the top of the repository to the program."""
+    repository = clone.original
+    original, root = (Path(os.path.normpath(top / subfolder)) for top in (repository, clone.folder))
     here = order.here if order.here.is_relative_to(repository) else repository
     question: dict[str, Any] = {
-        "run": str(order.run.path.absolute()),
+        "run": str(order.run.path.resolve()),
         "cause": order.cause,
-        "root": str(clone.folder / subfolder),
+        "root": str(original if project and order.with_overlay else root),
         "reach": order.reach,
         "jobs": order.jobs,
     }
     setting: dict[str, Any] = {
         "clone": clone,
-        "original": repository / subfolder,
+        "original": original,
         "build_folder": clone.folder / here.relative_to(repository),
         "logs": logs,
         "end_s": order.end_s,
@@ -166,10 +193,60 @@ def _tester(
     if project is None:
         asked = ClusterRequest(**question, code=subject_of_run(order.run).own_code)
         return CommitTester(work=run_cluster_commit, request=asked, **setting)
-    today = _todays_files(project, order.run, repository / subfolder)
-    own = {name: today.rules[file] for name, file in project.extensions.items()}
-    request = SystemCommitRequest(**question, project=project, extensions=own)
-    return SystemTester(work=run_commit, request=request, today=today, build=order.build, **setting)
+    paths = _paths_from(repository, subfolder, project.files)
+    beside = {name for name, path in paths.items() if path.startswith("../")}
+    today = _todays_files(project, order.run, original, _tracked(repository, paths))
+    own = {
+        name: file if file in beside else today.rules[file]
+        for name, file in project.extensions.items()
+    }
+    named = [order.build, *(str(original / name) for name in beside), *project.installed]
+    return SystemTester(
+        work=run_commit,
+        request=SystemCommitRequest(**question, project=project, extensions=own),
+        today=today,
+        build=order.build,
+        root=root,
+        beside=beside,
+        overlay=Overlay(clone, order.run.path, named) if order.with_overlay else None,
+        **setting,
+    )
+
+
+def _code_of_today(
+    order: BisectionOrder, project: Project, repository: Path, subfolder: Path
+) -> str:
+    """Return why all commits may have run the same code; ``""`` if nothing points to that."""
+    shown = "every commit that could be tested shows it, but"
+    if not order.with_overlay:
+        return (
+            f"{shown} they ran without an overlay, so an installed program or an absolute path "
+            "may have given them today's code"
+        )
+    paths = _paths_from(repository, subfolder, project.files)
+    others = paths.keys() - _tracked(repository, paths) - {*project.extensions.values()}
+    if order.build:  # then the clean checkout has made its own
+        others = {name for name in others if paths[name].startswith("../")}
+        copies = []
+    else:
+        ours = {part for name in tracked_files(repository) for part in Path(name).parts}
+        copies = [path for path in project.installed if Path(path).name in ours]
+    if suspects := [*sorted(paths[name] for name in others - {project.main}), *copies]:
+        return (
+            f"{shown} git does not track {listed(suspects)}, which they have used; "
+            "commit that, or let the build make it"
+        )
+    return ""
+
+
+def _paths_from(repository: Path, subfolder: Path, names: Iterable[str]) -> dict[str, str]:
+    """Return the paths of these files of a project, from the top of its repository."""
+    return {name: os.path.relpath(repository / subfolder / name, repository) for name in names}
+
+
+def _tracked(repository: Path, paths: Mapping[str, str]) -> set[str]:
+    tracked = tracked_files(repository)
+    return {name for name, path in paths.items() if path in tracked}
 
 
 def _mask(
@@ -198,11 +275,13 @@ def _mask(
         result.cure.hunks = [*map(published, result.cure.hunks)]
 
 
-def _todays_files(project: Project, run: RunFolder, original: Path) -> TodaysFiles:
+def _todays_files(
+    project: Project, run: RunFolder, original: Path, tracked: set[str]
+) -> TodaysFiles:
     texts = {
         name: script_of(original / name).decode("utf-8-sig", "replace") for name in project.files
     }
-    return todays_files(project, texts, run.read_scenario(), tracked_files(original))
+    return todays_files(project, texts, run.read_scenario(), tracked)
 
 
 def _check_cluster_run(run: RunFolder, cause: Cause, build: str) -> None:
@@ -233,6 +312,10 @@ def _find_project(run: RunFolder, here: Path) -> tuple[Project, Path, Path]:
     current = top_of(here)
     roots = [current / project.place] if current else []
     for root in [*roots, Path(project.root), here]:
-        if (root / project.main).exists() and (top := top_of(root)):
-            return project, top, root.resolve().relative_to(top)
+        if not (root / project.main).exists():
+            continue
+        # With a file beside the checkout, the root of the project lies above the repository.
+        below = current if current and root.resolve() in current.parents else None
+        if top := below or top_of(root) or top_of((root / project.main).parent):
+            return project, top, Path(os.path.relpath(root.resolve(), top))
     raise UserMistake(f"found no git repository with {project.main}; run bisect in your checkout")

@@ -41,7 +41,8 @@ class Reverts:
     def __init__(self, clone: Path, commit: str, folder: str) -> None:
         self._clone, self._commit = clone, commit
         self._changes: dict[str, _Change] = {}
-        arguments = ("diff-tree", "-r", "-z", "--find-renames", f"{commit}^", commit, "--", folder)
+        options = ("-r", "-z", "--find-renames", "--ignore-submodules=none")
+        arguments = ("diff-tree", *options, f"{commit}^", commit, "--", folder)
         fields = iter(self._git(*arguments).split("\0")[:-1])
         for head in fields:
             *change, status = head.removeprefix(":").split()

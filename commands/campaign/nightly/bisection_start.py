@@ -5,18 +5,19 @@ commits. A bisection that an earlier night began is resumed.
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
-from reprise.commands.campaign.bisect.clone import last_common_commit
-from reprise.commands.campaign.bisect.job import find_program
+from reprise.commands.campaign.bisect.history import last_common_commit
+from reprise.commands.campaign.bisect.job import find_program, why_no_overlay
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.harness.code_version import release
 from reprise.harness.errors import UserMistake
 from reprise.harness.records.night_bisections import KeptBisection
 from reprise.harness.records.night_causes import KnownCause
 from reprise.harness.records.night_evidence import digest
+from reprise.harness.records.night_folder import nights_of
+from reprise.harness.records.night_memory import observations_of
 from reprise.harness.records.night_plan import NightPlan, PlanEntry
-from reprise.harness.records.project import Project
 from reprise.harness.records.shrunk import smallest_run
 from reprise.harness.store import RunFolder
 
@@ -24,6 +25,14 @@ QUICK_BUDGET_S: Final = 170.0
 """The default for simulated failures of the reference cluster. With the cleanup it is 3 minutes."""
 BUDGET_S: Final = 20 * 60.0
 _ON_REQUEST: Final = f'the plan needs bisect = "{BUDGET_S / 60:g}m" for that'
+
+
+class Setting(NamedTuple):
+    """What a bisection clones, and how it builds the commits."""
+
+    repository: Path
+    build: str
+    with_overlay: bool
 
 
 def budget_s(plan: NightPlan, cause: KnownCause, step: PlanEntry) -> float:
@@ -40,10 +49,8 @@ def is_quick(cause: KnownCause, step: PlanEntry) -> bool:
     )
 
 
-def repository_and_build(
-    plan: NightPlan, step: PlanEntry, cause: KnownCause, run: RunFolder
-) -> tuple[Path, str]:
-    """Return what to clone, and its build. Raises UserMistake with the reason for no bisection."""
+def setting_of(plan: NightPlan, step: PlanEntry, cause: KnownCause, run: RunFolder) -> Setting:
+    """Return how `cause` is bisected. Raises UserMistake with the reason for no bisection."""
     if plan.bisect_s == 0:
         raise UserMistake('the plan has bisect = "0s"')
     if not step.commit.id:
@@ -59,24 +66,47 @@ def repository_and_build(
         )
     here = Path(step.folder).resolve()
     project, repository, _ = find_program(run, here)
-    command = plan.build if project else ""
-    if project and plan.bisect_s is None:
-        _require_own_program(project, step)
-    if command and not here.is_relative_to(repository):
+    if project is None:
+        return Setting(repository, "", with_overlay=False)
+    if plan.build and not here.is_relative_to(repository):
         raise UserMistake(
             "the plan lies outside the repository, so its build cannot run in a clone"
         )
-    return repository, command
+    obstacle = "its build makes images" if step.built_images else why_no_overlay(run)
+    if plan.bisect_s is None and plan.build and obstacle:
+        raise UserMistake(
+            f"{obstacle}, so the build of an old commit could replace your program; {_ON_REQUEST}"
+        )
+    is_only_described = project.files.keys() <= {project.main, *project.extensions.values()}
+    if plan.bisect_s is None and not plan.build and is_only_described:
+        raise UserMistake(f"its program does not come from the repository; {_ON_REQUEST}")
+    return Setting(repository, plan.build, with_overlay=not obstacle)
+
+
+def earlier_commits(plan: NightPlan, store: Path, cause: KnownCause) -> list[str]:
+    """Return what the entry of `cause` has tested before that showed, the newest commit first."""
+    commits = [
+        observation.commit.id
+        for night in sorted(nights_of(store, plan.name), key=lambda night: night.path, reverse=True)
+        if night.path.name < cause.first_seen.night
+        for observation in observations_of(night)
+        if observation.entry == cause.entry
+    ]
+    return [commit for commit in dict.fromkeys(commits) if commit not in ("", cause.good_commit)]
 
 
 def begin_or_resume(
-    kept: KeptBisection, cause: KnownCause, run: RunFolder, repository: Path, command: str
+    kept: KeptBisection, cause: KnownCause, run: RunFolder, setting: Setting
 ) -> None:
     """Give `kept` its commits, and drop those of its runs that no longer count.
 
     Raises UserMistake if there are no commits to bisect.
     """
-    basis = digest([smallest_run(run, cause.example.cause).read_scenario(), command, release()])
+    repository, scenario = (
+        setting.repository,
+        smallest_run(run, cause.example.cause).read_scenario(),
+    )
+    basis = digest([scenario, setting.build, setting.with_overlay, release()])
     last_end = kept.result.end if kept.result else ""
     if kept.result and (kept.result.cure or kept.result).end in ("skipped", "not shown", "none"):
         kept.made = {name: runs for name, runs in kept.made.items() if not runs.error}
@@ -89,16 +119,6 @@ def begin_or_resume(
         kept.bad = cause.last_seen.commit.id
         kept.good = _good_commit(repository, cause.good_commit, kept.bad)
         kept.basis, kept.made = basis, {}
-
-
-def _require_own_program(project: Project, step: PlanEntry) -> None:
-    """A build in the clone must not replace what the user has installed by an old version."""
-    if project.files.keys() <= {project.main, *project.extensions.values()}:
-        raise UserMistake(f"its program does not come from the repository; {_ON_REQUEST}")
-    if step.built_images:
-        raise UserMistake(
-            f"the build would give the names of your images to old ones; {_ON_REQUEST}"
-        )
 
 
 def _good_commit(repository: Path, tested: str, bad: str) -> str:

@@ -16,6 +16,7 @@ from reprise.cluster.systems.compose.deployment import deployment_in
 from reprise.cluster.systems.compose.engine import images_made_since
 from reprise.cluster.systems.secrets_around import kept_variables, secrets_around
 from reprise.cluster.systems.system import System
+from reprise.commands.campaign.bisect.old_builds import outdate_old_builds
 from reprise.commands.campaign.nightly.exploration import request_of
 from reprise.commands.campaign.nightly.plan import PlanContext, load_plan, name_and_build
 from reprise.commands.campaign.nightly.project import Build, build, with_commit
@@ -37,6 +38,7 @@ def build_and_load(
     _, build_command = name_and_build(text)
     if build_command:
         notice(f"building: {with_stand_ins(build_command, 'build.sh')}")
+        outdate_old_builds(plan.parent)
     began_s = time.time()
     built = build(build_command, plan.parent) if build_command else Build()
     context = PlanContext(

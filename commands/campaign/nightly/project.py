@@ -23,6 +23,7 @@ from reprise.commands.campaign.project.commits import (
     why_no_commit,
 )
 from reprise.commands.campaign.project.keeping import UsedFiles, project_of
+from reprise.commands.campaign.run.guarded_shell import guarded_shell
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.harness.records.night_evidence import digest
 from reprise.harness.records.night_plan import NightPlan, PlanEntry
@@ -30,16 +31,6 @@ from reprise.harness.records.night_plan import NightPlan, PlanEntry
 BUILD_LOG: Final = "build.txt"
 BUILD_MAX_S: Final = 2 * 3600
 _LINES_SHOWN: Final = 15
-_GUARDED: Final = """
-exec 3<&0 </dev/null
-( (trap '' TERM; read -r _ <&3 || { kill -s TERM 0; sleep 1; kill -s KILL 0; }) & )
-exec /bin/sh -c "$1" 3<&-
-"""
-"""Runs a command beside a guard, which ends their process group if its input ends without a line.
-
-SIGTERM comes first, so that make removes a half-written file, and ninja or ``timeout`` end the
-groups that they have started.
-"""
 
 
 class Build(NamedTuple):
@@ -101,7 +92,7 @@ def build(command: str, folder: Path) -> Build:
     # A pipe would stay open as long as a build server that the command has left running.
     with tempfile.TemporaryFile() as log:
         with subprocess.Popen(
-            ["/bin/sh", "-c", _GUARDED, "sh", command],
+            guarded_shell(command),
             cwd=folder,
             stdin=subprocess.PIPE,
             stdout=log,

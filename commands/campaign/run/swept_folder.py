@@ -18,13 +18,23 @@ def swept_folder(prefix: str, content: str) -> Iterator[Path]:
     for entry in Path(tempfile.gettempdir()).glob(f"{prefix}*/{content}"):
         with suppress(OSError), _locked(entry.parent):
             if entry.parent.lstat().st_uid == os.getuid():
-                shutil.rmtree(entry.parent)
+                remove_tree(entry.parent)
     with (
         tempfile.TemporaryDirectory(prefix=prefix, ignore_cleanup_errors=True) as name,
         _locked(Path(name)),
     ):
         Path(name).chmod(0o711)  # nodes may run as another user
         yield Path(name)
+
+
+def remove_tree(top: Path) -> None:
+    """Remove `top` if it exists, also with read-only folders such as those of Go's modules."""
+    for parent, folders, _ in os.walk(top):
+        for folder in (Path(parent, name) for name in folders):
+            if not (folder.is_symlink() or os.access(folder, os.R_OK | os.W_OK | os.X_OK)):
+                folder.chmod(0o700)
+    with suppress(FileNotFoundError):
+        shutil.rmtree(top)
 
 
 @contextmanager

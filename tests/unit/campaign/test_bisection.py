@@ -11,9 +11,11 @@ import pytest
 
 from reprise.commands.campaign.bisect import rules
 from reprise.commands.campaign.bisect.bisection import bisect
-from reprise.commands.campaign.bisect.clone import cloned, commit_range
+from reprise.commands.campaign.bisect.clone import cloned
 from reprise.commands.campaign.bisect.commit_runs import CommitRequest
 from reprise.commands.campaign.bisect.commit_tester import CommitTester
+from reprise.commands.campaign.bisect.history import History, commit_range
+from reprise.commands.campaign.bisect.reverts import Reverts
 from reprise.commands.campaign.bisect.rules import mark_of
 from reprise.commands.campaign.run.cutting_off import OutOfTime
 from reprise.harness.checkers.signature import Cause
@@ -45,22 +47,21 @@ def repository(tmp_path_factory):
     return folder
 
 
-def bisected(repository, letters, likely=()):
+def bisected(repository, letters, likely=(), good=0, older=None):
     """Bisect the first commits, which have the `RUNS` of their letters; ? ends the budget."""
-    good, bad = commit_range(repository, "HEAD~7", f"HEAD~{8 - len(letters)}")
-    with cloned(repository, good, bad) as clone:
+    history = History(repository)
+    commits = history.between([], "HEAD")[::-1]
 
-        def run(commit, needed):
-            runs = RUNS.get(letters[int(clone.subject(commit))])
-            if runs is None:
-                raise OutOfTime
-            mark = mark_of(runs, needed or 1)
-            return bisection.TestedCommit(commit=commit, subject="", mark=mark, runs=runs, log="")
+    def run(commit, needed):
+        runs = RUNS.get(letters[commits.index(commit)])
+        if runs is None:
+            raise OutOfTime
+        mark = mark_of(runs, needed or 1)
+        return bisection.TestedCommit(commit=commit, subject="", mark=mark, runs=runs, log="")
 
-        numbers = {int(clone.subject(commit)): commit for commit in clone.candidates()}
-        result = bisect(clone, good, bad, run, [numbers[number] for number in likely])
-    assert not clone.folder.exists()
-    return result
+    ends = commits[good], commits[len(letters) - 1]
+    older = older and [commits[number] for number in older]
+    return bisect(history, ends, run, [commits[number] for number in likely], older)
 
 
 @pytest.mark.parametrize(
@@ -95,7 +96,7 @@ def test_a_commit_is_blamed_only_if_its_parent_was_good(repository, letters, end
 @pytest.mark.parametrize("guilty", [1, 4, 7])
 @pytest.mark.parametrize("likely", [1, 4, 7])
 def test_the_commit_of_another_cause_saves_steps_but_misleads_nothing(repository, guilty, likely):
-    """Git goes on suggesting a commit after the answer is known."""
+    """It is tested first, with its parent."""
     result = bisected(repository, "g" * guilty + "B" * (8 - guilty), [likely])
 
     assert (result.end, [*result.candidates.values()]) == ("found", [str(guilty)])
@@ -107,26 +108,146 @@ def test_a_rare_cause_is_guessed_with_few_runs_and_then_proved_with_all(reposito
     """It came with commit 2. The first run of a deceiving commit passes."""
     good, bad = commit_range(repository, "HEAD~7", "HEAD")
     in_full = []
-    with cloned(repository, good, bad) as clone:
+    history = History(repository)
 
-        def run(commit, needed):
-            number = int(clone.subject(commit))
-            passes = number < 2 or (needed == 1 and number in deceiving)
-            runs = Runs(clean=needed) if passes else Runs(hits=2, clean=58)
-            in_full.extend([number] if passes and needed > 1 else [])
-            mark = mark_of(runs, needed or 1)
-            return bisection.TestedCommit(commit=commit, subject="", mark=mark, runs=runs, log="")
+    def run(commit, needed):
+        number = int(history.subject(commit))
+        passes = number < 2 or (needed == 1 and number in deceiving)
+        runs = Runs(clean=needed) if passes else Runs(hits=2, clean=58)
+        in_full.extend([number] if passes and needed > 1 else [])
+        mark = mark_of(runs, needed or 1)
+        return bisection.TestedCommit(commit=commit, subject="", mark=mark, runs=runs, log="")
 
-        result = bisect(clone, good, bad, run)
+    result = bisect(history, (good, bad), run)
 
     assert (result.end, [*result.candidates.values()]) == ("found", ["2"])
     assert result.confidence > 0.95
     assert deceiving or in_full == [1]
 
 
+@pytest.mark.parametrize(
+    ("letters", "older", "end", "candidates"),
+    [
+        ("gBBBBBBB", [], "found", "1"),
+        ("ggggBBBB", [], "found", "4"),
+        ("ggggBBBB", [5, 1], "found", "4"),
+        ("xxxgBBBB", [], "found", "4"),
+        ("xxxxBBBB", [], "already there", ""),
+        ("BBBBBBBB", [3], "already there", ""),
+        ("????BBBB", [], "budget", ""),
+        ("ggggBBBB", None, "already there", ""),
+    ],
+)
+def test_a_bug_that_the_good_commit_has_is_traced_further_back(
+    repository, letters, older, end, candidates
+):
+    """A night does that, and the command does not."""
+    result = bisected(repository, letters, good=6, older=older)
+
+    assert (result.end, "".join(result.candidates.values())) == (end, candidates)
+    assert result.oldest_bad
+
+
+def test_the_commits_of_earlier_nights_are_tried_before_others(repository):
+    """They are known to build."""
+    result = bisected(repository, "ggggBBBB", good=6, older=[1])
+
+    numbers = [History(repository).subject(tested.commit) for tested in result.tested]
+    assert numbers[:3] == ["7", "6", "1"]
+
+
+@pytest.mark.parametrize(
+    ("graph", "end", "candidates"),
+    [
+        pytest.param("A g:A B:A C:B m:gC X:m", "found", "X", id="a branch from before a fix"),
+        pytest.param("a g:a b:a C:b D:C h:g M:hD", "found", "C", id="in a branch"),
+        pytest.param("a g:a b:a M:gb X:M", "found", "M", id="only in the merge"),
+        pytest.param("a g:a b:a c:a D:c M:gbD", "found", "D", id="octopus"),
+        pytest.param("a g:a b:a C:a N:bC M:gN", "found", "C", id="a merge in a branch"),
+        pytest.param("a g:a b:a h:gb c:bg D:c M:hD", "found", "D", id="criss-cross"),
+        pytest.param("a g:a b:a H:g M:bH", "found", "H", id="good is behind a second parent"),
+        pytest.param("A g:A B:A M:gB", "skipped", "MB", id="the merge drops a fix"),
+        pytest.param("a g:a ?:a M:g?", "skipped", "M?", id="a parent cannot be tested"),
+        pytest.param("g B M:gB", "skipped", "MB", id="unrelated histories"),
+        pytest.param("g A:g B:A C:B D:C r:D X:r", "found", "X", id="reverted, and back"),
+    ],
+)
+def test_a_commit_is_blamed_only_if_all_its_parents_have_passed(tmp_path, graph, end, candidates):
+    """Each word is a commit with its parents. Capitals fail, g is the good one, and r reverts A."""
+    git = ["git", "-C", tmp_path, "-c", "user.name=test", "-c", "user.email=test@localhost"]
+    subprocess.run([*git, "init", "-q"], check=True)
+    tree, commits = subprocess.check_output([*git, "write-tree"], text=True).strip(), {}
+    for name, _, parents in (word.partition(":") for word in graph.split()):
+        words = [word for parent in parents for word in ("-p", commits[parent])]
+        words += ["-m", name, "-m", f"This reverts commit {commits['A']}." if name == "r" else ""]
+        made = subprocess.check_output([*git, "commit-tree", *words, tree], text=True)
+        commits[name] = made.strip()
+    history = History(tmp_path)
+
+    def run(commit, needed):
+        name = history.subject(commit)
+        runs = RUNS["x" if name == "?" else "B" if name.isupper() else "g"]
+        mark = mark_of(runs, needed or 1)
+        return bisection.TestedCommit(commit=commit, subject="", mark=mark, runs=runs, log="")
+
+    result = bisect(history, (commits["g"], [*commits.values()][-1]), run)
+
+    assert (result.end, "".join(result.candidates.values())) == (end, candidates)
+    passed = {tested.commit for tested in result.tested if tested.mark == "good"}
+    assert not result.commit or passed >= {*history.parents(result.commit)}
+
+
+@pytest.mark.parametrize(("kills", "mark"), [(2, "bad"), (3, "skip")])
+def test_runs_whose_process_is_killed_are_tried_again(repository, tmp_path, kills, mark):
+    """Otherwise the bad commit would be said not to show the cause."""
+    exit_codes = [-9] * kills
+
+    class Tester(CommitTester):
+        def _ask(self, work, request, log, wrapped):
+            if exit_codes:
+                return exit_codes.pop()
+            self._answer.write_bytes(msgspec.json.encode(Runs(hits=8)))
+            return 0
+
+    request = CommitRequest(run="", cause=Cause("set", "lost"), root="")
+    places = {"original": repository, "build_folder": tmp_path, "logs": tmp_path}
+    with cloned(repository) as clone:
+        tester = Tester(clone=clone, work=None, request=request, end_s=inf, **places)
+        tested = tester.test(commit_range(repository, "HEAD~1", "HEAD")[1], None)
+
+    assert (tested.mark, "was killed" in tested.runs.error) == (mark, mark == "skip")
+
+
+def test_a_submodule_has_the_code_that_each_commit_pins(tmp_path, monkeypatch):
+    """Its remote is gone, git is told to ignore it, and the user's template has a hook."""
+    script = """
+        git() { command git -c user.name=a -c user.email=a@b -c protocol.file.allow=always "$@"; }
+        git init -q library; echo old >library/code; git -C library add .
+        git -C library commit -qm old
+        git init -q app; cd app; git submodule -q add ../library
+        git config -f .gitmodules submodule.library.ignore all; git commit -qam old; git tag v1
+        echo new >library/code; git -C library commit -qam new
+        git update-index library; git commit -qm new --allow-empty; rm -rf ../library
+        mkdir -p ../template/hooks; echo 'exit 1' >../template/hooks/post-checkout
+    """
+    subprocess.run(["sh", "-ec", script], cwd=tmp_path, check=True)
+    monkeypatch.setenv("GIT_TEMPLATE_DIR", str(tmp_path / "template"))
+    good, bad = commit_range(tmp_path / "app", "HEAD~1", "HEAD")
+
+    with cloned(tmp_path / "app") as clone:
+        for commit, text in ((bad, "new\n"), (good, "old\n")):
+            clone.check_out(commit)
+            assert {path.name for path in clone.folder.glob("library/*")} == {".git", "code"}
+            assert (clone.folder / "library/code").read_text() == text
+            (clone.folder / "library/output").touch()
+        assert [edit.file for edit in Reverts(clone.folder, bad, ".").edits] == ["library"]
+        assert not [*clone.folder.rglob("post-checkout")]
+        assert subprocess.check_output(["git", "describe", "--tags"], cwd=clone.folder) == b"v1\n"
+
+
 def test_a_commit_that_twice_uses_up_the_time_is_skipped(repository, tmp_path):
     """Otherwise no night would get past it."""
-    good, bad = commit_range(repository, "HEAD~1", "HEAD")
+    good, _ = commit_range(repository, "HEAD~1", "HEAD")
 
     class Tester(CommitTester):
         def _build(self, log):
@@ -134,7 +255,7 @@ def test_a_commit_that_twice_uses_up_the_time_is_skipped(repository, tmp_path):
 
     request = CommitRequest(run="", cause=Cause("set", "lost"), root="")
     places = {"original": repository, "build_folder": tmp_path, "logs": tmp_path}
-    with cloned(repository, good, bad) as clone:
+    with cloned(repository) as clone:
         tester = Tester(clone=clone, work=None, request=request, end_s=inf, **places)
         for _ in range(2):
             with pytest.raises(OutOfTime):
@@ -178,7 +299,7 @@ def test_the_runs_of_later_commits_know_how_often_the_bad_commit_has_missed(repo
     questions = []
 
     class Tester(CommitTester):
-        def _ask(self, work, request, log):
+        def _ask(self, work, request, log, wrapped):
             questions.append(request)
             self._answer.write_bytes(
                 msgspec.json.encode(Runs(hits=8, clean=2, with_fewer_faults=50))
@@ -187,7 +308,7 @@ def test_the_runs_of_later_commits_know_how_often_the_bad_commit_has_missed(repo
 
     request = CommitRequest(run="", cause=Cause("set", "lost"), root="")
     places = {"original": repository, "build_folder": tmp_path, "logs": tmp_path}
-    with cloned(repository, good, bad) as clone:
+    with cloned(repository) as clone:
         tester = Tester(clone=clone, work=None, request=request, end_s=inf, **places)
         tester.test(bad, None)
         tester.test(good, 5)
@@ -220,9 +341,9 @@ def test_old_files_and_submodules_come_from_the_remote_of_a_partial_clone(tmp_pa
     subprocess.run(["sh", "-ec", script], cwd=tmp_path, check=True)
     checkout = tmp_path / "app"
     before = {*checkout.rglob("*")}
-    good, bad = commit_range(checkout, "HEAD~1", "HEAD")
+    good, _ = commit_range(checkout, "HEAD~1", "HEAD")
 
-    with cloned(checkout, good, bad) as clone:
+    with cloned(checkout) as clone:
         clone.check_out(good)
         update = ["git", "-c", "protocol.file.allow=always", "submodule", "update", "--init"]
         subprocess.run(update, cwd=clone.folder, check=True)
@@ -253,7 +374,7 @@ def test_a_commit_gets_the_large_files_that_the_checkout_has(lfs_checkout):
     """With a pointer in place of its file, the commit that began to use LFS would be blamed."""
     good, bad = commit_range(lfs_checkout, "HEAD~1", "HEAD")
 
-    with cloned(lfs_checkout, good, bad) as clone:
+    with cloned(lfs_checkout) as clone:
         for commit, text in ((bad, "new\n"), (good, "old\n")):
             clone.check_out(commit)
             assert (clone.folder / LARGE).read_text() == text
@@ -263,11 +384,11 @@ def test_a_commit_gets_the_large_files_that_the_checkout_has(lfs_checkout):
 def test_a_commit_whose_large_file_is_lost_is_skipped(lfs_checkout, tmp_path):
     """Its log has the words of git."""
     shutil.rmtree(tmp_path / "hub/.git/lfs")
-    good, bad = commit_range(lfs_checkout, "HEAD~1", "HEAD")
+    good, _ = commit_range(lfs_checkout, "HEAD~1", "HEAD")
     unused = {"work": None, "build_folder": None, "end_s": inf}
     unused["request"] = CommitRequest(run="", cause=Cause("set", "lost"), root="")
 
-    with cloned(lfs_checkout, good, bad) as clone:
+    with cloned(lfs_checkout) as clone:
         tester = CommitTester(clone=clone, original=lfs_checkout, logs=tmp_path, **unused)
         tested = tester.test(good, 1)
 
@@ -280,9 +401,8 @@ def test_only_abandoned_clones_are_removed(repository, tmp_path, monkeypatch):
     monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
     abandoned = tmp_path / "reprise-bisect-killed"
     (abandoned / "clone").mkdir(parents=True)
-    ends = commit_range(repository, "HEAD~1", "HEAD")
 
-    with cloned(repository, *ends) as running, cloned(repository, *ends):
+    with cloned(repository) as running, cloned(repository):
         assert running.folder.exists()
         assert not abandoned.exists()
 

@@ -60,15 +60,27 @@ def mounted_disks() -> list[MountEntry]:
     disks: list[MountEntry] = []
     if not _TABLE.exists():  # this is not Linux
         return disks
-    for line in os.fsdecode(_TABLE.read_bytes()).split("\n")[:-1]:
+    for line in _lines():
         left, _, right = line.partition(" - ")
         kind, label = right.split(" ")[:2]
         if kind == FILE_SYSTEM:
-            _, _, device, _, escaped = left.split(" ")[:5]
-            mount_point = re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), escaped)
+            device, mount_point = left.split(" ")[2], _mount_point(line)
             _, pid, started = label.split(":")
             disks.append(MountEntry(mount_point, device.partition(":")[2], int(pid), int(started)))
     return disks
+
+
+def mount_points() -> list[str]:
+    """Return those of all file systems in the mount namespace of this thread."""
+    return [*map(_mount_point, _lines())]
+
+
+def _lines() -> list[str]:
+    return os.fsdecode(_TABLE.read_bytes()).split("\n")[:-1]
+
+
+def _mount_point(line: str) -> str:
+    return re.sub(r"\\([0-7]{3})", lambda code: chr(int(code[1], 8)), line.split(" ")[4])
 
 
 def unmount_at(mount: Path) -> None:

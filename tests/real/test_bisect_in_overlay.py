@@ -1,0 +1,190 @@
+"""A bisection runs each commit's own code, and its builds leave nothing behind."""
+
+import json
+import os
+import shutil
+import signal
+import subprocess
+import sys
+import time
+from pathlib import Path
+
+import pytest
+
+pytestmark = [pytest.mark.slow, pytest.mark.real]
+
+COMMAND = [sys.executable, "-P", "-m", "reprise.commands.cli"]
+WITHOUT_ROOT = ["unshare", "--user", "--map-user=1000", "--map-group=1000"]
+ENTRY = """
+[[entries]]
+name = "mine"
+run = "register"
+worlds = ["{world}"]
+budget = "1h"
+scenario = {{ system = "./mydb.py", nemesis = [], time_limit_s = 0.3, rate = 200.0 }}
+"""
+RIGHT, WRONG = "values.get(key)", "777"
+
+
+class Checkout:
+    """A store whose server imports its answer from `library`, and reads a file beside the
+    checkout. The source of the answer is in ``src``.
+    """
+
+    def __init__(self, top, library, build="", world="sim", prefix=()):
+        self.top, self.folder, self.prefix = top, top / "checkout", [*prefix]
+        self.build, self.world, self.environment = build, world, {**os.environ}
+        (self.folder / "src").mkdir(parents=True)
+        library.mkdir(exist_ok=True)
+        subprocess.run([*COMMAND, "new", "system", "mydb"], cwd=self.folder, check=True)
+        (top / "beside.txt").write_text("settings\n")
+        server = self.folder / "mydb_server.py"
+        imports = (
+            f"import json, sys\nsys.path.insert(0, {str(library)!r})\n"
+            "from answers import answer_of\n"
+            "open(__file__.rpartition('/')[0] + '/../beside.txt').close()\n"
+        )
+        text = server.read_text().replace(RIGHT, "answer_of(values, key)")
+        server.write_text(text.replace("import json\n", imports))
+        (self.folder / ".gitignore").write_text("__pycache__\nplan.toml\nstore\n.venv\n")
+        self.git("init", "-q")
+        self.commit("Begin", RIGHT)
+
+    def git(self, *words):
+        who = ["-c", "user.name=test", "-c", "user.email=test@localhost"]
+        subprocess.run(["git", *who, *words], cwd=self.folder, check=True)
+
+    def commit(self, subject, answer):
+        (self.folder / "src/answers.py").write_text(f"answer_of = lambda values, key: {answer}\n")
+        self.git("add", "-A")
+        self.git("commit", "-qm", subject)
+
+    def start_night(self, keys=""):
+        plan = f'name = "n"\nshrink = "0s"\nbuild = {json.dumps(self.build)}\n{keys}\n'
+        (self.folder / "plan.toml").write_text(plan + ENTRY.format(world=self.world))
+        words = [*self.prefix, *COMMAND, "nightly", "plan.toml", "--quiet"]
+        return subprocess.Popen(words, cwd=self.folder, env=self.environment)
+
+    def night(self, keys=""):
+        """Return the causes of a night."""
+        self.start_night(keys).wait()
+        results = max(self.folder.glob("store/nights/n/2*/results.json"))
+        return json.loads(results.read_text())["causes"]
+
+
+def blamed(causes):
+    result = causes[0]["bisection"]
+    return result["candidates"][result["commit"]] if result["commit"] else result
+
+
+def installing(top, **named):
+    """Return a checkout after its first night, whose build installs only what is newer."""
+    build = f"cp -u src/answers.py {top}/installed/"
+    checkout = Checkout(top, top / "installed", build, **named)
+    assert checkout.night() == []
+    checkout.commit("Invent a value", WRONG)
+    return checkout
+
+
+@pytest.mark.long("variants", gate=["sim-without-root"])
+@pytest.mark.parametrize("prefix", [(), WITHOUT_ROOT], ids=["as-given", "without-root"])
+@pytest.mark.parametrize("world", ["sim", "local"])
+def test_an_installed_program_is_that_of_each_commit_and_afterwards_todays(tmp_path, world, prefix):
+    """The installed file is not even written again."""
+    checkout = installing(tmp_path, world=world, prefix=prefix)
+    subprocess.run(checkout.build, shell=True, cwd=checkout.folder, check=True)
+    before = (tmp_path / "installed/answers.py").stat().st_mtime_ns
+
+    assert blamed(checkout.night()) == "Invent a value"
+    assert (tmp_path / "installed/answers.py").stat().st_mtime_ns == before
+
+
+@pytest.mark.long("variants")
+def test_an_editable_install_in_the_checkout_leads_to_each_commit(tmp_path):
+    """The environment and the store lie in the checkout, and in no commit."""
+    checkout = Checkout(tmp_path, tmp_path / "empty")
+    environment = checkout.folder / ".venv"
+    subprocess.run([sys.executable, "-m", "venv", "--without-pip", environment], check=True)
+    [packages] = environment.glob("lib/*/site-packages")
+    (packages / "mydb.pth").write_text(f"{checkout.folder}/src\n")
+    system = checkout.folder / "mydb.py"
+    system.write_text(system.read_text().replace("sys.executable", f'"{environment}/bin/python"'))
+    checkout.commit("Install", RIGHT)
+    assert checkout.night() == []
+    checkout.commit("Invent a value", WRONG)
+
+    assert blamed(checkout.night()) == "Invent a value"
+
+
+@pytest.mark.long("variants")
+def test_a_copy_that_no_build_renews_is_named_and_nothing_is_claimed(tmp_path):
+    """Every commit runs the copy that the user has made by hand."""
+    checkout = installing(tmp_path)
+    shutil.copy(checkout.folder / "src/answers.py", tmp_path / "installed")
+    checkout.build = ""
+
+    result = blamed(checkout.night())
+
+    assert (result["end"], result["candidates"]) == ("skipped", {})
+    assert "../installed/answers.py" in result["obstacle"]
+
+
+def stop_in_old_build(checkout, ending, keys=""):
+    """End a night once a build has installed the good commit, and wait until that build is gone."""
+    name = f"{checkout.top}/old-build"
+    wait = f"grep -q {WRONG} src/answers.py || sh -c 'sleep 1000; :' {name}"
+    plain, checkout.build = checkout.build, f"{checkout.build}; {wait}"
+
+    def is_waiting():
+        for file in Path("/proc").glob("[0-9]*/cmdline"):
+            try:
+                if file.read_bytes().endswith(f"\0{name}\0".encode()):
+                    return True
+            except OSError:
+                continue
+        return False
+
+    night = checkout.start_night(keys)
+    while not is_waiting():
+        assert night.poll() is None
+        time.sleep(0.05)
+    night.send_signal(ending)
+    night.wait()
+    end_s = time.monotonic() + 30
+    while is_waiting():
+        assert time.monotonic() < end_s, "the build has outlived its night"
+        time.sleep(0.05)
+    checkout.build = plain
+
+
+@pytest.mark.long("variants")
+@pytest.mark.parametrize("ending", [signal.SIGTERM, signal.SIGKILL])
+def test_a_night_that_is_stopped_in_an_old_build_leaves_todays_program(tmp_path, ending):
+    """The build ends with it."""
+    stop_in_old_build(installing(tmp_path), ending)
+
+    assert WRONG in (tmp_path / "installed/answers.py").read_text()
+
+
+def without_overlays(checkout):
+    """Let each trial of an overlay fail, as it does on a machine that forbids them."""
+    folder = checkout.top / "bin"
+    folder.mkdir()
+    (folder / "true").symlink_to(shutil.which("false"))
+    checkout.environment["PATH"] = f"{folder}:{os.environ['PATH']}"
+
+
+@pytest.mark.long("variants")
+def test_without_overlays_a_night_builds_old_commits_only_on_request(tmp_path):
+    """Then even a killed bisection leaves no program that the next night would test."""
+    checkout, asked = installing(tmp_path), 'bisect = "1h"'
+    without_overlays(checkout)
+    [unasked] = checkout.night()
+    assert "mounts no overlay" in unasked["not_bisected"]
+
+    stop_in_old_build(checkout, signal.SIGKILL, asked)
+    assert RIGHT in (tmp_path / "installed/answers.py").read_text()
+    causes = checkout.night(asked)
+
+    assert (causes[0]["state"], blamed(causes)) == ("open", "Invent a value")
+    assert WRONG in (tmp_path / "installed/answers.py").read_text()
