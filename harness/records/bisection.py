@@ -45,6 +45,8 @@ class Runs(msgspec.Struct, kw_only=True):
     """How often the time has ended before one more run was made."""
     error: str = ""
     """Why there are no further runs."""
+    is_installed: bool = False
+    """Whether its build has written a file outside the checkout that the failure has used."""
     by_own_harness: bool = False
     """Of the reference cluster: whether today's harness could not run this commit."""
 

@@ -129,6 +129,22 @@ def test_a_copy_that_no_build_renews_is_named_and_nothing_is_claimed(tmp_path):
     assert "../installed/answers.py" in result["obstacle"]
 
 
+@pytest.mark.long("variants")
+def test_a_commit_whose_build_installs_nothing_is_not_blamed_for_todays_program(tmp_path):
+    """It is the one before the guilty commit."""
+    build = f"test -e off || cp src/answers.py {tmp_path}/installed/"
+    checkout = Checkout(tmp_path, tmp_path / "installed", build)
+    assert checkout.night() == []
+    (checkout.folder / "off").touch()
+    checkout.commit("Install nothing", RIGHT)
+    (checkout.folder / "off").unlink()
+    checkout.commit("Invent a value", WRONG)
+
+    result = blamed(checkout.night())
+
+    assert [*result["candidates"].values()] == ["Invent a value", "Install nothing"]
+
+
 def stop_in_old_build(checkout, ending, keys=""):
     """End a night once a build has installed the good commit, and wait until that build is gone."""
     name = f"{checkout.top}/old-build"

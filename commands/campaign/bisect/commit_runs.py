@@ -47,7 +47,7 @@ from reprise.commands.campaign.subjects.known_names import known_in
 from reprise.commands.campaign.subjects.single_run import isolate, prepare
 from reprise.commands.campaign.systems.repeats import Failure, Repeater
 from reprise.commands.campaign.systems.simulation import simulate_system
-from reprise.harness.errors import HarnessError, RunStuck
+from reprise.harness.errors import HarnessError, RunFailed, RunStuck
 from reprise.harness.records.bisection import Runs
 from reprise.harness.records.failure_cause import Cause, causes_of, fails_for
 from reprise.harness.records.fix_evidence import (
@@ -96,6 +96,11 @@ class SystemCommitRequest(CommitRequest, frozen=True, kw_only=True):
     project: Project
     extensions: dict[str, str]
     """The name of a workload or nemesis -> today's file of it, from `root`."""
+    outside: Sequence[str] = ()
+    """The files and folders outside the checkout that the failure has used."""
+    build_began_ns: int = 0
+    must_install: bool = False
+    """Whether the build of the bad commit has written to `outside`."""
 
 
 def end_when_asked() -> None:
@@ -111,7 +116,10 @@ def run_commit(request_file: str) -> None:
     end_when_asked()
     os.environ[SWITCH] = "1"  # nobody asks which files these runs open
     runs = request.earlier
+    runs.is_installed = any(_has_changed(path, request.build_began_ns) for path in request.outside)
     try:
+        if request.must_install and not runs.is_installed:
+            raise RunFailed("its build installs nothing, so today's program would run")
         failed = results_of_reproducer(open_run(Path(request.run)), request.cause)
         with closing(_repeats(request, failed, file.parent)) as repeats:
             for seed in repeats:
@@ -192,6 +200,16 @@ def prepare_world(scenario: Scenario, reach: SshAccess) -> None:
     """Make the world of `scenario` ready in the process of a commit."""
     isolate(scenario)
     prepare(scenario, _log, reach)
+
+
+def _has_changed(path: str, since_ns: int) -> bool:
+    """Return whether a file was written, or one at the top of a package. An installer may set its
+    time of modification, but not that of the last change.
+    """
+    with suppress(OSError):
+        files = filter(Path.is_file, [Path(path), *Path(path).glob("*")])
+        return any(file.stat().st_ctime_ns >= since_ns for file in files)
+    return False
 
 
 def _end_with_parent() -> None:

@@ -208,6 +208,20 @@ class SystemTester(CommitTester, kw_only=True):
     beside: Collection[str]
     """The files of the project that lie outside the repository."""
     overlay: Overlay | None
+    build_began_ns: int = 0
+    must_install: bool | None = None
+    """See `SystemCommitRequest`. It is known after the first commit, which is the bad one."""
+
+    def test(self, commit: str, clean_needed: int | None) -> TestedCommit:
+        """See `CommitTester.test`."""
+        tested = super().test(commit, clean_needed)
+        if self.must_install is None:
+            self.must_install = tested.runs.is_installed
+        return tested
+
+    def _make_runs(self, key: str, request: CommitRequest, log: Path) -> None:
+        of_build = {"build_began_ns": self.build_began_ns, "must_install": bool(self.must_install)}
+        super()._make_runs(key, msgspec.structs.replace(request, **of_build), log)
 
     def _build(self, log: Path) -> str:
         if self.kept is None:
@@ -223,6 +237,7 @@ class SystemTester(CommitTester, kw_only=True):
         return ""
 
     def _try_build(self, log: Path) -> int:
+        self.build_began_ns = log.stat().st_ctime_ns  # files get their times from a coarser clock
         command = guarded_shell(self.build)
         if self.overlay:
             self.overlay.reset()

@@ -200,10 +200,13 @@ def _tester(
         name: file if file in beside else today.rules[file]
         for name, file in project.extensions.items()
     }
-    named = [order.build, *(str(original / name) for name in beside), *project.installed]
+    outside = [*(str(original / name) for name in beside - {*project.written}), *project.installed]
+    named = [order.build, *outside]
     return SystemTester(
         work=run_commit,
-        request=SystemCommitRequest(**question, project=project, extensions=own),
+        request=SystemCommitRequest(
+            **question, project=project, extensions=own, outside=outside if order.build else ()
+        ),
         today=today,
         build=order.build,
         root=root,
