@@ -18,6 +18,7 @@ import msgspec
 from reprise.cluster.atomic_files import make_folders, write_atomically
 from reprise.cluster.decoding import prepared
 from reprise.commands.campaign.nightly.list_progress import read_list
+from reprise.commands.campaign.nightly.own_files import OWN_FILES, OwnFiles
 from reprise.commands.campaign.nightly.search_progress import first_damage
 from reprise.commands.campaign.run.real_worlds import Say
 from reprise.commands.campaign.run.timestamps import start_time_now
@@ -113,7 +114,7 @@ class _Aside:
 
 
 def _can_read(read: Callable[[Any], object], source: object) -> bool:
-    """A file of a newer release is whole, and so is one that the machine does not let us read."""
+    """Raises NewerFormat and OSError, which say nothing against the content."""
     try:
         read(source)
     except NewerFormat:
@@ -123,6 +124,10 @@ def _can_read(read: Callable[[Any], object], source: object) -> bool:
     return True
 
 
+def _reader_of(kind: type) -> Callable[[Path], object]:
+    return lambda file: msgspec.json.decode(file.read_bytes(), type=prepared(kind))
+
+
 def _check_night(night: NightFolder, plan: NightPlan, aside: _Aside) -> None:
     """The journal and the plan come first: the observations are rebuilt from them."""
     if not (whole_lines(night.journal) and _can_read(NightFolder.progress, night)):
@@ -130,6 +135,7 @@ def _check_night(night: NightFolder, plan: NightPlan, aside: _Aside) -> None:
     if not (_can_read(planned_entries, night) and planned_entries(night)):
         aside.replace(night.plan, (_STAND_IN + without_secrets(plan.text)).encode())
     aside.move_damaged([night.results], lambda _: past_of(night.read_results()))
+    aside.move_damaged([night.path / OWN_FILES], _reader_of(OwnFiles))
     for file in sorted(night.path.glob("steps/*/causes-*.json")):
         if not _can_read(read_observation, file):
             _rebuild_observations(night, file.parent)
@@ -158,9 +164,7 @@ def _rebuild_observations(night: NightFolder, step: Path) -> None:
 
 def _check_entries_under_way(night: NightFolder, aside: _Aside) -> None:
     """Check what only the night itself reads, if it is continued. What is lost is done again."""
-    decode_run = msgspec.json.Decoder(prepared(RunLine)).decode
-    runs = night.path.glob("steps/*/run-*.json")
-    aside.move_damaged(runs, lambda file: decode_run(file.read_bytes()))
+    aside.move_damaged(night.path.glob("steps/*/run-*.json"), _reader_of(RunLine))
     aside.move_damaged(night.path.glob("steps/*/list-*.json"), read_list)
     for file in sorted(night.path.glob("steps/*/seeds-*.jsonl")):
         if (offset := first_damage(file)) is not None:

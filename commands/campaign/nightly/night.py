@@ -8,11 +8,13 @@ night. The pages are written after every entry, so that an interrupted night has
 from __future__ import annotations
 
 import time
+from contextlib import suppress
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 
+from reprise.cluster.atomic_files import sync_tree
 from reprise.cluster.systems.secrets_around import secrets_around
 from reprise.cluster.worlds.masked_folder import masking
 from reprise.commands.campaign.nightly.bisecting import bisect_causes
@@ -96,8 +98,9 @@ def _go_on(
             if not built.failure:
                 bisect_causes(plan, night, bar, output.notice)
         except KeyboardInterrupt:  # a CI job that is cancelled keeps only the memory
-            save_memory(store, plan.name, has_ended=False)
-            write_pages(plan, night)
+            with suppress(OSError):  # after a full disk the night would go on
+                save_memory(store, plan.name, has_ended=False)
+                write_pages(plan, night)
             raise
         journal.write(NightEnded())
 
@@ -173,6 +176,7 @@ def _finish_night(plan: NightPlan, night: NightFolder, store: Path, bar: Progres
 
         if write_trends(store, plan.name, night.path / "trends.png"):
             write_pages(plan, night)
+    sync_tree(night.path)  # the logs and copies to which its page links
     if plan.keep_s:
         pruned = prune(night, plan.keep_s, time.time())
         bar.say(

@@ -9,7 +9,6 @@ one would drop the outcomes that arrived with it, and one of those may be a fail
 from __future__ import annotations
 
 import os
-import signal
 import time
 from abc import ABC, abstractmethod
 from collections import deque
@@ -258,7 +257,6 @@ class _Pool(Executor):
         task, error = self.running.pop(future), future.exception()
         if isinstance(error, futures.BrokenExecutor):
             error = WorkerDied("a worker process died")
-            error.exit_code = -signal.SIGKILL  # a pool does not say how, and this is most likely
         return CallEnd(task, future.result() if error is None else None, error)
 
 
