@@ -72,7 +72,7 @@ class NightPlan(msgspec.Struct, frozen=True, kw_only=True):
     bisect_s: float | None = None
     """The time for all bisections; None if the plan leaves that to the night."""
     keep_s: float = 0.0
-    """0: runs that passed are kept for ever."""
+    """0: nights and their runs are kept for ever."""
     build: str = ""
     """The shell command that builds the user's program."""
     keep_variables: frozenset[str] = frozenset()

@@ -86,7 +86,7 @@ class WrittenEntry(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
 
 class _File(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The whole file. `shrink` is the time for each failing run (``0s``: none), `keep` the age up
-    to which runs that passed are kept (empty: for ever), `webhook` an address for the summary.
+    to which nights and runs are kept (empty: for ever), `webhook` an address for the summary.
     `build` is a shell command, and `accept` the file of accepted causes for searches and runs.
     `bisect` is the time to find the commits of all causes (``0s``: none).
     """

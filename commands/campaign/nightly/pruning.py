@@ -124,11 +124,12 @@ def _needed_runs(
 
 def _empty_folder(night: NightFolder, own: OwnFiles, *, is_linked: bool) -> None:
     """The journal goes first: without it no reader takes the rest for a night."""
-    was_whole = night.journal.exists()
     night.journal.unlink(missing_ok=True)
     files = {**own.files}
-    if is_linked and files.pop(night.index.name, None) and was_whole:
-        write_atomically(night.index, _PAGE_OF_A_DELETED_NIGHT)
+    if is_linked and night.index.exists():
+        files.pop(night.index.name, None)
+        if night.index.read_bytes() != _PAGE_OF_A_DELETED_NIGHT:
+            write_atomically(night.index, _PAGE_OF_A_DELETED_NIGHT)
     _remove_unchanged(night.path, files, Store(night.store))
     with suppress(OSError):  # it is gone, or has files of the user
         night.runs.rmdir()

@@ -53,7 +53,7 @@ from reprise.commands.campaign.search.reruns import (
     second_try,
 )
 from reprise.commands.campaign.search.runner import AttemptOrder, AttemptRunner
-from reprise.commands.campaign.search.waiting_states import WaitingStates, WaitStatus
+from reprise.commands.campaign.search.waiting_states import TIMES_KEPT, WaitingStates, WaitStatus
 from reprise.commands.campaign.subjects.catalogue import subject_of
 from reprise.harness.records.explanation import add_to_explanation
 
@@ -128,7 +128,7 @@ class SearchLoop:
         self._is_checked = is_checked(planner.mode.self_check, first - 1)
         self._pending: list[_Pending] = []
         self._unconfirmed: deque[AttemptResult] = deque()
-        self._besides_load_s: list[float] = []
+        self._besides_load_s: deque[float] = deque(maxlen=TIMES_KEPT)
         self._waiting = WaitingStates()
         self._is_too_late = bool(recorder.seeds) and time.time() >= budget.end_s
         self._must_stop = recorder.has_failure and stop_at_first

@@ -84,8 +84,9 @@ class SearchRecorder:
     @property
     def example_and_attempt(self) -> tuple[RunRecord, Attempt] | None:
         """The valid run to show, and what repeats it."""
-        example = self.valid_example
-        return example and (example, self._attempt_of_example or self._planner.attempt_of(example))
+        if (example := self.valid_example) is None:
+            return None
+        return example, self._attempt_of_example or self._planner.attempt_of(example)
 
     @property
     def known_causes(self) -> KnownCauses:

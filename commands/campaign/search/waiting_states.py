@@ -8,6 +8,7 @@ still has its nodes running, so further ones are cut off, and a later recording 
 
 from __future__ import annotations
 
+from collections import deque
 from statistics import median
 from typing import Final, Literal
 
@@ -17,6 +18,8 @@ from reprise.harness.checkers.run.cut_off import STUCK_MIN_S
 
 WaitStatus = Literal["works", "waits", "must end"]
 
+TIMES_KEPT: Final = 1000
+"""A search takes the usual time of a run from so many of the newest."""
 _WAITING_MAX: Final = 3
 _SLOW_MAX: Final = 12
 """So many may wait where long waits end well, and none is cut off there."""
@@ -27,7 +30,7 @@ class WaitingStates:
     """Learns from the states of one search."""
 
     def __init__(self) -> None:
-        self._passed_s: list[float] = []
+        self._passed_s: deque[float] = deque(maxlen=TIMES_KEPT)
         self.slowest_s = 0.0
         """How long the slowest took that has passed."""
         self.may_end_well = False
