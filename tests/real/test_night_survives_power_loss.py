@@ -88,4 +88,4 @@ def test_no_crash_of_a_night_that_shrinks_breaks_the_next_or_hides_a_bug(tmp_pat
     plan = write_plan(tmp_path / "first.toml", 'shrink = "5s"')
     following = write_plan(tmp_path / "next.toml", 'build = "false"')
 
-    explore(plan, lambda store: nightly(following, store, "--quiet"), budget="15m")
+    explore(plan, lambda store: nightly(following, store, "--quiet"), budget="50m")
