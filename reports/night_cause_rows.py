@@ -1,6 +1,6 @@
-"""Build a `CauseRow` for each cause of failure (a distinct bug) that the nightly runs of a plan
-know: its state, such as new, open or fixed, its reproducer, the guilty commit, and the commands to
-repeat it. The night's page, summary, JUnit and JSON all show these rows.
+"""Build a `CauseRow` for each cause of failure that the nightly runs of a plan know: its state,
+such as new, open or fixed, its reproducer, the guilty commit, and the commands to repeat it. A
+cause is a symptom of a bug (`night_bug_rows`). The night's page, summary, JUnit and JSON show them.
 
 A row holds all that is shown, so ``reprise serve`` needs only the results of the newest night.
 """
@@ -10,7 +10,6 @@ from __future__ import annotations
 import os
 import shlex
 import tomllib
-from collections import Counter
 from collections.abc import Sequence
 from contextlib import suppress
 from functools import lru_cache
@@ -28,7 +27,6 @@ from reprise.harness.checkers.accept_entries import without_covered
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.finding_order import after_meaning, summary
 from reprise.harness.checkers.signature import Cause
-from reprise.harness.checkers.traits import PROMISES
 from reprise.harness.errors import HarnessError
 from reprise.harness.fault_names import (
     fault_name,
@@ -40,6 +38,7 @@ from reprise.harness.records.crash_causes import read_cause
 from reprise.harness.records.explanation import read_explanation
 from reprise.harness.records.failure_cause import signatures_of
 from reprise.harness.records.night_bisections import read_bisection
+from reprise.harness.records.night_bugs import order_of_study
 from reprise.harness.records.night_causes import (
     FAILING,
     MARKS_KEPT,
@@ -48,12 +47,12 @@ from reprise.harness.records.night_causes import (
     CauseState,
     KnownCause,
     NightStamp,
+    has_enough_clean_runs,
     needed_of_reproducer,
     needed_of_search,
 )
 from reprise.harness.records.night_evidence import Sample, digest
 from reprise.harness.records.night_folder import NightFolder
-from reprise.harness.records.night_memory import read_memory
 from reprise.harness.records.night_plan import NightPlan, PlanEntry
 from reprise.harness.records.project import read_project
 from reprise.harness.records.shrunk import TEST_FILE, shrunk_for
@@ -62,7 +61,6 @@ from reprise.reports.bisection_text import cure_lines, without_commit
 from reprise.reports.findings import CardLine
 from reprise.reports.key_steps import key_steps
 from reprise.reports.loading import read_run, write_report
-from reprise.reports.night_cards import CardFacts, first_of_cards
 from reprise.reports.term_explanations import explained
 from reprise.reports.verdicts import planted_bug, portable_command, shrink_command
 from reprise.reports.wording import counted, start_phrase
@@ -121,13 +119,10 @@ class CauseRow(msgspec.Struct, frozen=True, kw_only=True):
     bisection: Bisection | None = None
     not_bisected: str = ""
     """Why a cause that fails the night has no `bisection`."""
+    bug: str = ""
+    """The name of the bug whose symptom it is."""
     card: str = ""
-    """The `id` of the cause that leads its card, see `reports.night_cards`."""
-
-    @property
-    def leads_card(self) -> bool:
-        """Whether it is the first cause of its bug."""
-        return self.card == self.id
+    """The `id` of the cause that leads that bug."""
 
     @property
     def why_no_commit(self) -> str:
@@ -174,14 +169,16 @@ class CauseRow(msgspec.Struct, frozen=True, kw_only=True):
         ] or ["not measured"]
 
 
-def cause_rows(plan: NightPlan, night: NightFolder, *, is_portable: bool) -> list[CauseRow]:
+def cause_rows(
+    plan: NightPlan, night: NightFolder, memory: CauseMemory, *, is_portable: bool
+) -> list[CauseRow]:
     """Return all causes of `plan`, those first that need attention. Missing reports are written."""
     steps = {step.name: step for step in plan.steps}
-    expects: dict[str, str] = {step.name: step.expect for step in plan.steps}
-    memory = replace(read_memory(night.store, plan.name), expects=expects)
+    leads = {cause.bug: _id_of(cause) for cause in memory.causes if cause.is_lead}
     rows = []
-    for cause in sorted(memory.causes, key=lambda cause: PROMISES.index(cause.example.promise)):
+    for cause in sorted(memory.causes, key=order_of_study):
         row = _row(cause, memory, night.path.name, steps.get(cause.entry))
+        row = replace(row, card=leads[cause.bug])
         kept = read_bisection(night.store, plan.name, cause)
         if row.fails_night or (kept.result and kept.result.commit):
             row = replace(row, bisection=kept.result, not_bisected=kept.reason)
@@ -198,30 +195,12 @@ def cause_rows(plan: NightPlan, night: NightFolder, *, is_portable: bool) -> lis
             row = replace(row, report=str(night.store / row.report))
         rows.append(row)
     rows.sort(key=lambda row: (row.is_history, not row.fails_night, STATES.index(row.state)))
-    leaders = first_of_cards([_card_facts(row, night.store) for row in rows])
-    rows = [replace(row, card=leaders[row.id]) for row in rows]
-    cards = [*dict.fromkeys(row.card for row in rows)]
-    return sorted(rows, key=lambda row: (cards.index(row.card), not row.leads_card))
-
-
-def causes_phrase(causes: Sequence[CauseRow], noun: str = "") -> str:
-    """Count causes by their state: ``1 new, 2 open``, or with a `noun` ``1 cause is new, ...``."""
-    counts = Counter(cause.state for cause in causes if not cause.is_history)
-    states = [state for state in STATES if counts[state]]
-    parts = [f"{counts[state]} {state}" for state in states]
-    if noun and states:
-        first = counts[states[0]]
-        parts[0] = f"{counted(first, noun)} {'is' if first == 1 else 'are'} {states[0]}"
-    history = [cause.state for cause in causes if cause.is_history]
-    if fixed := history.count("fixed"):
-        parts.append(f"{fixed} fixed earlier")
-    if untested := len(history) - fixed:
-        parts.append(f"{untested} not fixed, but no longer in the plan")
-    return ", ".join(parts)
+    bugs = [*dict.fromkeys(row.bug for row in rows)]
+    return sorted(rows, key=lambda row: (bugs.index(row.bug), row.card != row.id))
 
 
 def cause_lines(cause: CauseRow, others: Sequence[CauseRow] = ()) -> list[str]:
-    """Return the text below the signatures of a cause and of the `others` on its card."""
+    """Return the text below the signatures of a cause and of the `others` of its bug."""
     lines = [cause.what, f"in {cause.entry}; {cause.since}; rate: {', '.join(cause.rates)}"]
     lines += [cause.status] if cause.status else []
     lines += [f"last good commit: {cause.good_commit[:7]}"] if cause.good_commit else []
@@ -238,13 +217,10 @@ def cause_lines(cause: CauseRow, others: Sequence[CauseRow] = ()) -> list[str]:
 
 
 def commit_lines(cause: CauseRow) -> list[str]:
-    """Return the guilty change, or else the commits that may have it."""
+    """Return the guilty hunks, or else the commits that may have them."""
     result = cause.bisection
     if result and result.commit:
-        guilty = f"{result.commit[:7]} {result.candidates[result.commit]}"
-        hunks = cure_lines(result.cure) if result.cure else []
-        when = "before that" if result.oldest_bad else "since then"
-        return [f"  guilty commit {when}: {guilty}", *(f"  {line}" for line in hunks)]
+        return cure_lines(result.cure) if result.cure else []
     lines = [cause.why_no_commit] if cause.why_no_commit else []
     commits = [*result.candidates.items()] if result else []
     is_older = result is not None and (result.end == "already there" or bool(result.oldest_bad))
@@ -258,15 +234,8 @@ def commit_lines(cause: CauseRow) -> list[str]:
     return [*lines, cause.changes.remark] if cause.changes and cause.changes.remark else lines
 
 
-def _card_facts(row: CauseRow, store: Path) -> CardFacts:
-    signatures: Sequence[str] = ()
-    if row.fails_night and row.run:
-        with suppress(HarnessError, OSError):  # an exploration has no such run
-            signatures = signatures_of(RunFolder(store / row.run).read_results())
-    section = (row.is_history, row.fails_night, row.state if not row.fails_night else "")
-    return CardFacts(
-        row.id, section, row.bisection, {digest([row.entry, signature]) for signature in signatures}
-    )
+def _id_of(cause: KnownCause) -> str:
+    return digest([cause.entry, cause.signature])
 
 
 def _row(cause: KnownCause, memory: CauseMemory, night: str, step: PlanEntry | None) -> CauseRow:
@@ -280,7 +249,8 @@ def _row(cause: KnownCause, memory: CauseMemory, night: str, step: PlanEntry | N
     scenarios = step.scenarios if step else ()
     file = "a file that you give as --accept" if cause.example.world else "the plan's accept file"
     return CauseRow(
-        id=digest([cause.entry, cause.signature]),
+        id=_id_of(cause),
+        bug=cause.bug,
         cause=cause.example.cause,
         signature=cause.signature,
         entry=cause.entry,
@@ -297,7 +267,7 @@ def _row(cause: KnownCause, memory: CauseMemory, night: str, step: PlanEntry | N
         search=cause.search,
         reproducer=cause.reproducer,
         nights=dict(zip(nights, marks, strict=True)),
-        good_commit=cause.good_commit if cause.state != "fixed" else "",
+        good_commit="" if cause.state == "fixed" or cause.origin.hidden_by else cause.good_commit,
         planted=next((planted_bug(scenario.bug, scenario.compat) for scenario in scenarios), ""),
         accept_lines=tuple(without_covered(lines)) if cause.example.world else lines,
         accept_file=Path(step.accept).name if step and step.accept else file,
@@ -310,7 +280,8 @@ def _status(cause: KnownCause, step: PlanEntry | None, *, is_seen: bool) -> list
         return [f"“{cause.entry}” is no longer in the plan."]
     if cause.state == "fixed":
         changes = f" ({cause.changes})" if cause.changes else ""
-        sentences = [f"The program has changed{changes}. {_clean_runs(cause)}"]
+        proof = _clean_runs(cause) if has_enough_clean_runs(cause) else "It has gone with its bug."
+        sentences = [f"The program has changed{changes}. {proof}"]
         if step.accept and any(
             cause.is_accepted_by(scenario.accept) for scenario in step.scenarios
         ):
@@ -322,7 +293,9 @@ def _status(cause: KnownCause, step: PlanEntry | None, *, is_seen: bool) -> list
         sentences.append(f"The plan expects “{cause.entry}” to fail.")
     if cause.state == "new" and cause.first_seen.night != cause.last_seen.night:
         sentences.append("It was accepted, but has now shown in a way that no line covers.")
-    if not is_seen and cause.has_changed:
+    if not is_seen and not cause.is_lead:
+        sentences.append("It was not seen tonight. It is fixed when its bug is.")
+    elif not is_seen and cause.has_changed:
         sentences.append(f"It was not seen tonight, but is not yet fixed. {_clean_runs(cause)}")
         if cause.example.can_run and not cause.trusts_reproducer:
             sentences.append(
@@ -336,6 +309,11 @@ def _status(cause: KnownCause, step: PlanEntry | None, *, is_seen: bool) -> list
     is_as_before = not is_seen or cause.first_seen.program == cause.last_seen.program
     if cause.state == "open" and is_as_before and not cause.has_changed:
         sentences.append(f"Compared, and unchanged: {cause.program.words}.")
+    if (blame := cause.origin.blame) and blame.rewritten_by:
+        sentences.append(f"{blame.rewritten_by[:7]} has rewritten its guilty lines, and it stays.")
+    if cause.origin.hidden_by and not (blame and blame.rewritten_by):
+        earlier = cause.origin.hidden_by[-1].commit[:7]
+        sentences.append(f"It was hidden by a bug of {earlier}, whose guilty lines are gone.")
     if cause.problem and not is_seen:
         sentences.append(f"Its reproducer gave no result: {cause.problem}")
     return sentences

@@ -10,6 +10,7 @@ from xml.etree.ElementTree import Element, SubElement, tostring
 
 from reprise.harness.history.shown import printable
 from reprise.harness.records.night_progress import RunLine
+from reprise.reports.night_bug_rows import bug_lines
 from reprise.reports.night_cause_rows import cause_lines
 from reprise.reports.night_summary import NightRow, NightView, folder_in_store, verdict_of
 from reprise.reports.verdicts import portable_command
@@ -64,11 +65,12 @@ def _run_line(run: RunLine) -> str:
 
 def _cause_cases(view: NightView) -> list[Element]:
     """A cause fails if it fails the night, passes if it is fixed, and is skipped otherwise."""
-    cases = []
+    cases, bugs = [], {bug.name: bug for bug in view.bugs}
     for cause in view.causes:
         group = f"{view.name}.causes.{cause.entry}"
         case = Element("testcase", classname=group, name=cause.signature, time="0")
-        message, details = f"{cause.state}: {cause.what}", "\n".join(cause_lines(cause))
+        row = [line.strip() for line in bug_lines(bugs[cause.bug])]
+        message, details = f"{cause.state}: {cause.what}", "\n".join([*row, *cause_lines(cause)])
         if cause.fails_night:
             SubElement(case, "failure", type=cause.state, message=message).text = details
         else:

@@ -1,7 +1,7 @@
 """Write the pages of a nightly run into its folder: index.html, junit.xml, summary.txt,
 results.json.
 
-`night_summary` and `night_cause_rows` compute the content.
+`night_summary`, `night_bug_rows` and `night_cause_rows` compute the content.
 
 Texts name files relative to the store, so that they are true for every copy of it;
 results.json has absolute paths too, for programs on this machine.
@@ -23,13 +23,15 @@ from reprise.harness.errors import UserMistake
 from reprise.harness.history.shown import printable
 from reprise.harness.own_release import describe_release
 from reprise.harness.records.night_folder import NightFolder, nights_of
+from reprise.harness.records.night_memory import read_memory
 from reprise.harness.records.night_plan import NightPlan
 from reprise.harness.records.night_progress import RunLine
 from reprise.harness.run_result import Guarantee, RunResult
 from reprise.harness.version import FORMAT
 from reprise.reports.guarantee_status import GuaranteeStatus
 from reprise.reports.guarantees import guarantee_table, guarantees
-from reprise.reports.night_cause_rows import cause_lines, cause_rows, causes_phrase
+from reprise.reports.night_bug_rows import bug_lines, bug_rows, bugs_phrase, symptoms_of
+from reprise.reports.night_cause_rows import cause_lines, cause_rows
 from reprise.reports.night_details import details, shrunk_page
 from reprise.reports.night_guarantees import further_evidence, night_standing
 from reprise.reports.night_junit import render_junit
@@ -58,7 +60,7 @@ __all__ = [
 ]
 
 _DETAILED_MAX = 8
-"""The summary must fit into a chat, so further causes have one line each."""
+"""The summary must fit into a chat, so further bugs have only their rows."""
 
 _TONES = {
     "error": "invalid",
@@ -108,7 +110,7 @@ def render_night(view: NightView, folder: Path) -> str:
         verdict_of=verdict_of,
         unexpected=_unexpected,
         unexplained=partial(_unexplained, view),
-        causes_phrase=causes_phrase,
+        bugs_phrase=bugs_phrase,
         in_store=lambda name: _link(folder.parents[2] / name, folder),
         details=details,
         account_of=account_of,
@@ -163,18 +165,37 @@ def _shrink_command(run: RunLine) -> str:
 
 def view_of(plan: NightPlan, night: NightFolder, *, is_portable: bool = True) -> NightView:
     """Return the content of the pages; if it `is_portable`, for any copy of the store."""
-    causes = cause_rows(plan, night, is_portable=is_portable)
-    past = _past(plan, night)
-    return night_view(plan, night.progress(), started=night.path.name, past=past, causes=causes)
+    expects: dict[str, str] = {step.name: step.expect for step in plan.steps}
+    memory = msgspec.structs.replace(read_memory(night.store, plan.name), expects=expects)
+    causes = cause_rows(plan, night, memory, is_portable=is_portable)
+    return night_view(
+        plan,
+        night.progress(),
+        started=night.path.name,
+        past=_past(plan, night),
+        bugs=bug_rows(memory, causes, night.path.name, night.store),
+        causes=causes,
+    )
 
 
 def render_summary(view: NightView, index: Path, *, is_portable: bool = True) -> str:
-    """Return the run as a few lines of text; if it `is_portable`, for any copy of its store."""
-    lines = [heading_of(view)]
+    """Return the run as a few lines of text; if it `is_portable`, for any copy of its store.
+
+    A chat may cut it, so the answer comes first.
+    """
+    lines = [heading_of(view), *answer_lines(view)]
+    lines += ["entries:"] if lines[1:] else []
     for row in view.rows:
         lines += entry_lines(view, row, is_portable=is_portable)
-    lines += _summary_of_causes(view) if view.causes else []
+    lines += _details_of_bugs(view)
     return printable("\n".join([*lines, *tested_code_lines(view), f"  index: {index}", ""]))
+
+
+def answer_lines(view: NightView) -> list[str]:
+    """Return a row for each bug that is open or was fixed tonight, and what was tested less."""
+    lines = [f"bugs: {bugs_phrase(view.bugs)}"] if view.bugs else []
+    lines += [line for bug in view.bugs if bug.is_listed for line in bug_lines(bug)]
+    return [*lines, *(row.tested_less for row in view.rows if row.tested_less)]
 
 
 def heading_of(view: NightView) -> str:
@@ -216,20 +237,15 @@ def tested_code_lines(view: NightView) -> list[str]:
     ]
 
 
-def _summary_of_causes(view: NightView) -> list[str]:
-    lines = [f"causes: {causes_phrase(view.causes)}"]
-    # The line above counts the accepted causes, and the page has their details.
-    listed = [cause for cause in view.causes if not cause.is_history and cause.state != "accepted"]
-    for number, first in enumerate(cause for cause in listed if cause.leads_card):
-        if number == _DETAILED_MAX:
-            lines.append("  the page has the details of these:")
-        others = [cause for cause in listed if cause.card == first.id and cause is not first]
-        for cause in (first, *others):
-            state = cause.state.upper() if cause.fails_night else cause.state
-            lines.append(f"  {state:<10}  {cause.signature}")
-        if number < _DETAILED_MAX:
-            lines += [f"{'':<14}{line}" for line in cause_lines(first, others)]
-    return lines
+def _details_of_bugs(view: NightView) -> list[str]:
+    listed = [bug for bug in view.bugs if bug.is_listed and bug.causes]
+    lines = ["causes:"] if listed else []
+    for bug in listed[:_DETAILED_MAX]:
+        lead, *others = symptoms = symptoms_of(bug, view.causes)
+        signatures = dict.fromkeys(cause.signature for cause in symptoms)
+        lines += [f"  {bug.name}: {signature}" for signature in signatures]
+        lines += [f"{'':<14}{line}" for line in dict.fromkeys(cause_lines(lead, others))]
+    return [*lines, "  the page has those of the other bugs"] if listed[_DETAILED_MAX:] else lines
 
 
 def _results(view: NightView, night: NightFolder) -> dict[str, Any]:
@@ -247,6 +263,7 @@ def _results(view: NightView, night: NightFolder) -> dict[str, Any]:
         "entries": [_entry(row) for row in view.rows],
         "commits": view.commits,
         "why_no_commits": view.why_no_commits,
+        "bugs": view.bugs,
         "causes": view.causes,
     }
 

@@ -8,6 +8,7 @@ JSON. Paths are absolute.
 from collections import Counter
 from collections.abc import Mapping, Sequence
 from pathlib import Path
+from statistics import median_low
 from typing import Any, Final
 
 import msgspec
@@ -18,6 +19,7 @@ from reprise.harness.records.night_plan import NightPlan, PlanEntry
 from reprise.harness.records.night_progress import EntryOutcome, NightProgress, RunLine, grade
 from reprise.harness.run_result import Summary
 from reprise.reports.accounts import runs_phrase, thin_phrase
+from reprise.reports.night_bug_rows import BugRow
 from reprise.reports.night_cause_rows import CauseRow
 from reprise.reports.tested import states_phrase
 from reprise.reports.verdicts import planted_bug
@@ -26,6 +28,10 @@ from reprise.reports.wording import counted
 GRADES: Final = ("error", "failed", "unknown", "unfinished", "passed", "skipped")
 """The possible results of an entry, in the order in which rows are shown."""
 PAST_SHOWN: Final = 14
+_FAR_LESS: Final = 1 / 4
+"""An entry says so if it has made less than this share of its usual operations. Other seeds and a
+busy machine easily cost a half.
+"""
 
 
 class NightRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -43,7 +49,7 @@ class NightRow(msgspec.Struct, frozen=True, kw_only=True):
     runs: tuple[RunLine, ...]
     past: tuple[str, ...] = ()
     new: bool = False
-    """Whether it has a cause that is new or back, or did not pass for another reason and had
+    """Whether it has a bug that is new or back, or did not pass for another reason and had
     another grade the night before. Never in a plan's first night.
     """
     since: str = ""
@@ -53,6 +59,8 @@ class NightRow(msgspec.Struct, frozen=True, kw_only=True):
     """The bug that the plan planted in the nodes."""
     flaky: str = ""
     """How often it did not pass, if it passed at other times."""
+    tested_less: str = ""
+    """A sentence, if it has passed with far fewer operations than in the nights before."""
 
 
 class PastNight(msgspec.Struct, frozen=True, kw_only=True):
@@ -65,6 +73,8 @@ class PastNight(msgspec.Struct, frozen=True, kw_only=True):
     grades: dict[str, str]
     index: str
     code: str = ""
+    operations: dict[str, int] = {}
+    """Entry -> how many operations have succeeded, if all its runs were valid."""
 
 
 class NightView(msgspec.Struct, frozen=True, kw_only=True):
@@ -79,6 +89,9 @@ class NightView(msgspec.Struct, frozen=True, kw_only=True):
     rows: tuple[NightRow, ...]
     counts: dict[str, int]
     past: tuple[PastNight, ...]
+    is_first: bool = False
+    """Whether the plan has had no earlier night."""
+    bugs: tuple[BugRow, ...] = ()
     causes: tuple[CauseRow, ...] = ()
     commits: tuple[Commit, ...] = ()
     """Those of the user's project; entries may test several repositories."""
@@ -92,14 +105,24 @@ def night_view(
     *,
     started: str,
     past: Sequence[PastNight],
+    bugs: Sequence[BugRow] = (),
     causes: Sequence[CauseRow] = (),
 ) -> NightView:
     """Return the summary. `started` is in the notation of the store; `past` holds earlier nightly
     runs, newest first.
     """
     shown = tuple(past[:PAST_SHOWN])
+    # The memory also knows the nights whose folders are gone.
+    is_first = not past and all(len(cause.nights) <= 1 for cause in causes)
     rows = [
-        _row(at, step, progress.outcomes.get(at), shown, causes)
+        _row(
+            at,
+            step,
+            progress.outcomes.get(at),
+            shown,
+            _failing(step, bugs, causes),
+            is_first=is_first,
+        )
         for at, step in enumerate(plan.steps)
     ]
     counts = Counter(row.grade for row in rows)
@@ -111,6 +134,8 @@ def night_view(
         rows=tuple(sorted(rows, key=lambda row: (not row.new, GRADES.index(row.grade)))),
         counts={grade: counts[grade] for grade in GRADES if counts[grade]},
         past=shown,
+        is_first=is_first,
+        bugs=tuple(bugs),
         causes=tuple(causes),
         commits=tuple(dict.fromkeys(step.commit for step in plan.steps if step.commit.id)),
         why_no_commits=tuple(
@@ -127,6 +152,11 @@ def past_of(results: Mapping[str, Any]) -> PastNight:
         grades={entry["name"]: entry["grade"] for entry in results["entries"]},
         index=results["index"],
         code=results["code"],
+        operations={
+            entry["name"]: sum(run.get("all_operations", 0) for run in entry["runs"])
+            for entry in results["entries"]
+            if all(run["valid"] is True for run in entry["runs"])
+        },
     )
 
 
@@ -140,23 +170,29 @@ def verdict_of(run: RunLine) -> str:
     return verdict_word(run.valid)
 
 
+def _failing(step: PlanEntry, bugs: Sequence[BugRow], causes: Sequence[CauseRow]) -> list[BugRow]:
+    names = {cause.bug for cause in causes if cause.entry == step.name and cause.fails_night}
+    return [bug for bug in bugs if bug.name in names]
+
+
 def _row(
     number: int,
     step: PlanEntry,
     outcome: EntryOutcome | None,
     past: Sequence[PastNight],
-    causes: Sequence[CauseRow],
+    failing: Sequence[BugRow],
+    *,
+    is_first: bool,
 ) -> NightRow:
-    failing = [cause for cause in causes if cause.entry == step.name and cause.fails_night]
     now = "unfinished" if outcome is None else grade(step, outcome)
     message = _description(step, outcome)
     if failing and now in ("passed", "unknown", "skipped"):
         own = "it was skipped" if now == "skipped" else "its own runs"
-        now, message = "failed", f"{counted(len(failing), 'cause')} still open; {own}: {message}"
+        now, message = "failed", f"{counted(len(failing), 'bug')} still open; {own}: {message}"
     before = past[0].grades.get(step.name) if past else now
     is_new = now not in {"passed", "unfinished", "skipped", before}
     if failing and now == "failed":
-        is_new = any(cause.state != "open" and len(cause.nights) > 1 for cause in failing)
+        is_new = not is_first and any(bug.state != "open" for bug in failing)
     grades = [night.grades[step.name] for night in past if step.name in night.grades]
     runs = outcome.runs if outcome else ()
     since = f"The night before: {before or 'not in the plan'}" if past else "No earlier night"
@@ -171,6 +207,7 @@ def _row(
         grade=now,
         new=is_new,
         flaky=_flaky([now, *grades]),
+        tested_less=_tested_less(step.name, runs, past),
         expect=step.expect,
         words=message,
         wall_s=0.0 if outcome is None else outcome.wall_s,
@@ -179,6 +216,20 @@ def _row(
         past=tuple(
             night.grades[step.name] for night in reversed(past) if step.name in night.grades
         ),
+    )
+
+
+def _tested_less(entry: str, runs: Sequence[RunLine], past: Sequence[PastNight]) -> str:
+    """A run that has failed may have ended early, so only valid ones are compared."""
+    earlier = [count for night in past if (count := night.operations.get(entry))]
+    if not earlier or not runs or any(run.valid is not True for run in runs):
+        return ""
+    tonight, usual = sum(run.all_operations for run in runs), median_low(earlier)
+    if tonight >= _FAR_LESS * usual:
+        return ""
+    return (
+        f"“{entry}” has tested far less than before: its successful operations fell "
+        f"from {usual:,} to {tonight:,}."
     )
 
 

@@ -1,5 +1,5 @@
-"""Format the summary of a nightly run for the terminal: the entries of its plan, and the causes of
-failure that they found. If it has failed, that fits into one screen.
+"""Format the summary of a nightly run for the terminal: the bugs that it knows, and the entries of
+its plan. If it has failed, that fits into one screen.
 """
 
 from pathlib import Path
@@ -7,7 +7,8 @@ from typing import Final
 
 from reprise.commands.cli.fitting import Block, Need, Verbatim, fitted, from_here, narrowed
 from reprise.commands.cli.wrapping import wrapped
-from reprise.reports.night_cause_rows import CauseRow, causes_phrase, commit_lines
+from reprise.reports.night_bug_rows import BugRow, bug_lines, bugs_phrase, symptoms_of
+from reprise.reports.night_cause_rows import CauseRow, commit_lines
 from reprise.reports.night_page import entry_lines, heading_of, render_summary, tested_code_lines
 from reprise.reports.night_summary import NightRow, NightView
 
@@ -21,15 +22,16 @@ def night_lines(view: NightView, index: Path) -> list[str]:
     """Return the lines for a `view` whose paths open from here."""
     if not view.counts.keys() & {"failed", "error"}:
         return [*map(from_here, render_summary(view, index, is_portable=False).splitlines())]
-    listed = [cause for cause in view.causes if not cause.is_history and cause.state != "accepted"]
     blocks = [Block(Need.ALWAYS, [heading_of(view)])]
+    if view.bugs:
+        blocks.append(Block(Need.ALWAYS, [f"bugs: {bugs_phrase(view.bugs)}"]))
+    for number, bug in enumerate(bug for bug in view.bugs if bug.is_listed):
+        blocks += _of_bug(bug, symptoms_of(bug, view.causes), is_first=not number)
+    for row in view.rows:
+        blocks += [Block(Need.ALWAYS, wrapped("", row.tested_less))] if row.tested_less else []
+    blocks += [Block(Need.EVIDENCE, ["entries:"])] if view.bugs else []
     for row in view.rows:
         blocks += _of_entry(view, row)
-    if view.causes:
-        blocks.append(Block(Need.ALWAYS, [f"causes: {causes_phrase(view.causes)}"]))
-    for number, first in enumerate(cause for cause in listed if cause.leads_card):
-        others = [cause for cause in listed if cause.card == first.id and cause is not first]
-        blocks += _of_card(first, others, is_first=not number)
     blocks.append(Block(Need.SETTING, tested_code_lines(view)))
     blocks.append(Block(Need.ALWAYS, [Verbatim(f"  index: {index}")]))
     return fitted(blocks, more=", or summary.txt beside it")
@@ -46,26 +48,24 @@ def _of_entry(view: NightView, row: NightRow) -> list[Block]:
     return [Block(Need.EVIDENCE, lines), Block(Need.EVIDENCE, below)]
 
 
-def _of_card(cause: CauseRow, others: list[CauseRow], *, is_first: bool) -> list[Block]:
-    signatures = [
-        Verbatim(f"  {row.state.upper() if row.fails_night else row.state:<10}  {row.signature}")
-        for row in (cause, *others)
-    ]
-    finding_lines = wrapped(_INDENT, " ".join(cause.what.split()), _LINES_OF_FINDING)
-    if cause.state != "fixed":
-        finding_lines += wrapped(_INDENT, _last_fault(cause), 2)
-        if cause.good_commit:
-            finding_lines.append(f"{_INDENT}last good commit: {cause.good_commit[:7]}")
-        finding_lines += [_INDENT + line.strip() for line in commit_lines(cause)]
-    if cause.fails_night and (command := cause.commands.get("reproduce")):
-        finding_lines.append(Verbatim(f"{_INDENT}reproduce: {command}"))
-    remarks = wrapped(_INDENT, f"in {cause.entry}: {cause.status or cause.since}")
-    need = Need.ALWAYS if is_first else Need.DETAIL if cause.fails_night else Need.CONTEXT
+def _of_bug(bug: BugRow, symptoms: list[CauseRow], *, is_first: bool) -> list[Block]:
+    heading, *below = bug_lines(bug)
+    row = [Verbatim(heading), *(Verbatim(_INDENT + line.lstrip()) for line in below)]
+    blocks = [Block(Need.ALWAYS if is_first else Need.EVIDENCE, row)]
+    if not bug.fails_night:
+        return blocks
+    lead = symptoms[0]
+    finding_lines = wrapped(_INDENT, " ".join(lead.what.split()), _LINES_OF_FINDING)
+    finding_lines += wrapped(_INDENT, _last_fault(lead), 2)
+    if lead.good_commit and not bug.blame:
+        finding_lines.append(f"{_INDENT}last good commit: {lead.good_commit[:7]}")
+    finding_lines += [_INDENT + line.strip() for line in commit_lines(lead)]
+    signatures = dict.fromkeys(cause.signature for cause in symptoms)
     return [
-        Block(max(need, Need.EVIDENCE), signatures[:1]),
-        Block(need, finding_lines),
-        Block(Need.DETAIL, [f"{_INDENT}on the same card:", *signatures[1:]] if others else []),
-        Block(Need.CONTEXT, remarks),
+        *blocks,
+        Block(Need.ALWAYS if is_first else Need.DETAIL, finding_lines),
+        Block(Need.DETAIL, [Verbatim(f"{_INDENT}cause: {text}") for text in signatures]),
+        Block(Need.CONTEXT, wrapped(_INDENT, f"in {lead.entry}: {lead.status or lead.since}")),
     ]
 
 

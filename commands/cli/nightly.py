@@ -50,7 +50,7 @@ def command(
     """Run PLAN, a list of searches, runs and explorations with a time budget each. Continue it if
     it was interrupted.
 
-    Write an index page, JUnit XML and a text summary to STORE/nights. They list every cause as
+    Write an index page, JUnit XML and a text summary to STORE/nights. They list every bug as
     new, open, accepted, fixed or back. The exit code is that of the worst entry.
     """
     from reprise.commands.campaign.nightly.announcing import announcing

@@ -1,4 +1,4 @@
-"""The state machine by which nightly runs track each bug (*cause*) from night to night. Pure.
+"""The state machine by which nightly runs track each *cause* of failure from night to night. Pure.
 
     new ──► open ──► fixed ──► back ──► open
              ▲ ▼       ▲
@@ -14,6 +14,7 @@ Another release of Reprise may turn a reproducer into other runs, which miss the
 upgrade its clean runs count only once it has failed again.
 
 Causes belong to one *entry* of the nightly plan, because two entries may test different programs.
+`night_bugs` joins those that are symptoms of one mistake.
 """
 
 from __future__ import annotations
@@ -34,6 +35,7 @@ from reprise.harness.records.cause_matching import (
     stands_for,
 )
 from reprise.harness.records.confidence import clean_runs_needed
+from reprise.harness.records.night_blame import Blame, Origin
 from reprise.harness.records.night_contents import some_names
 from reprise.harness.records.night_evidence import (
     Commit,
@@ -101,6 +103,11 @@ class KnownCause(msgspec.Struct, frozen=True, kw_only=True):
     """Why the reproducer gave no result in the last night."""
     marks: tuple[Mark, ...] = ()
     """One for each of the last nights, the newest last."""
+    bug: str = ""
+    """The name of the bug whose symptom it is."""
+    is_lead: bool = False
+    """Whether its runs stand for all symptoms of that bug."""
+    origin: Origin = Origin()
 
     @property
     def signature(self) -> str:
@@ -142,11 +149,29 @@ class KnownCause(msgspec.Struct, frozen=True, kw_only=True):
         return has_lines(seen, self.example.accept_lines) or self.is_accepted_by(accept)
 
 
+class Bug(msgspec.Struct, frozen=True, kw_only=True):
+    """One mistake in the program, across entries and nights. Its symptoms have its `name`."""
+
+    name: str
+    title: str
+    state: CauseState
+    first_seen: NightStamp
+    fixed: NightStamp | None = None
+    """When it was last declared fixed."""
+    blame: Blame | None = None
+    other_names: tuple[str, ...] = ()
+    """Those of the bugs that have turned out to be this one."""
+    is_replaced: bool = False
+    """Whether it has ended with its guilty hunks, and what still shows is another bug."""
+
+
 class CauseMemory(msgspec.Struct, frozen=True, kw_only=True):
     """What the `nights` of one plan have shown."""
 
     nights: tuple[str, ...] = ()
     causes: tuple[KnownCause, ...] = ()
+    bugs: tuple[Bug, ...] = ()
+    """The oldest first."""
     expects: dict[str, str] = {}
     """The entries of the last night, with the verdicts that they expect."""
     commits: dict[str, tuple[str, ...]] = {}
@@ -156,6 +181,11 @@ class CauseMemory(msgspec.Struct, frozen=True, kw_only=True):
     def of_entry(self, entry: str) -> list[KnownCause]:
         """Return the causes of one entry."""
         return [cause for cause in self.causes if cause.entry == entry]
+
+    def symptoms_of(self, bug: Bug) -> list[KnownCause]:
+        """Return the causes of `bug`, its lead first."""
+        symptoms = [cause for cause in self.causes if cause.bug == bug.name]
+        return sorted(symptoms, key=lambda cause: not cause.is_lead)
 
     def fails_night(self, cause: KnownCause) -> bool:
         """Return whether `cause` is open, in an entry that still exists and expects no failure."""
@@ -191,8 +221,9 @@ def after_night(
         causes += known.values()
         if own and own[-1].commit.id:
             commits[entry] = (tonight.good_commit, own[-1].commit.id)
-    return CauseMemory(
-        nights=(*memory.nights, night), causes=tuple(causes), expects={**expects}, commits=commits
+    nights = (*memory.nights, night)
+    return replace(
+        memory, nights=nights, causes=tuple(causes), expects={**expects}, commits=commits
     )
 
 
@@ -218,6 +249,14 @@ def needed_of_search(cause: KnownCause) -> int | None:
     if not search.hits:
         return None
     return 1 if search.is_exhaustive else clean_runs_needed(search.hits, search.runs)
+
+
+def has_enough_clean_runs(cause: KnownCause) -> bool:
+    """Return whether its own runs on a changed program show that `cause` is fixed."""
+    of_search = needed_of_search(cause)
+    if of_search is not None and cause.search.clean >= of_search:
+        return True
+    return cause.trusts_reproducer and cause.reproducer.clean >= needed_of_reproducer(cause)
 
 
 class _EntryNight:
@@ -297,7 +336,7 @@ class _EntryNight:
         lines = [line for seen, _ in sightings for line in seen.accept_lines]
         is_renamed = is_less_precise(cause.example, sightings[0][0])
         if state in ("new", "back"):
-            cause = replace(cause, search=Sample(), good_commit=self.good_commit)
+            cause = replace(cause, search=Sample(), good_commit=self.good_commit, origin=Origin())
         elif cause.state != "fixed" and not is_renamed:
             lines += cause.example.accept_lines
         stored = [(seen, observation) for seen, observation in sightings if seen.run]
@@ -375,12 +414,12 @@ class _EntryNight:
             cause = _counted(cause, observation, hits=0)
         if cause.state == "fixed" and cause.has_changed:
             return cause
-        if tested and cause.has_changed and _has_enough_clean_runs(cause):
+        if tested and cause.has_changed and has_enough_clean_runs(cause):
             return replace(cause, state="fixed", fixed=self._moment(tested[-1]))
         if cause.is_accepted_by(self._accept):
             return replace(cause, state="accepted")
         if cause.state == "fixed":  # the fix was reverted
-            return replace(cause, state="back", good_commit=self.good_commit)
+            return replace(cause, state="back", good_commit=self.good_commit, origin=Origin())
         return replace(cause, state="open")
 
     def _moment(self, observation: Observation) -> NightStamp:
@@ -437,13 +476,6 @@ def _added(total: Sample, more: Sample, *, has_changed: bool) -> Sample:
 def _with_clean_runs_as_misses(sample: Sample) -> Sample:
     """Count the clean runs as misses: the cause is still there, and rarer than was thought."""
     return replace(sample, runs=sample.runs + sample.clean, clean=0)
-
-
-def _has_enough_clean_runs(cause: KnownCause) -> bool:
-    of_search = needed_of_search(cause)
-    if of_search is not None and cause.search.clean >= of_search:
-        return True
-    return cause.trusts_reproducer and cause.reproducer.clean >= needed_of_reproducer(cause)
 
 
 def _distinct(texts: Iterable[str]) -> tuple[str, ...]:

@@ -110,6 +110,8 @@ class SeenCause(msgspec.Struct, frozen=True, kw_only=True):
     """How many of the runs of `Observation.search` had it."""
     consequences: tuple[Cause, ...] = ()
     """The other signatures of the same bug, see `harness.records.cause_families`."""
+    beside: tuple[Cause, ...] = ()
+    """The other causes that `run` shows."""
 
     def __post_init__(self) -> None:
         force_setattr(self, "signature", self.cause.words)

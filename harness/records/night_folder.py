@@ -4,6 +4,7 @@
         plan.toml  journal.jsonl  build.txt
         steps/<number>/   log.txt, one JSON file per finished run, the finished seeds of a search,
                           and what the runs have shown about causes (`night_memory`)
+        origins.json      the guilty changes that it has found (`night_blame`)
         index.html  junit.xml  summary.txt  results.json
         stored.json       what ``keep`` may delete (`commands.campaign.nightly.own_files`)
         runs/<test name>/<start time>/   the runs that the page links, so that the folder can be
@@ -74,6 +75,7 @@ class NightFolder:
         self.junit = path / "junit.xml"
         self.summary = path / "summary.txt"
         self.results = path / "results.json"
+        self.tracing = path / "origins.json"
         self.runs = path / "runs"
 
     @property

@@ -15,6 +15,7 @@ it lacks. So a kill loses nothing, and either the nights or this folder may be d
 
 from __future__ import annotations
 
+import os
 import shutil
 from contextlib import suppress
 from pathlib import Path
@@ -27,7 +28,9 @@ from reprise.harness.errors import UserMistake
 from reprise.harness.migration.formats import decode_stored
 from reprise.harness.migration.nights import migrated_memory, migrated_observation
 from reprise.harness.records.journal_migration import observations_from_journal
-from reprise.harness.records.night_causes import CauseMemory, KnownCause, after_night
+from reprise.harness.records.night_blame import Tracing
+from reprise.harness.records.night_bugs import bugs_after_night, with_bugs
+from reprise.harness.records.night_causes import Bug, CauseMemory, KnownCause
 from reprise.harness.records.night_evidence import Observation
 from reprise.harness.records.night_folder import NightFolder, copy_run, nights_of
 from reprise.harness.toml_reader import NotToml, parse_toml
@@ -65,19 +68,28 @@ def observations_of(night: NightFolder) -> list[Observation]:
     return [read_observation(file) for file in sorted(night.path.glob("steps/*/causes-*.json"))]
 
 
+def read_tracing(night: NightFolder) -> Tracing:
+    """Return what `night` has learnt about origins. What is missing or damaged is learnt again."""
+    try:
+        return decode_stored(night.tracing.read_bytes(), Tracing, night.tracing, migrate=dict)
+    except (FileNotFoundError, msgspec.MsgspecError):
+        return Tracing()
+
+
 def read_memory(store: Path, plan: str) -> CauseMemory:
     """Return what all nights of `plan` have shown, also one that is under way or was killed.
 
     Raises UserMistake if a file is damaged, or of a newer release.
     """
-    memory = _newest_checkpoint(store, plan)
+    memory = with_bugs(_newest_checkpoint(store, plan))
     known = set(memory.nights)
     for night in reversed(nights_of(store, plan)):
         if night.path.name not in known:
             entries = planned_entries(night)
             expects = {name: entry.get("expect", "valid") for name, entry in entries.items()}
             observations = observations_of(night) or observations_from_journal(night, entries)
-            memory = after_night(memory, night.path.name, expects, observations)
+            tracing = read_tracing(night)
+            memory = bugs_after_night(memory, night.path.name, expects, observations, tracing)
     return memory
 
 
@@ -103,6 +115,18 @@ def read_checkpoint(file: Path) -> CauseMemory:
         return CauseMemory()
     except msgspec.MsgspecError as error:
         raise UserMistake(f"{file} is damaged: {error}; the next night rebuilds it") from None
+
+
+def find_bug(store: Path, name: str) -> list[tuple[str, CauseMemory, Bug]]:
+    """Return the bug with this `name` of each plan that has one, with that plan and its memory."""
+    plans = {folder.name for top in ("memory", "nights") for folder in store.glob(f"{top}/*/")}
+    memories = {plan: read_memory(store, plan) for plan in sorted(plans)}
+    return [
+        (plan, memory, bug)
+        for plan, memory in memories.items()
+        for bug in memory.bugs
+        if name in (bug.name, *bug.other_names)
+    ]
 
 
 def causes_of_step(entry: str, step: Path) -> list[KnownCause]:
@@ -134,6 +158,16 @@ def _write_checkpoint(folder: Path, memory: CauseMemory) -> None:
     """The nights from which it could be rebuilt may be gone, so it is stored twice."""
     for name in (ENDED, SPARE):
         write_atomically(folder / name, msgspec.json.encode(memory))
+
+
+def keep_reproducer(store: Path, plan: str, cause: KnownCause) -> None:
+    """Replace the memory's copy of the reproducer of `cause`, which the night has added to."""
+    for run in reproducer_folders(CauseMemory(causes=(cause,))):
+        copy = memory_folder(store, plan) / "runs" / run
+        if (store / run).is_dir() and copy.exists():
+            outdated = copy.rename(copy.with_name(f".{copy.name}.{os.getpid()}.old"))
+            shutil.rmtree(outdated)
+        _copy_if_missing(store / run, copy)
 
 
 def restore_reproducers(store: Path, plan: str) -> None:

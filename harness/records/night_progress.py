@@ -45,8 +45,10 @@ class RunLine(msgspec.Struct, frozen=True, kw_only=True):
     command: str
     operations: int = 0
     """Operations of the stored run that ended ``ok``."""
+    all_operations: int = 0
+    """Those of all runs of a search."""
     latency_ms: tuple[float, float] | None = None
-    """Median and 99th percentile of their latencies."""
+    """Median and 99th percentile of the latencies in the stored run."""
     interrupted: bool = False
     """Whether a search was stopped before its end. If the nightly run continues, so does the
     search.
@@ -201,6 +203,7 @@ def run_line(summary: Summary, latencies_ns: Sequence[int] = ()) -> RunLine:
         thin=summary.thin,
         crash_states=summary.crash_states,
         operations=count,
+        all_operations=_succeeded(summary),
         latency_ms=(
             latencies_ns[(count - 1) // 2] / 1e6,
             latencies_ns[-(-count * 99 // 100) - 1] / 1e6,
@@ -208,6 +211,13 @@ def run_line(summary: Summary, latencies_ns: Sequence[int] = ()) -> RunLine:
         if count
         else None,
     )
+
+
+def _succeeded(summary: Summary) -> int:
+    by_kind = summary.facts.get("operations")
+    # A user's checker may have replaced that fact by any value.
+    rows = by_kind.values() if isinstance(by_kind, dict) else ()
+    return sum(row.get("ok", 0) for row in rows if isinstance(row, dict))
 
 
 def took_s(step: PlanEntry, wall_s: float, runs: Sequence[RunLine]) -> float:

@@ -1,4 +1,4 @@
-"""Read the causes of failure that the nightly runs of one plan have found, for a page of ``reprise
+"""Read the bugs that the nightly runs of one plan have found, for a page of ``reprise
 serve``. Each night lists all, so only the newest is read.
 """
 
@@ -8,21 +8,24 @@ import msgspec
 
 from reprise.harness.migration.formats import NewerFormat, decode_stored
 from reprise.harness.migration.nights import migrated_night_results
-from reprise.reports.night_cause_rows import CauseRow, causes_phrase
+from reprise.reports.night_bug_rows import BugRow, bugs_phrase, rows_of_cards
+from reprise.reports.night_cause_rows import CauseRow
 from reprise.reports.site.folder_view import inside
 from reprise.reports.wording import start_phrase
 
 
 class NightCauses(msgspec.Struct, frozen=True):
-    """The causes of the night in the folder `path` of the store; `phrase` counts them."""
+    """The bugs of the night in the folder `path` of the store; `phrase` counts them."""
 
     plan: str
     path: str
     phrase: str
+    bugs: list[BugRow]
     causes: list[CauseRow]
 
 
 class _Results(msgspec.Struct):
+    bugs: list[BugRow] = []
     causes: list[CauseRow] = []
 
 
@@ -35,9 +38,10 @@ def newest_causes(root: Path, plan: str) -> NightCauses | None:
         if file is None:
             continue
         try:
-            causes = decode_stored(file.read_bytes(), _Results, file, migrated_night_results).causes
+            results = decode_stored(file.read_bytes(), _Results, file, migrated_night_results)
         except (OSError, msgspec.MsgspecError, NewerFormat):
             continue  # the list of runs says what is wrong with this night
-        phrase = f"{causes_phrase(causes)}; night of {start_phrase(night.name)}"
-        return NightCauses(plan, path, phrase, causes) if causes else None
+        bugs = results.bugs or rows_of_cards(results.causes)
+        phrase = f"{bugs_phrase(bugs)}; night of {start_phrase(night.name)}"
+        return NightCauses(plan, path, phrase, bugs, results.causes) if bugs else None
     return None

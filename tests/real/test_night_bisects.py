@@ -39,6 +39,8 @@ IN_CHECKPOINT = ["arm-disk n1 power before truncate log 1", "await-crash"]
 TORN_WRITE = ["restore n1", "await-reads 2", "arm-disk n1 power during write log 1", "await-crash"]
 REPLAYS = ("if (r.index <= applied) continue;", "if (r.index < 0) continue;")
 """A mistake: the log is applied twice after a crash in a checkpoint."""
+FORGETS = ("1, f)) apply(&r);", "1, f)) apply(&r); applied = 0;")
+"""Another mistake with that effect."""
 REFUSES = (
     "            if (ftruncate(wal, at))",
     '            DIE("torn\\n"); if (ftruncate(wal, at))',
@@ -52,6 +54,7 @@ class Checkout:
 
     def __init__(self, top, steps):
         self.folder, self.store = top / "checkout", top / "store"
+        self.entries = ["crash"]
         self.folder.mkdir()
         for name in ("tally.c", "tally.py"):
             shutil.copy(PROGRAMS / name, self.folder)
@@ -78,7 +81,9 @@ class Checkout:
         return self.git("rev-parse", "HEAD")
 
     def start_night(self, keys='bisect = "1h"', build=BUILD):
-        entry = '{ name = "crash", run = "crash.toml", budget = "1h" }'
+        entry = ", ".join(
+            f'{{ name = "{name}", run = "crash.toml", budget = "1h" }}' for name in self.entries
+        )
         plan = f'name = "n"\nbuild = "{build}"\nshrink = "0s"\n{keys}\nentries = [{entry}]\n'
         (self.folder / "plan.toml").write_text(plan)
         return subprocess.Popen(
@@ -120,6 +125,54 @@ def test_a_night_names_the_commit_and_the_hunk_before_the_steps(tmp_path):
     card = checkout.page("index.html").partition('class="entry cause')[2]
     parts = ["<h3>", "Tidy &lt;up&gt;", "r.index &lt; 0", 'class="steps"', "Reproduce", "<details"]
     assert sorted(parts, key=card.index) == parts
+
+
+def bugs(checkout):
+    """Return the state and the guilty commit of each bug of the last night, by name."""
+    return {
+        bug["name"]: (bug["state"], bug["blame"] and bug["blame"]["subject"])
+        for bug in json.loads(checkout.page("results.json"))["bugs"]
+    }
+
+
+def test_a_bug_outlives_a_rewrite_and_its_revert_uncovers_another(tmp_path):
+    """Both have one signature, and the second came before the first was reverted."""
+    checkout = Checkout(tmp_path, IN_CHECKPOINT)
+    checkout.night()
+    checkout.commit("First", REPLAYS)
+    checkout.night()
+    [first] = bugs(checkout)
+    checkout.commit("Second", FORGETS)
+    checkout.commit("Revert the first", REPLAYS[::-1])
+
+    checkout.night()
+
+    [second] = bugs(checkout).keys() - {first}
+    assert bugs(checkout) == {second: ("new", "Second"), first: ("fixed", "First")}
+    assert "First" not in checkout.page("summary.txt")
+    assert "Second</b>, by test" in checkout.page("index.html")
+
+    checkout.commit("Tidy", (FORGETS[1], f"{FORGETS[1]} /* as before */"))
+    checkout.night()
+
+    assert bugs(checkout) == {second: ("open", "Second"), first: ("fixed", "First")}
+
+
+@pytest.mark.long("variants")
+def test_a_bug_of_two_entries_is_bisected_once_and_fixed_as_a_whole(tmp_path):
+    """The second entry only tries the cure of the first."""
+    checkout = Checkout(tmp_path, IN_CHECKPOINT)
+    checkout.entries = ["one", "two"]
+    checkout.night()
+    checkout.commit("Guilty", REPLAYS, HARMLESS[0])
+
+    lead, other = checkout.night()
+
+    assert [*bugs(checkout).values()] == [("new", "Guilty")]
+    assert (bool(lead["bisection"]["tested"]), other["bisection"]["tested"]) == (True, [])
+    assert (bool(lead["reproducer"]["runs"]), other["reproducer"]["runs"]) == (True, 0)
+    checkout.commit("Mend", REPLAYS[::-1])
+    assert [cause["state"] for cause in checkout.night()] == ["fixed", "fixed"]
 
 
 @pytest.mark.long("variants")

@@ -9,6 +9,7 @@ import os
 import tomllib
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import contextmanager, nullcontext
+from functools import partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -24,6 +25,7 @@ from reprise.commands.campaign.bisect.cluster_runs import ClusterRequest, run_cl
 from reprise.commands.campaign.bisect.commit_runs import SystemCommitRequest, run_commit
 from reprise.commands.campaign.bisect.commit_tester import CommitTester, SystemTester
 from reprise.commands.campaign.bisect.history import History, commit_range
+from reprise.commands.campaign.bisect.known_cures import GuiltyChange, try_cure, without
 from reprise.commands.campaign.bisect.old_builds import building_without_overlay
 from reprise.commands.campaign.bisect.overlay import Overlay, overlay_obstacle
 from reprise.commands.campaign.bisect.reverts import Reverts
@@ -39,10 +41,11 @@ from reprise.commands.campaign.subjects.catalogue import subject_of_run
 from reprise.commands.campaign.subjects.known_names import known_in
 from reprise.commands.campaign.systems.repeats import folder_for_repeats
 from reprise.harness.errors import UserMistake
-from reprise.harness.records.bisection import Bisection, Runs, TestedCommit
+from reprise.harness.records.bisection import Bisection, Cure, Runs, TestedCommit
 from reprise.harness.records.changes import Hunk
 from reprise.harness.records.explanation import add_to_explanation, read_explanation
 from reprise.harness.records.failure_cause import Cause
+from reprise.harness.records.night_blame import Blame
 from reprise.harness.records.project import Project, read_project
 from reprise.harness.records.shrunk import smallest_run
 from reprise.harness.scenario import load_scenario
@@ -73,6 +76,8 @@ class BisectionOrder(msgspec.Struct, frozen=True, kw_only=True):
     """Those of other causes, which may have the same guilty change."""
     older: Sequence[str] | None = None
     """Commits that may be good if the given one is not, the newest first; see `Narrowing`."""
+    without: Sequence[Blame] = ()
+    """Earlier bugs with the same cause. Their hunks are reverted in each commit that has them."""
     made: dict[str, Runs] = {}
     """See `CommitTester.made`. It gets the new runs, and `keep` is called after each commit."""
     keep: Callable[[], None] = ignore
@@ -113,15 +118,10 @@ def bisect_run(order: BisectionOrder) -> tuple[Bisection, Path]:
     with testing_commits(order) as tester:
         clone, logs, history = tester.clone, tester.logs, History(tester.clone.folder)
 
-        def test(commit: str, clean_needed: int | None) -> TestedCommit:
-            order.say(f"testing {commit[:12]} {history.subject(commit)}")
-            try:
-                return tester.test(commit, clean_needed)
-            finally:
-                order.keep()
-
+        test = partial(_test, order, tester)
+        earlier_bugs = [GuiltyChange(clone.folder, blame) for blame in order.without]
         likely = [*dict.fromkeys(earlier.commit for earlier in order.likely if earlier.commit)]
-        result = bisect(history, ends, test, likely, order.older)
+        result = bisect(history, ends, without(earlier_bugs, test), likely, order.older)
         if project and result.end == "already there":
             result.obstacle = _code_of_today(order, project, repository, subfolder)
             result.end = "skipped" if result.obstacle else result.end
@@ -130,7 +130,8 @@ def bisect_run(order: BisectionOrder) -> tuple[Bisection, Path]:
             alike = (
                 earlier.guilty_hunks for earlier in order.likely if earlier.commit == result.commit
             )
-            result.cure = cure_of(result.commit, reverts, test, next(filter(None, alike), ()))
+            test_hunks = without(_still_in(result.commit, earlier_bugs), test)
+            result.cure = cure_of(result.commit, reverts, test_hunks, next(filter(None, alike), ()))
     keeps_program = tomllib.loads(run.read_scenario()).get("keep_program", True)
     private = {*_paths_from(repository, subfolder, project.private).values()} if project else set()
 
@@ -143,6 +144,14 @@ def bisect_run(order: BisectionOrder) -> tuple[Bisection, Path]:
     if logs.parent == run.path:
         note_guilty_hunks(run, order.cause, result)
     return result, logs
+
+
+def try_known_cure(order: BisectionOrder, commit: str, known: Cure) -> Cure:
+    """Return whether the `known` hunks of `commit` cure the cause. Raises UserMistake."""
+    with testing_commits(order) as tester:
+        clone = tester.clone.folder
+        earlier_bugs = _still_in(commit, [GuiltyChange(clone, blame) for blame in order.without])
+        return try_cure(clone, commit, known, without(earlier_bugs, partial(_test, order, tester)))
 
 
 def find_program(run: RunFolder, here: Path) -> tuple[Project | None, Path, Path]:
@@ -162,6 +171,21 @@ def note_guilty_hunks(run: RunFolder, cause: Cause, result: Bisection) -> None:
         add_to_explanation(
             run_path, guilty_hunks=known | {cause.signature.words: result.guilty_hunks}
         )
+
+
+def _test(
+    order: BisectionOrder, tester: CommitTester, commit: str, clean_needed: int | None
+) -> TestedCommit:
+    order.say(f"testing {commit[:12]} {History(tester.clone.folder).subject(commit)}")
+    try:
+        return tester.test(commit, clean_needed)
+    finally:
+        order.keep()
+
+
+def _still_in(commit: str, changes: Sequence[GuiltyChange]) -> list[GuiltyChange]:
+    """A revert of `commit` may bring the others back. It is then no cure, and must not look so."""
+    return [change for change in changes if not change.is_gone_from(commit)]
 
 
 def _tester(

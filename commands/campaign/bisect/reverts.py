@@ -4,13 +4,13 @@ that revert some of them. Testing these commits shows which hunks introduced the
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from itertools import groupby
 from pathlib import Path
 from typing import Final, NamedTuple
 
 from reprise.commands.campaign.bisect.hunks import Edit, Edits, edits_in, lines_of, reverted
-from reprise.harness.git import git_bytes
+from reprise.harness.git import GitFailed, git_bytes
 from reprise.harness.records.changes import Hunk, hunk_between
 
 _OF_FILES: Final = ("100644", "100755")
@@ -63,9 +63,27 @@ class Reverts:
             # The mode of a file that the parent lacks is 0, which removes it.
             entry = f"{mode} {blob}\t{file}\0".encode(errors="surrogateescape")
             self._git("update-index", "-z", "--index-info", stdin=entry)
-        message = f"without {len(edits)} of the {len(self.edits)} hunks of {self._commit[:12]}"
-        tree = self._git("write-tree")
-        return self._git("commit-tree", "--no-gpg-sign", "-p", self._commit, "-m", message, tree)
+        return self._commit_on(self._commit, edits)
+
+    def later_commit_without(self, later: str, edits: Edits) -> str:
+        """Return a new commit like `later`, in which these edits are reverted.
+
+        That is `later` itself if it has reverted them, and ``""`` if it has changed their lines.
+        """
+        options = ("-p", "--binary", "--full-index", self._commit, self.commit_without(edits))
+        patch = git_bytes(self._clone, "diff-tree", *options)
+        self._git("read-tree", later)
+        try:
+            self._git("apply", "--cached", "--3way", "--whitespace=nowarn", stdin=patch)
+        except GitFailed:
+            return ""
+        is_same = self._git("write-tree") == self._git("rev-parse", f"{later}^{{tree}}")
+        return later if is_same else self._commit_on(later, edits)
+
+    def edits_at(self, places: Collection[str]) -> Edits:
+        """Return the edits whose `Hunk.place` is one of `places`."""
+        near = (edit for edit in self.edits if any(place.startswith(edit.file) for place in places))
+        return tuple(edit for edit in near if self.shown(edit).place in places)
 
     def shown(self, edit: Edit) -> Hunk:
         """Return an edit with its lines."""
@@ -73,6 +91,11 @@ class Reverts:
         old, new = ([] if edit.is_whole_file else self._lines(blob) for blob in change[2:])
         file = edit.file.encode(errors="surrogateescape").decode(errors="replace")
         return hunk_between(file, self._commit, (old, edit.old), (new, edit.new))
+
+    def _commit_on(self, parent: str, edits: Edits) -> str:
+        message = f"without {len(edits)} of the {len(self.edits)} hunks of {self._commit[:12]}"
+        tree = self._git("write-tree")
+        return self._git("commit-tree", "--no-gpg-sign", "-p", parent, "-m", message, tree)
 
     def _edits_of(self, file: str) -> Sequence[Edit]:
         change = self._changes[file]

@@ -1,21 +1,27 @@
-"""The last phase of a nightly run: after the entries of its plan, bisect each cause of failure, to
-find the commit and the hunks that introduced it. A bisection that does not finish in its time goes
-on in the next night.
+"""The bisections of a nightly run, which find the commit and the hunks that introduced a cause of
+failure. They share one budget. One that does not finish in its time goes on in the next night.
 """
 
 from __future__ import annotations
 
 import os
 import time
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping, Sequence
+from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
+from typing import Final
 
 from msgspec.structs import replace
 
 from reprise.cluster.masking.mask import Mask
 from reprise.cluster.systems.secrets_around import secrets_around
-from reprise.commands.campaign.bisect.job import BisectionOrder, bisect_run, note_guilty_hunks
+from reprise.commands.campaign.bisect.job import (
+    BisectionOrder,
+    bisect_run,
+    note_guilty_hunks,
+    try_known_cure,
+)
 from reprise.commands.campaign.nightly.bisection_start import (
     begin_or_resume,
     budget_s,
@@ -23,9 +29,9 @@ from reprise.commands.campaign.nightly.bisection_start import (
     is_quick,
     setting_of,
 )
+from reprise.commands.campaign.nightly.origins import blame_for, note_origin, repository_of
 from reprise.commands.campaign.nightly.passwords import supply_passwords
 from reprise.commands.campaign.nightly.project import BUILD_LOG, build
-from reprise.commands.campaign.nightly.proving_fixes import prove_fixes
 from reprise.commands.campaign.run.progress import ProgressReporter
 from reprise.commands.campaign.run.real_worlds import Say, ignore, reach_from_environment
 from reprise.harness.errors import HarnessError, UserMistake
@@ -34,106 +40,161 @@ from reprise.harness.records.bisection import Bisection, Runs
 from reprise.harness.records.night_bisections import KeptBisection, read_bisection, write_bisection
 from reprise.harness.records.night_causes import KnownCause
 from reprise.harness.records.night_folder import NightFolder
-from reprise.harness.records.night_memory import read_memory
 from reprise.harness.records.night_plan import NightPlan, PlanEntry
 from reprise.harness.store import RunFolder, open_run
-from reprise.reports.night_page import write_pages
+
+_SHARE_OF_A_CURE: Final = 1 / 3
+"""So much of the time that is left may go to one known cure, which may be the wrong one."""
 
 
-def bisect_causes(plan: NightPlan, night: NightFolder, bar: ProgressReporter, notice: Say) -> None:
-    """Bisect the causes that fail the night, or go on with that. Raises KeyboardInterrupt."""
-    began_s = time.monotonic()
-    prove_fixes(plan, night, bar, began_s)
-    steps = {step.name: step for step in plan.steps}
-    kept = [
-        (cause, read_bisection(night.store, plan.name, cause))
-        for cause in _causes_to_bisect(plan, night)
-    ]
-    # A reproducer that often fails needs few runs, and its result tells the others where to look.
-    kept.sort(
-        key=lambda pair: (
-            not is_quick(pair[0], steps[pair[0].entry]),
-            pair[1].turns,
-            -_rate(pair[0]),
-        )
-    )
-    must_build_again = False
-    try:
-        for cause, own in kept:
-            step = steps[cause.entry]
-            supply_passwords(step)
-            likely = [other.result for _, other in kept if other.result and other is not own]
-            try:
-                run = _run_of(cause, night)
-                if own.result and _is_final(own.result, own.made):  # its run may be a new copy
-                    note_guilty_hunks(run, cause.example.cause, own.result)
-                    continue
-                order = _order(plan, night, step, (cause, own), began_s)
-                bar.say(f"{cause.entry}: looking for the commit of {printable(cause.signature)}")
+class Bisections:
+    """Bisects the causes of one `night`. Its budget counts from `began_s`."""
+
+    def __init__(self, plan: NightPlan, night: NightFolder, bar: ProgressReporter) -> None:
+        self._plan, self._night, self._bar = plan, night, bar
+        self._steps = {step.name: step for step in plan.steps}
+        self._earlier_turns: dict[tuple[str, str], int] = {}
+        self.began_s = time.monotonic()
+        self.has_built_old_commit = False
+        """Whether that was without an overlay."""
+
+    @contextmanager
+    def paused(self) -> Iterator[None]:
+        """Keep the time of the block out of the budget."""
+        paused_s = time.monotonic()
+        yield
+        self.began_s += time.monotonic() - paused_s
+
+    def urgency(self, cause: KnownCause) -> tuple[bool, int]:
+        """Return what puts quick reproducers first, and then those that have had fewest nights."""
+        key = (cause.entry, cause.signature)
+        if key not in self._earlier_turns:
+            self._earlier_turns[key] = self._kept(cause).turns
+        return not is_quick(cause, self._steps[cause.entry]), self._earlier_turns[key]
+
+    def is_possible(self, cause: KnownCause) -> bool:
+        """Return whether `cause` can be run on other commits, and there is time left for that."""
+        try:
+            setting_of(self._plan, self._steps[cause.entry], cause, self._run_of(cause))
+        except (HarnessError, OSError):
+            return False
+        return time.monotonic() < self._end_s(cause)
+
+    def bisect(self, cause: KnownCause, others: Sequence[KnownCause]) -> None:
+        """Bisect `cause` or go on with that, and note its origin. Raises KeyboardInterrupt.
+
+        The guilty commits of the `others` are tested first.
+        """
+        step, own = self._steps[cause.entry], self._kept(cause)
+        is_bisected = cause.origin.is_bisected or not cause.origin.blame
+        try:
+            if own.result and _is_final(own.result, own.made):  # its run may be a new copy
+                note_guilty_hunks(self._run_of(cause), cause.example.cause, own.result)
+            else:
+                results = (self._kept(other).result for other in others if other is not cause)
+                order = replace(self._order(cause, own), likely=[*filter(None, results)])
+                shown = printable(cause.signature)
+                self._bar.say(f"{cause.entry}: looking for the commit of {shown}")
                 own.turns += time.monotonic() < order.end_s
-                must_build_again |= bool(order.build) and not order.with_overlay
-                own.result, own.reason = bisect_run(replace(order, likely=likely))[0], ""
-            except (HarnessError, OSError) as error:
-                own.reason = _mask(plan, step).text(str(error)).partition("\n")[0]
-            write_bisection(night.store, plan.name, cause, own)
-            result = None if own.reason else own.result
-            if result and (result.cure or result).end == "interrupted":
-                raise KeyboardInterrupt
-            write_pages(plan, night)
+                own.result, own.reason = bisect_run(order)[0], ""
+            repository = repository_of(cause, step, self._night)
+            blame = blame_for(cause, own.result, repository, self._mask(step))
+            if blame and blame != cause.origin.blame:
+                origin = replace(cause.origin, blame=blame, is_bisected=is_bisected)
+                note_origin(self._night, cause, origin)
+        except (HarnessError, OSError) as error:
+            own.reason = self._mask(step).text(str(error)).partition("\n")[0]
+        write_bisection(self._night.store, self._plan.name, cause, own)
+        if own.result and not own.reason and (own.result.cure or own.result).end == "interrupted":
+            raise KeyboardInterrupt
+
+    def try_cure(self, cause: KnownCause, other: KnownCause) -> None:
+        """Test whether the guilty hunks of `other` cure `cause`, and note what that has shown."""
+        own, known, blame = self._kept(cause), self._kept(other).result, other.origin.blame
+        if not (blame and known and known.cure and known.guilty_hunks):
+            return
+        self._bar.say(
+            f"{cause.entry}: trying the cure of {other.bug} on {printable(cause.signature)}"
+        )
+        with suppress(HarnessError, OSError):  # its own bisection says what is in the way
+            order, now_s = self._order(cause, own), time.monotonic()
+            end_s = now_s + _SHARE_OF_A_CURE * (order.end_s - now_s)
+            order = replace(order, end_s=end_s, without=other.origin.hidden_by)
+            cure = try_known_cure(order, blame.commit, known.cure)
+            if cure.end == "found":
+                own.result, own.reason = replace(known, cure=cure, tested=[], confidence=None), ""
+                note_origin(self._night, cause, replace(cause.origin, blame=blame))
+            elif cure.reverted.hits:
+                refuted = (*cause.origin.not_cured_by, blame.cure)
+                note_origin(self._night, cause, replace(cause.origin, not_cured_by=refuted))
+            write_bisection(self._night.store, self._plan.name, cause, own)
+
+    def build_again(self, notice: Say) -> None:
+        """Run the plan's build in the user's folder."""
+        step = self._plan.steps[0]
+        built = build(self._plan.build, Path(step.folder)).masked(self._mask(step))
+        log = self._night.path / BUILD_LOG
+        with log.open("a", encoding="utf-8") as file:
+            file.write(f"\nreprise: the build after the bisection\n{built.output}")
+        if built.ending:
+            advice = f"see {log}, and run it again"
+            notice(f"after the bisection, the plan's build {built.ending}; {advice}")
+
+    def _order(self, cause: KnownCause, own: KeptBisection) -> BisectionOrder:
+        """Raises UserMistake with the reason for no bisection."""
+        plan, step, run = self._plan, self._steps[cause.entry], self._run_of(cause)
+        supply_passwords(step)
+        setting = setting_of(plan, step, cause, run)
+        begin_or_resume(own, cause, run, setting)
+        self.has_built_old_commit |= bool(setting.build) and not setting.with_overlay
+        return BisectionOrder(
+            run=run,
+            cause=cause.example.cause,
+            revisions=(own.good, own.bad),
+            here=Path(step.folder).resolve(),
+            build=setting.build,
+            with_overlay=setting.with_overlay,
+            with_hunks=True,
+            end_s=self._end_s(cause),
+            jobs=os.cpu_count() or 1,
+            reach=reach_from_environment(os.environ),
+            say=ignore,
+            older=earlier_commits(plan, self._night.store, cause),
+            without=cause.origin.hidden_by,
+            made=own.made,
+            keep=partial(write_bisection, self._night.store, plan.name, cause, own),
+        )
+
+    def _end_s(self, cause: KnownCause) -> float:
+        return self.began_s + budget_s(self._plan, cause, self._steps[cause.entry])
+
+    def _kept(self, cause: KnownCause) -> KeptBisection:
+        return read_bisection(self._night.store, self._plan.name, cause)
+
+    def _run_of(self, cause: KnownCause) -> RunFolder:
+        if not cause.example.can_run:
+            raise UserMistake("it has no scenario that could be run on other commits")
+        return open_run(self._night.store / cause.example.run)
+
+    def _mask(self, step: PlanEntry) -> Mask:
+        return secrets_around(Path(step.folder), kept=self._plan.keep_variables).mask()
+
+
+@contextmanager
+def bisecting(
+    plan: NightPlan, night: NightFolder, bar: ProgressReporter, notice: Say
+) -> Iterator[Bisections]:
+    """Yield the bisections of `night`.
+
+    Without an overlay they may leave an old program installed, so no budget or Ctrl-C skips the
+    build after them.
+    """
+    bisections = Bisections(plan, night, bar)
+    try:
+        yield bisections
     finally:
-        if must_build_again:
-            _build_again(plan, night, notice)
-
-
-def _causes_to_bisect(plan: NightPlan, night: NightFolder) -> list[KnownCause]:
-    memory, entries = read_memory(night.store, plan.name), {step.name for step in plan.steps}
-    return [
-        cause for cause in memory.causes if memory.fails_night(cause) and cause.entry in entries
-    ]
-
-
-def _order(
-    plan: NightPlan,
-    night: NightFolder,
-    step: PlanEntry,
-    work: tuple[KnownCause, KeptBisection],
-    began_s: float,
-) -> BisectionOrder:
-    """Raises UserMistake with the reason for no bisection."""
-    cause, own = work
-    run = _run_of(cause, night)
-    setting = setting_of(plan, step, cause, run)
-    begin_or_resume(own, cause, run, setting)
-    return BisectionOrder(
-        run=run,
-        cause=cause.example.cause,
-        revisions=(own.good, own.bad),
-        here=Path(step.folder).resolve(),
-        build=setting.build,
-        with_overlay=setting.with_overlay,
-        with_hunks=True,
-        end_s=began_s + budget_s(plan, cause, step),
-        jobs=os.cpu_count() or 1,
-        reach=reach_from_environment(os.environ),
-        say=ignore,
-        older=earlier_commits(plan, night.store, cause),
-        made=own.made,
-        keep=partial(write_bisection, night.store, plan.name, cause, own),
-    )
-
-
-def _build_again(plan: NightPlan, night: NightFolder, notice: Say) -> None:
-    """Without an overlay an old program may be installed, so no budget or Ctrl-C skips this."""
-    built = build(plan.build, Path(plan.steps[0].folder)).masked(_mask(plan, plan.steps[0]))
-    log = night.path / BUILD_LOG
-    with log.open("a", encoding="utf-8") as file:
-        file.write(f"\nreprise: the build after the bisection\n{built.output}")
-    if built.ending:
-        notice(f"after the bisection, the plan's build {built.ending}; see {log}, and run it again")
-
-
-def _mask(plan: NightPlan, step: PlanEntry) -> Mask:
-    return secrets_around(Path(step.folder), kept=plan.keep_variables).mask()
+        if bisections.has_built_old_commit:
+            bisections.build_again(notice)
 
 
 def _is_final(result: Bisection, made: Mapping[str, Runs]) -> bool:
@@ -141,13 +202,3 @@ def _is_final(result: Bisection, made: Mapping[str, Runs]) -> bool:
     if result.cure and result.cure.end == "none":
         return not any(runs.error for runs in made.values())
     return result.end == "already there" or bool(result.guilty_hunks)
-
-
-def _run_of(cause: KnownCause, night: NightFolder) -> RunFolder:
-    if not cause.example.can_run:
-        raise UserMistake("it has no scenario that could be run on other commits")
-    return open_run(night.store / cause.example.run)
-
-
-def _rate(cause: KnownCause) -> float:
-    return cause.reproducer.hits / (cause.reproducer.runs + 1)

@@ -1,5 +1,5 @@
 """The main loop of ``reprise nightly``: run the entries of a plan (searches, runs and explorations)
-one after the other, and then bisect the causes of failure that they found.
+one after the other, and then study the bugs that they found.
 
 The outcome of each entry goes to a journal, so that the same command continues an interrupted
 night. The pages are written after every entry, so that an interrupted night has them too.
@@ -17,8 +17,7 @@ from typing import Any, NamedTuple
 from reprise.cluster.atomic_files import sync_tree
 from reprise.cluster.systems.secrets_around import secrets_around
 from reprise.cluster.worlds.masked_folder import masking
-from reprise.commands.campaign.nightly.bisecting import bisect_causes
-from reprise.commands.campaign.nightly.causes import study_causes, try_known_causes
+from reprise.commands.campaign.nightly.causes import accept_causes, try_known_causes
 from reprise.commands.campaign.nightly.damaged_files import set_damaged_files_aside
 from reprise.commands.campaign.nightly.entry import LOG_FILE, EntryOutput
 from reprise.commands.campaign.nightly.entry_budget import run_within_budget
@@ -26,6 +25,7 @@ from reprise.commands.campaign.nightly.passwords import supply_passwords
 from reprise.commands.campaign.nightly.project import BUILD_LOG, Build, inputs_of
 from reprise.commands.campaign.nightly.pruning import prune
 from reprise.commands.campaign.nightly.skipping import skipped
+from reprise.commands.campaign.nightly.studying import study_bugs
 from reprise.commands.campaign.run.full_disk import with_room
 from reprise.commands.campaign.run.progress import ProgressReporter, ShowProgress
 from reprise.commands.campaign.run.real_worlds import Say
@@ -96,7 +96,7 @@ def _go_on(
         try:
             _run_entries(plan, night, journal, bar, store=store, scheduler=scheduler, output=output)
             if not built.failure:
-                bisect_causes(plan, night, bar, output.notice)
+                study_bugs(plan, night, bar, output.notice)
         except KeyboardInterrupt:  # a CI job that is cancelled keeps only the memory
             with suppress(OSError):  # after a full disk the night would go on
                 save_memory(store, plan.name, has_ended=False)
@@ -133,7 +133,6 @@ def _run_entries(
     for number, step in enumerate(plan.steps):
         supply_passwords(step)
         if number in progress.outcomes:
-            study_causes(plan, number, night, bar, output.notice)
             continue
         bar.at(number, step.name)
         outcome = given_up(progress.attempts.get(number, 0))
@@ -161,7 +160,7 @@ def _run_entries(
         write_pages(plan, night)
         [row] = [row for row in view_of(plan, night).rows if row.number == number]
         bar.say(f"{step.name}: {row.grade} in {outcome.wall_s:.1f} s")
-        study_causes(plan, number, night, bar, output.notice)
+        accept_causes(plan, number, night, bar)
         save_memory(store, plan.name, has_ended=False)
 
 

@@ -82,7 +82,11 @@ def causes_in(record: RunRecord, known: Sequence[KnownCause] = ()) -> list[SeenC
         )
         for sighting in record.sightings
     ]
-    return [*causes, *hidden]
+    shown = [*dict.fromkeys(seen.cause for seen in (*causes, *hidden) if not seen.is_accepted)]
+    return [
+        replace(seen, beside=tuple(other for other in shown if other != seen.cause))
+        for seen in (*causes, *hidden)
+    ]
 
 
 def lack_of(

@@ -10,14 +10,13 @@ import time
 from reprise.commands.campaign.nightly.bisection_start import budget_s
 from reprise.commands.campaign.nightly.reproducer_process import run_reproducers
 from reprise.commands.campaign.run.progress import ProgressReporter
-from reprise.harness.records.night_bisections import read_bisection
 from reprise.harness.records.night_folder import NightFolder
 from reprise.harness.records.night_memory import FIXES, causes_of_step
 from reprise.harness.records.night_plan import NightPlan
 
 
 def prove_fixes(plan: NightPlan, night: NightFolder, bar: ProgressReporter, began_s: float) -> None:
-    """Give more runs to the causes whose guilty commit is known, and that may have been fixed.
+    """Give more runs to the bugs whose guilty commit is known, and that may have been fixed.
 
     The share of its entry is too short for a rare one. Half of the time is left for bisecting.
     """
@@ -26,9 +25,9 @@ def prove_fixes(plan: NightPlan, night: NightFolder, bar: ProgressReporter, bega
             cause
             for cause in causes_of_step(step.name, night.step(number))
             if cause.state == "open" and cause.has_changed and not cause.problem
-            if (result := read_bisection(night.store, plan.name, cause).result) and result.commit
+            if cause.is_lead and cause.origin.blame
         ]
         end_s = began_s + max((budget_s(plan, cause, step) for cause in causes), default=0) / 2
         if step.scenarios and (left_s := end_s - time.monotonic()) > 0:
-            bar.say(f"{step.name}: trying whether its causes are fixed ({len(causes)})")
+            bar.say(f"{step.name}: trying whether its bugs are fixed ({len(causes)})")
             run_reproducers(plan, number, night, causes, FIXES, notice=bar.say, time_s=left_s)

@@ -1,10 +1,11 @@
-"""In a nightly run, test whether known bugs (*causes*) are still there. Each has a *reproducer*, a
-stored scenario that showed it. These are run on today's program, options and images.
+"""In a nightly run, test whether known *causes* of failure are still there. Each has a
+*reproducer*, a stored scenario that showed it. These are run on today's program, options and
+images.
 
 A reproducer runs with its own seed first, which finds a cause that is still there at once. That
 seed was chosen because it failed, so only the fresh seeds after it count for rates and fixes.
-Each cause is a source of runs under the policy of a search, so that a rare or slow one does not use
-up the time of the others.
+Only the cause that leads a bug gets these. Each cause is a source of runs under the policy of a
+search, so that a rare or slow one does not use up the time of the others.
 """
 
 from __future__ import annotations
@@ -71,6 +72,8 @@ def has_rate(hits: int, runs: int) -> bool:
 def needs_more_runs(cause: KnownCause, tonight: Sample, *, is_seen: bool) -> bool:
     """Return whether another fresh seed, after those of `tonight`, can tell more about `cause`."""
     before = cause.reproducer
+    if not cause.is_lead:  # the runs of its bug's lead stand for it
+        return False
     if cause.state == "fixed":
         return not is_seen and tonight.runs < RUNS_WHEN_FIXED
     useless_max = USELESS_SIMULATED_RUNS_MAX if cause.example.world == "sim" else USELESS_RUNS_MAX

@@ -1,14 +1,12 @@
-"""Choose the new causes of failure that a nightly run shrinks, and shrink each in a child process.
-Shrinking reduces a failing run to the smallest scenario that still fails for the same cause.
+"""Shrink a new cause of failure of a nightly run, in a child process. Shrinking reduces a failing
+run to the smallest scenario that still fails for the same cause.
 """
 
 from __future__ import annotations
 
 import os
 import sys
-from collections.abc import Sequence
 from functools import partial
-from itertools import zip_longest
 from pathlib import Path
 from typing import Final
 
@@ -25,7 +23,6 @@ from reprise.commands.campaign.run.progress import ProgressReporter, no_progress
 from reprise.commands.campaign.run.real_worlds import ignore
 from reprise.commands.campaign.subjects.catalogue import subject_of_run
 from reprise.commands.campaign.subjects.known_names import known_in
-from reprise.harness.checkers.traits import PROMISES
 from reprise.harness.errors import HarnessError
 from reprise.harness.history.shown import printable
 from reprise.harness.records.night_causes import KnownCause
@@ -37,15 +34,6 @@ from reprise.reports.verdicts import shrink_command
 
 SHRUNK_MAX: Final = 5
 """So many causes of an entry are shrunk in a night. One lost write can break a dozen rules."""
-
-
-def causes_to_shrink(causes: Sequence[KnownCause]) -> list[KnownCause]:
-    """Choose up to `SHRUNK_MAX` causes, the gravest first, but each kind of promise in turn."""
-    failing = [cause for cause in causes if cause.state != "accepted"]
-    kinds = [
-        [cause for cause in failing if cause.example.promise == promise] for promise in PROMISES
-    ]
-    return [cause for turn in zip_longest(*kinds) for cause in turn if cause][:SHRUNK_MAX]
 
 
 def shrink_cause(

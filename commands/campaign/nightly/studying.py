@@ -1,0 +1,119 @@
+"""The last phase of a nightly run: after the entries of its plan, find out which causes of failure
+are one bug, and shrink, bisect and measure each bug once.
+
+The first symptom of a bug is shrunk and bisected. For each further one, a short test shows whether
+the same revert cures it. Only a symptom that it does not cure is shrunk and bisected too.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Sequence
+from typing import Final
+
+from reprise.commands.campaign.nightly.bisecting import Bisections, bisecting
+from reprise.commands.campaign.nightly.causes import accept_causes, measure_rates
+from reprise.commands.campaign.nightly.changes import note_changes
+from reprise.commands.campaign.nightly.origins import check_blame
+from reprise.commands.campaign.nightly.proving_fixes import prove_fixes
+from reprise.commands.campaign.nightly.shrinking import SHRUNK_MAX, shrink_cause
+from reprise.commands.campaign.run.progress import ProgressReporter
+from reprise.commands.campaign.run.real_worlds import Say
+from reprise.harness.records.night_bugs import order_of_study
+from reprise.harness.records.night_causes import KnownCause
+from reprise.harness.records.night_folder import NightFolder
+from reprise.harness.records.night_memory import keep_reproducer, read_memory
+from reprise.harness.records.night_plan import NightPlan
+from reprise.reports.night_page import write_pages
+
+_OWN_STUDY: Final = ""
+"""Stands for a cause's own bisection, among the cures that were tried on it."""
+
+
+def study_bugs(plan: NightPlan, night: NightFolder, bar: ProgressReporter, notice: Say) -> None:
+    """Work on the bugs that fail the night, or go on with that. Raises KeyboardInterrupt."""
+    check_blame(plan, night)
+    with bisecting(plan, night, bar, notice) as bisections:
+        prove_fixes(plan, night, bar, bisections.began_s)
+        study = _Study(plan, night, bar, bisections)
+        study.trace_causes()
+        with bisections.paused():
+            for number in range(len(plan.steps)):
+                measure_rates(plan, number, night, bar, notice)
+        study.trace_causes()  # the reproducers may have met further ones
+    steps, memory = {step.name: step for step in plan.steps}, read_memory(night.store, plan.name)
+    for cause in filter(memory.fails_night, memory.causes):
+        if cause.is_lead and cause.state != "open":
+            note_changes(plan, steps[cause.entry], cause, night.store)
+        if cause.example_night == night.path.name:
+            keep_reproducer(night.store, plan.name, cause)
+    for number in range(len(plan.steps)):
+        accept_causes(plan, number, night, bar)
+
+
+def may_cure(other: KnownCause, cause: KnownCause) -> bool:
+    """Return whether the hunks of `other` are worth a try on `cause`, before its own bisection."""
+    is_beside = cause.entry == other.entry and other.example.cause in cause.example.beside
+    is_alike = cause.bug == other.bug or cause.signature == other.signature
+    return is_beside or is_alike or cause.good_commit == other.good_commit
+
+
+class _Study:
+    """Remembers what this night has tried, so that each cause gets each kind of work once."""
+
+    def __init__(
+        self, plan: NightPlan, night: NightFolder, bar: ProgressReporter, bisections: Bisections
+    ) -> None:
+        self._plan, self._night, self._bar, self._bisections = plan, night, bar, bisections
+        self._tried: set[tuple[str, str, str]] = set()
+        self._shrunk: Counter[str] = Counter()
+
+    def trace_causes(self) -> None:
+        """Take one step after the other; each may change which causes are one bug."""
+        while True:
+            memory = read_memory(self._night.store, self._plan.name)
+            causes = sorted(filter(memory.fails_night, memory.causes), key=self._order)
+            if not any(self._take_step(cause, causes) for cause in causes):
+                return
+            write_pages(self._plan, self._night)
+
+    def _order(self, cause: KnownCause) -> tuple[object, ...]:
+        """Quick reproducers come first, and then the bisections that have had the fewest nights."""
+        urgency = self._bisections.urgency(cause)
+        return urgency, not cause.origin.hidden_by, not cause.is_lead, order_of_study(cause)
+
+    def _take_step(self, cause: KnownCause, causes: Sequence[KnownCause]) -> bool:
+        """Return whether there was something left to try on `cause`."""
+        can_bisect = self._bisections.is_possible(cause)
+        if can_bisect and not cause.origin.blame:
+            cured = [
+                other for other in causes if other.origin.is_bisected and may_cure(other, cause)
+            ]
+            cured.sort(
+                key=lambda other: (other.bug != cause.bug, other.signature != cause.signature)
+            )
+            for other in cured:
+                cure = other.origin.blame.cure if other.origin.blame else ""
+                if cure and cure not in cause.origin.not_cured_by and self._is_new(cause, cure):
+                    self._bisections.try_cure(cause, other)
+                    return True
+        if not self._is_new(cause, _OWN_STUDY):
+            return False
+        if cause.is_lead or (can_bisect and not cause.origin.blame):
+            self._shrink(cause)
+        self._bisections.bisect(cause, causes)
+        return True
+
+    def _is_new(self, cause: KnownCause, work: str) -> bool:
+        """Note that `cause` gets this `work`, and return whether that is the first time."""
+        count = len(self._tried)
+        self._tried.add((cause.entry, cause.signature, work))
+        return len(self._tried) > count
+
+    def _shrink(self, cause: KnownCause) -> None:
+        is_new = cause.example.can_run and cause.example_night == self._night.path.name
+        if is_new and self._plan.shrink_s and self._shrunk[cause.entry] < SHRUNK_MAX:
+            self._shrunk[cause.entry] += 1
+            with self._bisections.paused():
+                shrink_cause(self._plan, cause, self._night, self._bar)
+                keep_reproducer(self._night.store, self._plan.name, cause)

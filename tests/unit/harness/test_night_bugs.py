@@ -1,0 +1,255 @@
+"""Causes are joined into bugs only by evidence, and a bug is fixed as a whole."""
+
+import pytest
+from msgspec.structs import replace
+
+from reprise.harness.checkers.signature import Cause
+from reprise.harness.records.bug_names import NAME, name_for, title_of
+from reprise.harness.records.night_blame import Blame, Origin, TracedCause, Tracing
+from reprise.harness.records.night_bugs import bugs_after_night, with_bugs
+from reprise.harness.records.night_causes import CauseMemory
+from reprise.harness.records.night_evidence import (
+    Commit,
+    Observation,
+    Sample,
+    SeenCause,
+    TestedProgram,
+)
+
+ENTRIES = {"one": "valid", "two": "valid"}
+FIRST = Blame(commit="c1", hunks=("log.py:7",))
+SECOND = Blame(commit="c2", hunks=("vote.py:9",))
+
+
+def cause(name):
+    return Cause("set", name)
+
+
+class Nights:
+    """A plan with two entries. A symptom is named like ``one:lost``."""
+
+    def __init__(self):
+        self.memory = CauseMemory()
+
+    def __call__(self, commit, *runs, clean=(), origins=None, lost=()):
+        """Add a night whose `runs` show these symptoms. The reproducers of `clean` pass."""
+        day = len(self.memory.nights) + 1
+        seen = {entry: {} for entry in ENTRIES}
+        for number, run in enumerate(runs):
+            symptoms = [symptom.split(":") for symptom in run.split()]
+            for entry, name in symptoms:
+                beside = tuple(cause(other) for _, other in symptoms if other != name)
+                sighting = SeenCause(
+                    cause=cause(name), run=f"set/{day}-{number}", world="sim", beside=beside
+                )
+                seen[entry].setdefault(name, sighting)
+        observations = [
+            Observation(
+                entry=entry,
+                commit=Commit(commit),
+                program=TestedProgram({"server": commit}),
+                accept=(),
+                seen=tuple(seen[entry].values()),
+                reproduced={
+                    known.signature: Sample(
+                        source=known.example.run, runs=99, clean=99, first_seed=day, last_seed=day
+                    )
+                    for known in self.memory.of_entry(entry)
+                    if f"{entry}:{known.example.cause.anomaly}" in clean
+                },
+            )
+            for entry in ENTRIES
+        ]
+        traced = [
+            TracedCause(
+                entry=symptom.split(":")[0],
+                signature=cause(symptom.split(":")[1]).words,
+                origin=origin,
+                has_lost_blame=symptom in lost,
+            )
+            for symptom, origin in (origins or {}).items()
+        ]
+        tracing = Tracing(causes=tuple(traced))
+        self.memory = bugs_after_night(self.memory, f"{day:02}", ENTRIES, observations, tracing)
+        return self.bugs()
+
+    def bugs(self):
+        """Return ``state lead symptom ...`` for each bug, the oldest first."""
+        return [
+            " ".join([bug.state, *map(self._words, self.memory.symptoms_of(bug))])
+            for bug in self.memory.bugs
+        ]
+
+    def names(self):
+        return [bug.name for bug in self.memory.bugs]
+
+    @staticmethod
+    def _words(known):
+        return f"{known.entry}:{known.example.cause.anomaly}"
+
+
+def bisected(blame, **more):
+    return Origin(blame=blame, is_bisected=True, **more)
+
+
+def one_bug_in_two_entries():
+    night = Nights()
+    night("good")
+    origins = {"one:lost": bisected(FIRST), "two:stale": Origin(blame=FIRST)}
+    assert night("bad", "one:lost", "two:stale", origins=origins) == ["new one:lost two:stale"]
+    return night
+
+
+@pytest.mark.parametrize(
+    ("runs", "first", "second", "count"),
+    [
+        (["one:a", "one:b"], None, None, 2),
+        (["one:a", "two:a"], None, None, 2),
+        (["one:a one:b"], None, None, 1),
+        (["one:a", "one:b one:a"], None, None, 1),
+        (["one:a", "one:b"], bisected(FIRST), Origin(blame=FIRST), 1),
+        (["one:a one:b"], bisected(FIRST), None, 1),
+        (["one:a one:b"], bisected(FIRST), Origin(not_cured_by=(FIRST.cure,)), 2),
+        (["one:a one:b"], bisected(FIRST), bisected(SECOND), 2),
+        (["one:a one:b"], bisected(FIRST), bisected(replace(FIRST, hunks=("log.py:70",))), 2),
+        (["one:a", "one:b"], bisected(Blame(commit="c")), bisected(Blame(commit="c")), 2),
+    ],
+)
+def test_symptoms_are_joined_by_their_hunks_or_else_by_a_run(runs, first, second, count):
+    """One signature or one commit is no evidence, and a bisection overrules a run."""
+    origins = {name: origin for name, origin in (("one:a", first), ("one:b", second)) if origin}
+
+    assert len(Nights()("bad", *runs, origins=origins)) == count
+
+
+def test_a_new_symptom_does_not_hide_in_the_runs_of_an_old_bug():
+    """A frequent bug shows in almost every run."""
+    night = Nights()
+    night("a", "one:old")
+
+    assert night("b", "one:old one:young") == ["open one:old", "new one:young"]
+
+
+def test_a_further_symptom_with_the_same_cure_is_no_new_bug():
+    """The bug keeps its name and its lead."""
+    night = one_bug_in_two_entries()
+    names = night.names()
+
+    bugs = night("later", "one:lost", "one:torn", origins={"one:torn": Origin(blame=FIRST)})
+
+    assert (bugs, night.names()) == (["open one:lost one:torn two:stale"], names)
+
+
+def test_the_clean_runs_of_its_lead_fix_a_whole_bug_and_it_comes_back_as_one():
+    """No other symptom has a rate of its own."""
+    night = one_bug_in_two_entries()
+    names = night.names()
+
+    assert night("mended", clean=["one:lost"]) == ["fixed one:lost two:stale"]
+    assert {known.state for known in night.memory.causes} == {"fixed"}
+    assert night("later") == ["fixed one:lost two:stale"]
+    assert night.memory.bugs[0].fixed.commit.id == "mended"
+    assert night("again", "one:lost", "two:stale") == ["back one:lost two:stale"]
+    assert (night.names(), night.memory.bugs[0].blame) == (names, None)
+
+
+def test_the_clean_runs_of_another_symptom_fix_no_bug():
+    """A change of timing can end one symptom."""
+    night = one_bug_in_two_entries()
+
+    assert night("later", clean=["two:stale"]) == ["open one:lost two:stale"]
+
+
+@pytest.mark.parametrize("nights_later", [0, 2])
+def test_a_symptom_that_outlives_the_fix_becomes_a_bug_of_its_own(nights_later):
+    """That holds although the old revert has cured it."""
+    night = one_bug_in_two_entries()
+    for _ in range(nights_later):
+        night("mended", clean=["one:lost"])
+
+    assert night("mended", "two:stale", clean=["one:lost"]) == ["fixed one:lost", "new two:stale"]
+    assert night("mended", "two:stale") == ["fixed one:lost", "open two:stale"]
+
+
+def test_a_symptom_that_stays_without_its_guilty_hunks_is_a_new_bug():
+    """The old bug ends with its other symptoms, and the reverted commit is not blamed."""
+    night = one_bug_in_two_entries()
+    origins = {"one:lost": bisected(SECOND, hidden_by=(FIRST,))}
+
+    bugs = night("reverted", "one:lost", origins=origins, lost=["one:lost"])
+
+    assert bugs == ["fixed two:stale", "new one:lost"]
+    assert [(bug.blame, bug.is_replaced) for bug in night.memory.bugs] == [
+        (FIRST, True),
+        (SECOND, False),
+    ]
+    assert night("reverted", "one:lost") == ["fixed two:stale", "open one:lost"]
+
+
+def test_guilty_lines_that_are_only_rewritten_fix_nothing():
+    """The bug keeps its name, its symptoms and its commit."""
+    night = one_bug_in_two_entries()
+    names = night.names()
+    origins = {"one:lost": bisected(replace(FIRST, rewritten_by="tidied"), hidden_by=(FIRST,))}
+
+    bugs = night("tidied", "one:lost", origins=origins, lost=["one:lost"])
+
+    assert (bugs, night.names()) == (["open one:lost two:stale"], names)
+
+
+def test_two_bugs_that_turn_out_to_be_one_keep_both_names():
+    """Either may stand in a ticket."""
+    night = Nights()
+    night("a", "one:lost")
+    night("a", "one:lost", "two:stale")
+    older, younger = night.names()
+
+    night("a", origins={"one:lost": bisected(FIRST), "two:stale": Origin(blame=FIRST)})
+
+    assert [(bug.name, bug.other_names) for bug in night.memory.bugs] == [(older, (younger,))]
+
+
+def test_a_memory_that_was_stored_without_bugs_gets_them():
+    """Its causes keep their states."""
+    night = Nights()
+    night("a", "one:lost one:torn", "two:stale")
+    night("a")
+    causes = [replace(known, bug="", is_lead=False) for known in night.memory.causes]
+    expected = night.bugs(), night.names()
+
+    night.memory = with_bugs(replace(night.memory, causes=tuple(causes), bugs=()))
+
+    assert (night.bugs(), night.names()) == expected
+
+
+def test_no_name_is_given_twice():
+    """Even one origin gets another each time."""
+    names = []
+    for _ in range(3):
+        names.append(name_for("the same", names))
+
+    assert len({*names}) == 3
+    assert all(map(NAME.fullmatch, names))
+
+
+@pytest.mark.parametrize(
+    ("seen", "title"),
+    [
+        (
+            SeenCause(cause=cause("I12"), world="sim", what="Writes must survive: n2 has lost 7"),
+            "Writes must survive",
+        ),
+        (
+            SeenCause(cause=Cause("errors", "L1", message="torn record"), what="n1 has ended"),
+            "A node fails: torn record",
+        ),
+        (
+            SeenCause(cause=cause("x"), world="sim", what="a b c d e f g h i j, k"),
+            "A b c d e f g h i j…",
+        ),
+        (SeenCause(cause=cause("torn")), "set: torn"),
+    ],
+)
+def test_a_title_has_at_most_ten_words(seen, title):
+    """It leaves out what differs from run to run, where the finding allows that."""
+    assert title_of(seen) == title
