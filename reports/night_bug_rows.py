@@ -35,7 +35,7 @@ class BugRow(msgspec.Struct, frozen=True, kw_only=True):
     fixed: NightStamp | None = None
     blame: Blame | None = None
     remark: str = ""
-    """What stands in place of the guilty commit."""
+    """Why it has no guilty commit, or that it is fixed or may be."""
     command: str = ""
     """What to type next."""
     causes: tuple[str, ...] = ()
@@ -57,7 +57,8 @@ class BugRow(msgspec.Struct, frozen=True, kw_only=True):
         if self.blame is None or self.state == "fixed":
             return self.remark
         author = f" ({self.blame.author})" if self.blame.author else ""
-        return f"guilty commit {self.blame.commit[:7]} {self.blame.subject}{author}"
+        guilty = f"guilty commit {self.blame.commit[:7]} {self.blame.subject}{author}"
+        return f"{guilty}; {self.remark}" if self.remark else guilty
 
 
 def bug_rows(
@@ -156,7 +157,11 @@ def _remark(bug: Bug, symptoms: Sequence[CauseRow]) -> str:
         count = f", with all its {len(symptoms)} symptoms" if symptoms[1:] else ""
         return f"it no longer shows{commit}{count}"
     commit = f" at {bug.first_seen.commit.words}" if bug.first_seen.commit.id else ""
-    return f"no commit is blamed; first seen {start_phrase(bug.first_seen.night)[:10]}{commit}"
+    first_seen = f"first seen {start_phrase(bug.first_seen.night)[:10]}{commit}"
+    remarks = [] if bug.blame else ["no commit is blamed", first_seen]
+    if not any(cause.seen_tonight for cause in symptoms):
+        remarks.append("not seen tonight, but no fix is proved yet")
+    return "; ".join(remarks)
 
 
 def _command(bug: Bug, memory: CauseMemory, store: Path) -> str:

@@ -176,6 +176,21 @@ def test_a_bug_of_two_entries_is_bisected_once_and_fixed_as_a_whole(tmp_path):
 
 
 @pytest.mark.long("variants")
+def test_a_fix_is_proved_although_a_new_bug_ends_each_run_first(tmp_path):
+    """The reproducer is repeated without the new bug's hunk."""
+    checkout = Checkout(tmp_path, IN_CHECKPOINT)
+    checkout.night()
+    checkout.commit("First", REPLAYS)
+    checkout.night()
+    checkout.commit("Mend", REPLAYS[::-1])
+    checkout.commit("Second", ("    if (f && fread(", '    if (f) DIE("no\\n"); if (f && fread('))
+
+    checkout.night()
+
+    assert sorted(bugs(checkout).values()) == [("fixed", "First"), ("new", "Second")]
+
+
+@pytest.mark.long("variants")
 def test_a_guilty_file_that_is_named_like_a_secret_shows_no_lines(tmp_path):
     """Its place is enough."""
     checkout = Checkout(tmp_path, IN_CHECKPOINT)

@@ -77,7 +77,7 @@ class BisectionOrder(msgspec.Struct, frozen=True, kw_only=True):
     older: Sequence[str] | None = None
     """Commits that may be good if the given one is not, the newest first; see `Narrowing`."""
     without: Sequence[Blame] = ()
-    """Earlier bugs with the same cause. Their hunks are reverted in each commit that has them."""
+    """Other bugs that would hide this one. Their hunks are reverted wherever a commit has them."""
     made: dict[str, Runs] = {}
     """See `CommitTester.made`. It gets the new runs, and `keep` is called after each commit."""
     keep: Callable[[], None] = ignore
@@ -152,6 +152,13 @@ def try_known_cure(order: BisectionOrder, commit: str, known: Cure) -> Cure:
         clone = tester.clone.folder
         earlier_bugs = _still_in(commit, [GuiltyChange(clone, blame) for blame in order.without])
         return try_cure(clone, commit, known, without(earlier_bugs, partial(_test, order, tester)))
+
+
+def try_commit(order: BisectionOrder, commit: str, clean_needed: int) -> TestedCommit:
+    """Test one `commit`, without the hunks that `order` names. Raises OutOfTime and UserMistake."""
+    with testing_commits(order) as tester:
+        other_bugs = [GuiltyChange(tester.clone.folder, blame) for blame in order.without]
+        return without(other_bugs, partial(_test, order, tester))(commit, clean_needed)
 
 
 def find_program(run: RunFolder, here: Path) -> tuple[Project | None, Path, Path]:

@@ -20,6 +20,7 @@ from reprise.commands.campaign.bisect.job import (
     BisectionOrder,
     bisect_run,
     note_guilty_hunks,
+    try_commit,
     try_known_cure,
 )
 from reprise.commands.campaign.nightly.bisection_start import (
@@ -32,12 +33,14 @@ from reprise.commands.campaign.nightly.bisection_start import (
 from reprise.commands.campaign.nightly.origins import blame_for, note_origin, repository_of
 from reprise.commands.campaign.nightly.passwords import supply_passwords
 from reprise.commands.campaign.nightly.project import BUILD_LOG, build
+from reprise.commands.campaign.run.cutting_off import OutOfTime
 from reprise.commands.campaign.run.progress import ProgressReporter
 from reprise.commands.campaign.run.real_worlds import Say, ignore, reach_from_environment
 from reprise.harness.errors import HarnessError, UserMistake
 from reprise.harness.history.shown import printable
 from reprise.harness.records.bisection import Bisection, Runs
 from reprise.harness.records.night_bisections import KeptBisection, read_bisection, write_bisection
+from reprise.harness.records.night_blame import Blame
 from reprise.harness.records.night_causes import KnownCause
 from reprise.harness.records.night_folder import NightFolder
 from reprise.harness.records.night_plan import NightPlan, PlanEntry
@@ -128,6 +131,17 @@ class Bisections:
                 refuted = (*cause.origin.not_cured_by, blame.cure)
                 note_origin(self._night, cause, replace(cause.origin, not_cured_by=refuted))
             write_bisection(self._night.store, self._plan.name, cause, own)
+
+    def passes_without(self, cause: KnownCause, others: Sequence[Blame], clean_needed: int) -> bool:
+        """Return whether the reproducer of `cause` has so many clean runs on tonight's commit, once
+        the hunks of the `others` are reverted there.
+        """
+        with suppress(HarnessError, OSError, OutOfTime):
+            order = self._order(cause, KeptBisection())
+            order = replace(order, without=others, keep=ignore)
+            tonight = self._steps[cause.entry].commit.id
+            return try_commit(order, tonight, clean_needed).mark == "good"
+        return False
 
     def build_again(self, notice: Say) -> None:
         """Run the plan's build in the user's folder."""

@@ -15,7 +15,7 @@ from reprise.commands.campaign.nightly.bisecting import Bisections, bisecting
 from reprise.commands.campaign.nightly.causes import accept_causes, measure_rates
 from reprise.commands.campaign.nightly.changes import note_changes
 from reprise.commands.campaign.nightly.origins import check_blame
-from reprise.commands.campaign.nightly.proving_fixes import prove_fixes
+from reprise.commands.campaign.nightly.proving_fixes import prove_fixes, prove_hidden_fixes
 from reprise.commands.campaign.nightly.shrinking import SHRUNK_MAX, shrink_cause
 from reprise.commands.campaign.run.progress import ProgressReporter
 from reprise.commands.campaign.run.real_worlds import Say
@@ -41,6 +41,7 @@ def study_bugs(plan: NightPlan, night: NightFolder, bar: ProgressReporter, notic
             for number in range(len(plan.steps)):
                 measure_rates(plan, number, night, bar, notice)
         study.trace_causes()  # the reproducers may have met further ones
+        prove_hidden_fixes(plan, night, bar, bisections)
     steps, memory = {step.name: step for step in plan.steps}, read_memory(night.store, plan.name)
     for cause in filter(memory.fails_night, memory.causes):
         if cause.is_lead and cause.state != "open":

@@ -6,8 +6,7 @@ from types import SimpleNamespace
 import pytest
 
 from reprise.commands.campaign.nightly import proving_fixes
-from reprise.harness.records.bisection import Bisection
-from reprise.harness.records.night_bisections import KeptBisection
+from reprise.harness.records.night_blame import Blame, Origin
 from reprise.harness.records.night_plan import NightPlan, PlanEntry
 from reprise.harness.scenario import Scenario
 
@@ -19,6 +18,7 @@ from reprise.harness.scenario import Scenario
         ({}, "guilty", 0.0, False),
         ({}, None, 100.0, False),
         ({"has_changed": False}, "guilty", 100.0, False),
+        ({"is_lead": False}, "guilty", 100.0, False),
         ({"state": "fixed"}, "guilty", 100.0, False),
         ({"problem": "10 runs proved nothing"}, "guilty", 100.0, False),
     ],
@@ -27,10 +27,10 @@ def test_an_open_cause_with_a_commit_gets_half_of_the_time_once_the_program_has_
     monkeypatch, changes, commit, bisect_s, is_tried
 ):
     """A cause that was seen tonight has not changed."""
-    cause = SimpleNamespace(**{"state": "open", "has_changed": True, "problem": "", **changes})
-    kept, times_s = KeptBisection(result=Bisection(commit=commit)), []
+    usual = {"state": "open", "has_changed": True, "problem": "", "is_lead": True}
+    origin, times_s = Origin(blame=commit and Blame(commit=commit)), []
+    cause = SimpleNamespace(**usual | changes, origin=origin)
     monkeypatch.setattr(proving_fixes, "causes_of_step", lambda *_: [cause])
-    monkeypatch.setattr(proving_fixes, "read_bisection", lambda *_: kept)
     monkeypatch.setattr(
         proving_fixes, "run_reproducers", lambda *_, time_s, **__: times_s.append(time_s)
     )

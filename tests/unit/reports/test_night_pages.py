@@ -251,3 +251,42 @@ def test_a_new_cause_behind_a_known_one_is_new(tmp_path: Path) -> None:
         news.append("[new]" in night.summary.read_text())
 
     assert news == [False, False, True]
+
+
+def night_of_operations(store: Path, day: int, operations: int) -> NightFolder:
+    """A night whose one entry has passed with so many operations."""
+    night = open_night(store, "night", f"# {day}", 100, f"2026010{day}T000000Z")
+    outcome = done(store, True)
+    run = replace(outcome.runs[0], all_operations=operations)
+    with night.writing() as journal:
+        journal.write(EntryDone(0, replace(outcome, runs=(run,))))
+    write_pages(NightPlan(name="night", text="", steps=(step("one"),)), night)
+    return night
+
+
+@pytest.mark.parametrize(("tonight", "is_said"), [(84, True), (0, True), (900, False)])
+def test_a_night_that_has_tested_far_less_says_so(tmp_path, tonight, is_said):
+    """One odd night among the earlier ones does not move the measure."""
+    for day, operations in enumerate([1829, 50_000, 1700], 1):
+        night_of_operations(tmp_path, day, operations)
+
+    night = night_of_operations(tmp_path, 4, tonight)
+
+    for file in (night.summary, night.index):
+        assert (f"fell from 1,829 to {tonight}" in file.read_text()) is is_said
+
+
+def test_the_failures_of_an_entry_that_must_fail_are_folded_and_called_expected(tmp_path):
+    """The night is green, and nothing is new in it."""
+    text = '[[entries]]\nname = "one"\nrun = "set"\nexpect = "invalid"\n'
+    night = open_night(tmp_path, "night", text, 100, "20260101T000000Z")
+    outcome = done(tmp_path, False)
+    run = replace(outcome.runs[0], cause="set: lost", causes=("set: lost",))
+    with night.writing() as journal:
+        journal.write(EntryDone(0, replace(outcome, runs=(run,))))
+    entry = replace(step("one"), expect="invalid")
+    write_pages(NightPlan(name="night", text=text, steps=(entry,)), night)
+
+    above, _, folded = night.index.read_text().partition('<details class="excused expected">')
+    assert ("set: lost" in above, "set: lost" in folded) == (False, True)
+    assert night.summary.read_text().splitlines()[1:3] == ["bugs: 1 expected", "entries:"]
