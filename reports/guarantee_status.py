@@ -7,7 +7,7 @@ leaves the others undecided: a node that cannot start may well have lost synced 
 """
 
 from collections.abc import Callable, Iterator, Mapping, Sequence
-from typing import NamedTuple
+from typing import Final, NamedTuple
 from urllib.parse import quote
 
 from reprise.harness.checkers.finding import STIMULUS, Finding
@@ -26,6 +26,14 @@ from reprise.harness.run_result import (
 from reprise.reports.failure_words import OF_PROMISES, failure_of
 from reprise.reports.guarantees import checkers_of, tick_lines
 from reprise.reports.shared_lines import one_line_each, without_needs
+
+_BROKEN_BY: Final = {
+    "the total of all accounts stayed the same": ("wrong-total",),
+    "the last balances followed from the transfers": ("wrong-balances",),
+    "fencing tokens only grew": ("duplicated", "order"),
+    "writes with old tokens were refused": ("stale-write",),
+}
+"""The rules of each guarantee whose checker has several, and gives one verdict for all."""
 
 
 class GuaranteeBreach(NamedTuple):
@@ -152,4 +160,6 @@ def _breaks(found: Finding, checker: str, tick: Tick, traits: Traits) -> bool:
         return True
     if checker != found.checker:
         return False
+    if words in _BROKEN_BY:
+        return found.invariant in _BROKEN_BY[words]
     return tick.invariant == found.invariant if tick.invariant else len(traits.ticks) == 1

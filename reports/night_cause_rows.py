@@ -34,7 +34,7 @@ from reprise.harness.fault_names import (
 )
 from reprise.harness.records.bisection import Bisection
 from reprise.harness.records.changes import CodeChanges
-from reprise.harness.records.crash_causes import read_cause
+from reprise.harness.records.crash_causes import OperationSource, read_cause
 from reprise.harness.records.explanation import read_explanation
 from reprise.harness.records.failure_cause import signatures_of
 from reprise.harness.records.night_bisections import read_bisection
@@ -75,6 +75,17 @@ class Story(msgspec.Struct, frozen=True):
     faults: list[str] = []
     steps: list[CardLine] = []
     states: dict[str, list[str]] = {}
+    operations: list[OperationSource] = []
+    advice: str = ""
+    """Of an exploration: the file operations around the crash, and how to mend them."""
+
+    @property
+    def lines_of_crash(self) -> list[str]:
+        """These two as text."""
+        lines = [
+            f"{line.label} {line.operation}  {line.named_line}".rstrip() for line in self.operations
+        ]
+        return [*lines, self.advice] if self.advice else lines
 
 
 class CauseRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -205,7 +216,7 @@ def cause_lines(cause: CauseRow, others: Sequence[CauseRow] = ()) -> list[str]:
     lines += [cause.status] if cause.status else []
     lines += [f"last good commit: {cause.good_commit[:7]}"] if cause.good_commit else []
     if cause.state != "fixed":
-        lines += commit_lines(cause)
+        lines += [*cause.story.lines_of_crash, *commit_lines(cause)]
         lines += [f"it leads to: {consequence.words}" for consequence in cause.consequences]
         lines += [f"{name}: {command}" for name, command in cause.commands.items()]
         lines += [f"report: {cause.report}"] if cause.report else []
@@ -247,7 +258,6 @@ def _row(cause: KnownCause, memory: CauseMemory, night: str, step: PlanEntry | N
     is_seen = cause.last_seen.night == night
     lines = cause.example.accept_lines
     scenarios = step.scenarios if step else ()
-    file = "a file that you give as --accept" if cause.example.world else "the plan's accept file"
     return CauseRow(
         id=_id_of(cause),
         bug=cause.bug,
@@ -270,7 +280,9 @@ def _row(cause: KnownCause, memory: CauseMemory, night: str, step: PlanEntry | N
         good_commit="" if cause.state == "fixed" or cause.origin.hidden_by else cause.good_commit,
         planted=next((planted_bug(scenario.bug, scenario.compat) for scenario in scenarios), ""),
         accept_lines=tuple(without_covered(lines)) if cause.example.world else lines,
-        accept_file=Path(step.accept).name if step and step.accept else file,
+        accept_file=Path(step.accept).name
+        if step and step.accept
+        else "a file that you give as --accept",
         run=cause.example.run,
     )
 
@@ -352,12 +364,13 @@ def _with_reproducer(
         return next((str(file.relative_to(store)) for file in files if file.exists()), "")
 
     if not cause.example.world:
-        crash = [f"{line.label} {line.operation}" for line in read_cause(run.path).cause.story]
+        crash = read_cause(run.path).cause
+        faults = [f"{line.label} {line.operation}" for line in crash.story]
         return replace(
             row,
             report=in_store(run.path.with_name("report.html")),
             commands={"reproduce": shlex.join([REPRISE, "replay", str(run.path)])},
-            story=Story(crash),
+            story=Story(faults, operations=crash.story, advice=crash.advice),
         )
     last = RunFolder(store / (cause.last_run or row.run))
     for stored in (run, last):

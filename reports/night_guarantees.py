@@ -25,12 +25,14 @@ from reprise.reports.night_summary import NightRow, NightView
 def night_standing(view: NightView, link: Callable[[Path], str]) -> GuaranteeStatus:
     """Return the lines of the entries that should pass. `link` gets the file of a report."""
     runs: list[RunResult] = []
+    of_passed: list[RunResult] = []
     breaches: list[GuaranteeBreach] = []
     for row in (row for row in view.rows if row.expect != "invalid"):
         own: list[GuaranteeBreach] = []
         for folder, results in _runs_of(row):
             search = results.search or results
             runs.append(results.replace(valid=search.valid, facts=search.facts))
+            of_passed += runs[-1:] if row.grade == "passed" else []
             for found, run, *_ in [
                 *map(GuaranteeBreach, violations_in(results)),
                 *breaches_of_search(results, str),
@@ -47,7 +49,12 @@ def night_standing(view: NightView, link: Callable[[Path], str]) -> GuaranteeSta
                 when = " on an earlier night" if is_old else ""
                 own.append(GuaranteeBreach(found, f"#cause-{cause.id}", when, is_old))
         breaches += [breach._replace(where=f"in “{row.name}”{breach.where}") for breach in own]
-    return standing_of(runs, breaches)
+    standing = standing_of(runs, breaches)
+    # The failure of one entry hides nothing in the runs of another.
+    accepted = [breach for breach in breaches if breach.found.is_accepted]
+    held = {line.words: line for line in standing_of(of_passed, accepted).lines if line.mark == "✓"}
+    lines = [held.get(line.words, line) if line.mark == "?" else line for line in standing.lines]
+    return standing._replace(lines=lines)
 
 
 def further_evidence(view: NightView) -> Iterator[Path]:

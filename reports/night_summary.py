@@ -86,6 +86,8 @@ class NightView(msgspec.Struct, frozen=True, kw_only=True):
     started: str
     seed: int
     ended: bool
+    study_s: float = 0.0
+    """The time for shrinking, bisecting and measuring, after the entries."""
     rows: tuple[NightRow, ...]
     counts: dict[str, int]
     past: tuple[PastNight, ...]
@@ -131,6 +133,7 @@ def night_view(
         started=started,
         seed=progress.seed,
         ended=progress.ended,
+        study_s=progress.study_s,
         rows=tuple(sorted(rows, key=lambda row: (not row.new, GRADES.index(row.grade)))),
         counts={grade: counts[grade] for grade in GRADES if counts[grade]},
         past=shown,

@@ -57,6 +57,7 @@ def _of_bug(bug: BugRow, symptoms: list[CauseRow], *, is_first: bool) -> list[Bl
     lead = symptoms[0]
     finding_lines = wrapped(_INDENT, " ".join(lead.what.split()), _LINES_OF_FINDING)
     finding_lines += wrapped(_INDENT, _last_fault(lead), 2)
+    finding_lines += [text for line in lead.story.lines_of_crash for text in wrapped(_INDENT, line)]
     if lead.good_commit and not bug.blame:
         finding_lines.append(f"{_INDENT}last good commit: {lead.good_commit[:7]}")
     finding_lines += [_INDENT + line.strip() for line in commit_lines(lead)]

@@ -1,19 +1,20 @@
 """Read and extend the file of ``--accept``: the user's list of known bugs, which do not fail a run.
 
-Each line has one *entry*, the signature of a bug, and comments begin with ``#``. `AcceptFile` also
-serves the command ``explore``, whose entries have another form.
+Each line has one *entry*, the signature of a bug, and comments begin with ``#``. The entries of
+the command ``explore`` have another form. One file may have both, and each reader takes its own.
 """
 
 from __future__ import annotations
 
 import re
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import Final
 
 from reprise.cluster.atomic_files import write_atomically
 from reprise.harness.checkers.accept_entries import is_covered, mistake_in, without_covered
 from reprise.harness.errors import UserMistake
+from reprise.harness.records.crash_causes import CAUSE_KINDS
 from reprise.harness.text_files import read_text
 
 _HEAD: Final = "# Known causes, which do not fail `reprise run` or `reprise search` with --accept."
@@ -23,10 +24,10 @@ _BEFORE_COMMENT: Final = re.compile(r"(?:\\.?|[^\\#])*")
 class AcceptFile:
     """The `lines` of the file at `path`."""
 
-    def __init__(self, path: Path, mistake_in: Callable[[str], str], head: str = "") -> None:
+    def __init__(self, path: Path, head: str = "") -> None:
         """Read the file. With a `head` it may be missing, and then begins with that line.
 
-        `mistake_in` says what is wrong with an entry. Raises UserMistake.
+        Raises UserMistake.
         """
         self._path = path
         try:
@@ -43,7 +44,7 @@ class AcceptFile:
         # Not splitlines: a form feed in a comment ends no line in an editor.
         self.lines = text.removesuffix("\n").split("\n") if text else []
         for number, entry in enumerate(map(entry_in, self.lines), 1):
-            if entry and (mistake := mistake_in(entry)):
+            if entry and not is_of_exploration(entry) and (mistake := mistake_in(entry)):
                 raise UserMistake(f"{path}:{number} is no cause; {mistake}")
 
     @property
@@ -69,9 +70,15 @@ def entry_in(line: str) -> str:
     return " ".join(_BEFORE_COMMENT.findall(line)[0].split())
 
 
+def is_of_exploration(entry: str) -> bool:
+    """Return whether an entry has the form of ``explore``."""
+    return entry.partition(": ")[0] in CAUSE_KINDS
+
+
 def read_accepted(path: Path, *, may_be_missing: bool = False) -> list[str]:
     """Return the entries of a file for runs and searches. Raises UserMistake."""
-    return AcceptFile(path, mistake_in, _HEAD if may_be_missing else "").entries
+    entries = AcceptFile(path, _HEAD if may_be_missing else "").entries
+    return [entry for entry in entries if not is_of_exploration(entry)]
 
 
 def add_accepted(path: Path, entries: Iterable[str]) -> list[str]:
@@ -79,7 +86,7 @@ def add_accepted(path: Path, entries: Iterable[str]) -> list[str]:
 
     None is removed: a search that has missed a cause does not show that it is gone.
     """
-    file = AcceptFile(path, mistake_in, _HEAD)
+    file = AcceptFile(path, _HEAD)
     new = sorted(entry for entry in without_covered(entries) if not is_covered(entry, file.entries))
     if new or not path.exists():
         file.write([*file.lines, *new])

@@ -50,6 +50,8 @@ class PlanEntry(msgspec.Struct, frozen=True, kw_only=True):
     """Whether it searches all workloads that the client supports, in place of the scenario's."""
     accept: str = ""
     """The path of its file of accepted causes."""
+    is_accept_shared: bool = False
+    """Whether that is the file of the whole plan."""
     accepts_all: bool = False
     """Whether all its causes are added to that file."""
     is_optional: bool = False

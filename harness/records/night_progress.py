@@ -117,7 +117,9 @@ class EntryDone(msgspec.Struct, frozen=True, tag="done"):
 
 
 class NightEnded(msgspec.Struct, frozen=True, tag="ended"):
-    """The last line: all entries have ended."""
+    """The last line: all entries have ended, and the study of their bugs took `study_s`."""
+
+    study_s: float = 0.0
 
 
 JournalLine = NightBegan | EntryBegun | EntryStopped | EntryDone | NightEnded
@@ -132,12 +134,13 @@ class NightProgress(msgspec.Struct, frozen=True, kw_only=True):
     ended: bool
     inputs: str = ""
     seed: int = 0
+    study_s: float = 0.0
 
 
 def fold(lines: Iterable[JournalLine]) -> NightProgress:
     """Return the state that the journal describes."""
     began = NightBegan(0)
-    ended = False
+    ended: NightEnded | None = None
     attempts: dict[int, int] = {}
     outcomes: dict[int, EntryOutcome] = {}
     for line in lines:
@@ -150,12 +153,13 @@ def fold(lines: Iterable[JournalLine]) -> NightProgress:
         elif isinstance(line, EntryDone):
             outcomes[line.number] = line.outcome
         else:
-            ended = True
+            ended = line
     return NightProgress(
         began_s=began.at_s,
         attempts=attempts,
         outcomes=outcomes,
-        ended=ended,
+        ended=ended is not None,
+        study_s=ended.study_s if ended else 0.0,
         inputs=began.inputs,
         seed=began.seed,
     )

@@ -324,6 +324,31 @@ def test_a_night_names_the_commit_after_which_an_exploration_fails(tmp_path):
     assert re.search(r"since then: \w+ Answer early", red.stdout)
 
 
+def test_the_bug_of_an_exploration_is_new_accepted_fixed_and_back(tmp_path):
+    """It shares the plan's file of accepted causes with the lines of others."""
+    known, program = tmp_path / "known.txt", tmp_path / "db.sh"
+    others = "set: acknowledged-survives (lost)\nreordered: of another entry\n"
+    known.write_text(others)
+    steps = f"run = 'sh db.sh {{data}}', check = '{CHECK}', prepare = '{PREPARE}'"
+    entry = f"[[entries]]\nname = 'db'\nbudget = '1h'\nexplore = {{ {steps} }}\n"
+    (tmp_path / "plan.toml").write_text(f"name = 'night'\naccept = 'known.txt'\n{entry}")
+
+    def night(script, *options):
+        program.write_text(script.replace("{data}", "$1"))
+        done = command("nightly", "plan.toml", "--json", "--quiet", *options, folder=tmp_path)
+        results = json.loads(done.stdout)
+        [bug] = results["bugs"]
+        return (done.returncode, bug["state"]), Path(results["index"]).read_text()
+
+    state, page = night(EARLY)
+    assert state == (1, "new")
+    assert re.search(r'<p class="status">[^<]*sync', page), "the card has the advice"
+    assert night(EARLY, "--accept-all")[0] == (0, "accepted")
+    assert known.read_text().startswith(others)
+    known.write_text(others)
+    assert [night(script)[0] for script in (RIGHT, EARLY)] == [(0, "fixed"), (1, "back")]
+
+
 @pytest.mark.long("variants")
 def test_an_exploration_is_an_entry_of_a_night(tmp_path):
     """Its files are beside the plan, and the night's copy of a cause replays."""

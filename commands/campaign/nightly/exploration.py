@@ -43,7 +43,12 @@ def request_of(step: PlanEntry) -> ExplorationRequest:
     given["options"] = {"names": given.pop("names")}
     given["accept"] = Path(step.accept) if step.accept else None
     try:
-        return request_for(**given, accept_all=step.accepts_all, budget_s=step.budget_s)
+        return request_for(
+            **given,
+            accept_all=step.accepts_all,
+            is_accept_shared=step.is_accept_shared,
+            budget_s=step.budget_s,
+        )
     except UserMistake as mistake:
         raise UserMistake(f"entry {step.name!r}: {mistake}") from None
 
@@ -55,9 +60,11 @@ def explore_entry(
     the entry's `folder`.
     """
     os.chdir(step.folder)
-    exploration = explore_and_store(request_of(step), store, no_progress)
+    request = request_of(step)
+    exploration = explore_and_store(request, store, no_progress)
+    lines = request.accepted.entries if request.accepted else []
     known = causes_of_step(step.name, folder)
-    observation = msgspec.json.encode(_observation(step, exploration, known, store))
+    observation = msgspec.json.encode(_observation(step, exploration, known, store, lines))
     write_atomically(observation_file(folder, OWN_RUNS), observation)
     show(exploration)
     failing = [cause for cause in exploration.causes if not cause.accepted]
@@ -87,14 +94,21 @@ def explore_entry(
 
 
 def _observation(
-    step: PlanEntry, exploration: Exploration, known: Sequence[KnownCause], store: Path
+    step: PlanEntry,
+    exploration: Exploration,
+    known: Sequence[KnownCause],
+    store: Path,
+    lines: Sequence[str],
 ) -> Observation:
-    """An exploration needs no reproducers: if it comes to its end, it has tried their states."""
+    """An exploration needs no reproducers: if it comes to its end, it has tried their states.
+
+    `lines` are those of its file of accepted causes.
+    """
     explore = step.explore
     assert explore is not None
     seen = seen_in_exploration(exploration)
     is_complete = not exploration.unknown
-    accepted = (*(cause.signature for cause in seen if cause.is_accepted), *exploration.stale)
+    accepted = (*(cause.signature for cause in seen if cause.is_accepted), *lines)
     # Only a failure records the files of the program, so those of known causes are hashed again.
     files = {name for cause in known for name in cause.program.parts}
     files.update(*(explored_files(Path(cause.image)) for cause in exploration.causes))

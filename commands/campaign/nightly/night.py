@@ -95,6 +95,7 @@ def _go_on(
             _fail_entries(plan, night, journal, built)
         try:
             _run_entries(plan, night, journal, bar, store=store, scheduler=scheduler, output=output)
+            study_began_s = time.monotonic()
             if not built.failure:
                 study_bugs(plan, night, bar, output.notice)
         except KeyboardInterrupt:  # a CI job that is cancelled keeps only the memory
@@ -102,7 +103,7 @@ def _go_on(
                 save_memory(store, plan.name, has_ended=False)
                 write_pages(plan, night)
             raise
-        journal.write(NightEnded())
+        journal.write(NightEnded(time.monotonic() - study_began_s))
 
 
 def _fail_entries(plan: NightPlan, night: NightFolder, journal: Any, built: Build) -> None:

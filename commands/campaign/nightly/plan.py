@@ -87,7 +87,7 @@ class WrittenEntry(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fie
 class _File(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
     """The whole file. `shrink` is the time for each failing run (``0s``: none), `keep` the age up
     to which nights and runs are kept (empty: for ever), `webhook` an address for the summary.
-    `build` is a shell command, and `accept` the file of accepted causes for searches and runs.
+    `build` is a shell command, and `accept` the file of accepted causes.
     `bisect` is the time to find the commits of all causes (``0s``: none).
     """
 
@@ -218,14 +218,12 @@ def _search_of_all(entry: WrittenEntry, about: PlanContext) -> PlanEntry:
 
 def _with_accepted(step: PlanEntry, own: str, of_plan: str, about: PlanContext) -> PlanEntry:
     """Give `step` its file of accepted causes: its `own`, else that of the command or the plan."""
-    if step.explore is not None:  # its causes have another form, and so a file of their own
-        name = step.explore.accept or own
-    else:
-        name = own or (str(about.accept.absolute()) if about.accept else of_plan)
+    own = (step.explore and step.explore.accept) or own
+    name = own or (str(about.accept.absolute()) if about.accept else of_plan)
     if not name:
         return step
     file = about.folder.absolute() / name
-    if step.expect == "invalid" and not own and step.scenarios:
+    if step.expect == "invalid" and not own:
         return step  # it must go on failing, whatever other entries accept
     lines = read_accepted(file, may_be_missing=about.accept_all) if step.scenarios else []
     if about.accept_all:
@@ -233,6 +231,7 @@ def _with_accepted(step: PlanEntry, own: str, of_plan: str, about: PlanContext) 
     return replace(
         step,
         accept=str(file),
+        is_accept_shared=not own,
         accepts_all=about.accept_all,
         scenarios=tuple(
             replace(scenario, accept=[*scenario.accept, *lines]) for scenario in step.scenarios

@@ -290,3 +290,21 @@ def test_the_failures_of_an_entry_that_must_fail_are_folded_and_called_expected(
     above, _, folded = night.index.read_text().partition('<details class="excused expected">')
     assert ("set: lost" in above, "set: lost" in folded) == (False, True)
     assert night.summary.read_text().splitlines()[1:3] == ["bugs: 1 expected", "entries:"]
+
+
+@pytest.mark.slow
+def test_a_failed_entry_crosses_its_own_guarantee_and_leaves_those_of_others(tmp_path):
+    """Neither is "not decided"."""
+    entry = '[[entries]]\nname = "{0}"\nsearch = "{0}"\nbudget = "9m"\nkeep_going = false\n'
+    bank = entry.format("bank") + 'scenario = { bug = "K-10", seed = 1 }\n'
+    registers = '[[entries]]\nname = "fine"\nrun = "register"\nbudget = "9m"\n'
+    registers += "scenario = { seed = 1, time_limit_s = 2.0 }\n"
+    (tmp_path / "plan.toml").write_text(f'name = "night"\nshrink = "0s"\n{bank}{registers}')
+
+    assert main(["nightly", str(tmp_path / "plan.toml"), f"--store={tmp_path}", "--quiet"]) == 1
+
+    page = next(tmp_path.glob("nights/*/*/index.html")).read_text()
+    marks = {words: mark for mark, words in re.findall(r">(.)</span><b>([^<]*)</b>", page)}
+    assert marks["the total of all accounts stayed the same"] == "✗"
+    assert marks["the history was linearizable"] == "✓"
+    assert "?" not in marks.values()

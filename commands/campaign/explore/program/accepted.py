@@ -15,28 +15,36 @@ from pathlib import Path
 
 from reprise.harness.checkers.masked_signatures import reads_as
 from reprise.harness.checkers.signature import BEFORE_MESSAGE, EXPLORE, Cause
-from reprise.harness.records.accept_file import AcceptFile, entry_in
-from reprise.harness.records.crash_causes import CAUSE_KINDS, KINDS_OF_A_CRASH, CrashCause
+from reprise.harness.records.accept_file import AcceptFile, entry_in, is_of_exploration
+from reprise.harness.records.crash_causes import KINDS_OF_A_CRASH, CrashCause
 
 _HEAD = "# Known causes, which do not fail `reprise explore --accept`."
 
 
 class AcceptedCauses:
-    """The entries of `file`. If it is `renewed`, they become those of the causes that occur."""
+    """The entries of `file`. If it is `renewed`, they become those of the causes that occur.
 
-    def __init__(self, file: Path, *, renewed: bool) -> None:
+    If it `is_shared` with other explorations, no entry is called stale or removed.
+    """
+
+    def __init__(self, file: Path, *, renewed: bool, is_shared: bool = False) -> None:
         """Raises UserMistake."""
-        self.file, self._renewed = file, renewed
-        self._content = AcceptFile(file, _mistake_in, _HEAD if renewed else "")
+        self.file, self._renewed, self._is_shared = file, renewed, is_shared
+        self._content = AcceptFile(file, _HEAD if renewed else "")
+
+    @property
+    def entries(self) -> list[str]:
+        """Those of the file that are about explorations."""
+        return [*filter(is_of_exploration, self._content.entries)]
 
     @property
     def has_rough_entries(self) -> bool:
         """Whether an entry accepts any message."""
-        return any(BEFORE_MESSAGE not in entry for entry in self._content.entries)
+        return any(BEFORE_MESSAGE not in entry for entry in self.entries)
 
     def lacks_places(self, causes: Sequence[CrashCause]) -> bool:
         """Return whether an entry accepts the error of one of `causes` from any function."""
-        return any(cause.rough.words in self._content.entries for cause in causes if cause.rough)
+        return any(cause.rough.words in self.entries for cause in causes if cause.rough)
 
     def mark(self, causes: Sequence[CrashCause], *, complete: bool) -> list[str]:
         """Mark the `causes` that are accepted, and return the entries that none of them has.
@@ -45,8 +53,9 @@ class AcceptedCauses:
         """
         covered = {
             entry: [cause.entry for cause in causes if _covers(entry, cause)]
-            for entry in self._content.entries
+            for entry in self.entries
         }
+        complete = complete and not self._is_shared
         for cause in causes:
             cause.accepted = self._renewed or any(
                 cause.entry in lines for lines in covered.values()
@@ -56,7 +65,7 @@ class AcceptedCauses:
         lines, written = [], {*covered}
         for line in self._content.lines:
             entry = entry_in(line)
-            if not entry or entry in covered[entry] or not (complete or covered[entry]):
+            if entry not in covered or entry in covered[entry] or not (complete or covered[entry]):
                 lines.append(line)
             else:  # a rough entry passes its place and its comment on
                 comment = "".join(line.partition("#")[1:])
@@ -128,7 +137,3 @@ def _line_numbers(lines: Sequence[str]) -> tuple[int, ...]:
 
 def _writable(text: str) -> str:
     return " ".join(text.replace("#", "?").split())
-
-
-def _mistake_in(entry: str) -> str:
-    return "" if entry.partition(": ")[0] in CAUSE_KINDS else "begin a comment with #"

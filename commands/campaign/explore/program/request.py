@@ -42,6 +42,7 @@ def request_for(
     accept: Path | None,
     accept_all: bool,
     exempt: Sequence[str],
+    is_accept_shared: bool = False,
 ) -> ExplorationRequest:
     """Return what the options of the command ask for. Raises UserMistake."""
     if accept_all and not accept:
@@ -63,7 +64,9 @@ def request_for(
         disk_rule=rule,
         zeros=zeros,
         only_kills=only == "kills",
-        accepted=AcceptedCauses(accept, renewed=accept_all) if accept else None,
+        accepted=AcceptedCauses(accept, renewed=accept_all, is_shared=is_accept_shared)
+        if accept
+        else None,
     )
     return msgspec.structs.replace(request, command=_command_for(request))
 
