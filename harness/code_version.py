@@ -14,7 +14,8 @@ import msgspec
 
 from reprise.harness.version import VERSION
 
-_PACKAGES = ("cluster", "commands", "harness", "nemesis", "workloads")
+REFERENCE_CLUSTER = "cluster/reference"
+PACKAGES = ("cluster", "commands", "harness", "nemesis", "workloads")
 
 
 def environment() -> dict[str, str]:
@@ -33,14 +34,14 @@ def release() -> str:
 
     A failure rate holds only for the release that has measured it.
     """
-    return f"{VERSION}+{_digest(left_out='cluster/reference')}"
+    return f"{VERSION}+{_digest(left_out=REFERENCE_CLUSTER)}"
 
 
 @cache
 def _digest(left_out: str = "") -> str:
     digest = blake2b(digest_size=6)
     root = Path(__file__).parents[1]
-    for package in _PACKAGES:
+    for package in PACKAGES:
         for path in sorted((root / package).rglob("*.py")):
             if not (left_out and path.is_relative_to(root / left_out)):
                 digest.update(path.read_bytes())

@@ -6,17 +6,15 @@ The causes of a bug, its *symptoms*, have the details; see `night_cause_rows`.
 
 from __future__ import annotations
 
-import shlex
 from collections import Counter
 from collections.abc import Sequence
 from pathlib import Path
 
 import msgspec
 
-from reprise.cluster.command_name import REPRISE, as_called
 from reprise.harness.records.night_blame import Blame
 from reprise.harness.records.night_causes import STATES, Bug, CauseMemory, CauseState, NightStamp
-from reprise.reports.night_cause_rows import CauseRow
+from reprise.reports.night_cause_rows import CauseRow, command_for_bug
 from reprise.reports.wording import counted, start_phrase
 
 
@@ -168,7 +166,5 @@ def _command(bug: Bug, memory: CauseMemory, store: Path) -> str:
     example = memory.symptoms_of(bug)[0].example
     if not example.run:
         return ""
-    arguments = [REPRISE, "replay", bug.name, *(["--debug"] if example.world == "sim" else [])]
-    near = store.relative_to(Path.cwd()) if store.is_relative_to(Path.cwd()) else store
-    arguments += [] if near == Path("store") else ["--store", str(near)]
-    return as_called(shlex.join(arguments))
+    debug = ["--debug"] if example.world == "sim" else []
+    return command_for_bug(["replay", bug.name, *debug], store)

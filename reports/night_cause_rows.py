@@ -32,6 +32,7 @@ from reprise.harness.fault_names import (
     fault_name,
     shown_step,
 )
+from reprise.harness.records.accept_file import ticket_in
 from reprise.harness.records.bisection import Bisection
 from reprise.harness.records.changes import CodeChanges
 from reprise.harness.records.crash_causes import OperationSource, read_cause
@@ -119,6 +120,10 @@ class CauseRow(msgspec.Struct, frozen=True, kw_only=True):
     planted: str = ""
     accept_lines: tuple[str, ...] = ()
     accept_file: str = ""
+    accept_command: str = ""
+    """It accepts the whole bug. Empty if its entry has no file for that."""
+    ticket: str = ""
+    """That of its bug, from the file of accepted causes."""
     run: str = ""
     report: str = ""
     last_report: str = ""
@@ -186,10 +191,17 @@ def cause_rows(
     """Return all causes of `plan`, those first that need attention. Missing reports are written."""
     steps = {step.name: step for step in plan.steps}
     leads = {cause.bug: _id_of(cause) for cause in memory.causes if cause.is_lead}
+    names = {bug.name: (bug.name, *bug.other_names) for bug in memory.bugs}
     rows = []
     for cause in sorted(memory.causes, key=order_of_study):
         row = _row(cause, memory, night.path.name, steps.get(cause.entry))
         row = replace(row, card=leads[cause.bug])
+        if (step := steps.get(cause.entry)) and step.accept:
+            row = replace(
+                row,
+                accept_command=command_for_bug(["accept", cause.bug], night.store),
+                ticket=ticket_in(Path(step.accept), names[cause.bug]),
+            )
         kept = read_bisection(night.store, plan.name, cause)
         if row.fails_night or (kept.result and kept.result.commit):
             row = replace(row, bisection=kept.result, not_bisected=kept.reason)
@@ -220,11 +232,21 @@ def cause_lines(cause: CauseRow, others: Sequence[CauseRow] = ()) -> list[str]:
         lines += [f"it leads to: {consequence.words}" for consequence in cause.consequences]
         lines += [f"{name}: {command}" for name, command in cause.commands.items()]
         lines += [f"report: {cause.report}"] if cause.report else []
+    lines += [f"ticket: {cause.ticket}"] if cause.ticket else []
     for member in (cause, *others) if cause.fails_night else ():
-        lines += [
-            f"to accept it, add to {member.accept_file}: {line}" for line in member.accept_lines
-        ]
+        if member.accept_command:
+            lines.append(f"to accept it: {member.accept_command}")
+        else:
+            file = member.accept_file
+            lines += [f"to accept it, add to {file}: {line}" for line in member.accept_lines]
     return [" ".join(line.splitlines()) for line in lines]
+
+
+def command_for_bug(words: Sequence[str], store: Path) -> str:
+    """Return the command with these `words`, which name a bug of `store`, as it is typed here."""
+    near = store.relative_to(Path.cwd()) if store.is_relative_to(Path.cwd()) else store
+    option = [] if near == Path("store") else ["--store", str(near)]
+    return as_called(shlex.join([REPRISE, *words, *option]))
 
 
 def commit_lines(cause: CauseRow) -> list[str]:

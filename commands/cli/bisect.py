@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 import click
 
 from reprise.commands.cli.exit_codes import Exit
-from reprise.commands.cli.find_run import StoredPath, cause_option
+from reprise.commands.cli.find_run import StoredPath, cause_option, chosen_run
 from reprise.commands.cli.help_page import Command
 from reprise.commands.cli.options import (
     host_options,
@@ -95,6 +95,7 @@ def command(run: Path, budget_s: float | None, json: bool, quiet: bool, **values
     from reprise.commands.cli.output import print_json, print_notice
     from reprise.harness.store import open_run
 
+    run, _, values["cause"], _ = chosen_run(run, values["store"], values["cause"])
     folder = open_run(run)
     cause = failure_of(folder, "bisect", UserMistake, values["cause"] or "")
     is_ours = bool(subject_of_run(folder).own_code)

@@ -1,4 +1,4 @@
-"""Find a run by its path, or by its name in the store, and choose one of its causes.
+"""Find a run by its path, its name in the store or the name of its bug, and choose a cause.
 
 Pages name runs relative to the store (``registry/20261224T012723.591Z``), so that their commands
 work on any machine that has a copy of it.
@@ -8,7 +8,7 @@ from __future__ import annotations
 
 import os
 from pathlib import Path
-from typing import Any
+from typing import Any, NamedTuple
 
 import click
 
@@ -27,6 +27,31 @@ def find_run_path(path: Path, store: Path = Path("store")) -> Path:
     """
     candidates = (path, store / path, store / "runs" / path, "store" / path)
     return next(filter(os.path.exists, candidates), path)
+
+
+class ChosenRun(NamedTuple):
+    """What the argument RUN stands for. The two paths differ if it names a `bug` that is shrunk."""
+
+    whole: Path
+    smallest: Path
+    cause: str | None
+    bug: str = ""
+
+
+def chosen_run(run: Path, store: Path, cause: str | None = None) -> ChosenRun:
+    """Return the folder `run`, or else the reproducer of the bug of that name. Raises UserMistake.
+
+    A `cause` that the user gives belongs to the whole run, since a shrunk one may lack it.
+    """
+    from reprise.harness.records.bug_names import NAME
+
+    if os.path.lexists(run) or not NAME.fullmatch(str(run)):
+        return ChosenRun(run, run, cause)
+    from reprise.commands.campaign.named_bugs.lookup import bug_named, reproducer_of
+
+    bug = bug_named(store, str(run))
+    whole, smallest, own_cause = reproducer_of(bug, store)
+    return ChosenRun(whole, whole if cause else smallest, cause or own_cause or None, bug.names[0])
 
 
 class StoredPath(click.Path):

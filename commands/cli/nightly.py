@@ -58,6 +58,7 @@ def command(
     from reprise.commands.campaign.nightly.lock import only_night
     from reprise.commands.campaign.nightly.night import NightOutput, begin_night, run_night
     from reprise.commands.campaign.nightly.plan import name_and_build
+    from reprise.commands.campaign.nightly.plan_place import note_plan_place
     from reprise.commands.campaign.run.real_worlds import ignore
     from reprise.commands.cli.nightly_entry import ENTRY_OUTPUT
 
@@ -74,6 +75,7 @@ def command(
             with _naming_the_line(plan, text):
                 loaded, built = build_and_load(plan, text, accepting, say)
             night = begin_night(loaded, store, print_notice)
+            note_plan_place(store, name, plan, accepting["accept"])
             announcer.summary = night.summary
             output = NightOutput(partial(progress, quiet=quiet), print_notice, ENTRY_OUTPUT)
             run_night(loaded, built, night, scheduler, output)

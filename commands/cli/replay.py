@@ -5,19 +5,22 @@ another world. The failing run of a system in real time is repeated several time
 from __future__ import annotations
 
 from pathlib import Path
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 import click
 
 from reprise.commands.campaign.run.store_check import check_store
 from reprise.commands.campaign.run.timestamps import start_time_now
 from reprise.commands.campaign.subjects.known_names import WORLDS
-from reprise.commands.cli.find_run import StoredPath, cause_option
+from reprise.commands.cli.find_run import StoredPath, cause_option, chosen_run
 from reprise.commands.cli.help_page import Command
 from reprise.commands.cli.options import copy_option, host_options, output_options, store_option
 from reprise.commands.cli.parameter_types import DURATION
 from reprise.commands.cli.progress import progress
 from reprise.harness.errors import UserMistake
+
+if TYPE_CHECKING:
+    from reprise.commands.campaign.repeating.interface import RepeatJob
 
 
 @click.command(
@@ -63,7 +66,8 @@ from reprise.harness.errors import UserMistake
     flag_value="",
     help="Stop a node of a simulated run: in pdb if it runs Python, else for gdb. It stops at "
     "--until, or else where the run first went wrong. A node of a system that you name stops at "
-    "its last crash at a message or a step of the disk, if it has one.",
+    "its last crash at a message or a step of the disk, if it has one. The commit of a bug that "
+    "you name is checked out in a worktree of its own.",
 )
 @click.option(
     "--no-pdb",
@@ -79,6 +83,7 @@ def command(
     run: Path, world: str | None, times: int | None, json: bool, quiet: bool, **values: Any
 ) -> int:
     """Repeat the run in the folder RUN, or check the image of a cause of explore --run again.
+    RUN may also be the name of a bug of the nightly runs.
 
     A simulated run repeats byte for byte. If your program has changed and the seed passes, further
     seeds are tried. A run in real time is repeated several times, with its faults at their recorded
@@ -94,6 +99,7 @@ def command(
 
     if values["no_pdb"] and values["debugged"] is None:
         raise UserMistake("--no-pdb needs --debug")
+    _, run, values["cause"], bug = chosen_run(run, values["store"], values["cause"])
     if folder := cause_folder(run):
         from reprise.commands.cli.explore_program import replay_cause
 
@@ -101,13 +107,15 @@ def command(
         if world or times or any(values[name] is not None for name in others):
             raise UserMistake(f"{run} is a crash state, which is only checked: give no options")
         return replay_cause(folder, json=json, quiet=quiet)
-    from reprise.commands.campaign.cross_world.replay import failure_for_world, reproduce_failure
     from reprise.commands.campaign.repeating.interface import ReplayInspection
     from reprise.commands.campaign.subjects.catalogue import subject_of_run
-    from reprise.commands.cli.output import print_notice
-    from reprise.commands.cli.stored_run import carry_out, conclude_reproduction, job_for
-    from reprise.harness.store import Store, open_run
+    from reprise.commands.cli.stored_run import carry_out, job_for
+    from reprise.harness.store import open_run
 
+    if bug and values["debugged"] is not None and not (values["system"] or world or times):
+        from reprise.commands.cli.bug_worktree import options_for_worktree
+
+        values |= options_for_worktree(open_run(run), bug, values | {"json": json, "quiet": quiet})
     job = job_for(open_run(run), values, quiet=quiet)
     subject = subject_of_run(job.run)
     look = ReplayInspection(
@@ -131,12 +139,22 @@ def command(
         )
     if times is not None:
         raise UserMistake("give --times or --world, not both")
-    check_store(values["store"])
+    return _reproduce_in(world, job, values["store"], json=json, quiet=quiet)
+
+
+def _reproduce_in(world: str, job: RepeatJob, store: Path, *, json: bool, quiet: bool) -> int:
+    from reprise.commands.campaign.cross_world.replay import failure_for_world, reproduce_failure
+    from reprise.commands.campaign.subjects.catalogue import subject_of_run
+    from reprise.commands.cli.output import print_notice
+    from reprise.commands.cli.stored_run import conclude_reproduction
+    from reprise.harness.store import Store
+
+    check_store(store)
     failure = failure_for_world(job.run, job.known, world, job.copy, job.cause)
-    if subject.needs_namespaces(world):
+    if subject_of_run(job.run).needs_namespaces(world):
         job.prepare(failure.scenario)
-    store = Store(values["store"], source=job.run.scenario)
+    runs = Store(store, source=job.run.scenario)
     with progress(f"reproducing in {world}", 1, quiet=quiet) as bar:
-        summary = reproduce_failure(failure, store, start_time_now(), print_notice, job.reach)
+        summary = reproduce_failure(failure, runs, start_time_now(), print_notice, job.reach)
         bar.at(1, "checked")
     return conclude_reproduction(summary, json=json, quiet=quiet, copy=job.copy)

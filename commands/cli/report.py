@@ -6,7 +6,7 @@ from pathlib import Path
 
 import click
 
-from reprise.commands.cli.find_run import find_run_path
+from reprise.commands.cli.find_run import chosen_run, find_run_path
 from reprise.commands.cli.help_page import Command
 
 
@@ -26,7 +26,7 @@ def command(path: Path, *, plots: bool) -> int:
     from reprise.reports.index_page import write_index
     from reprise.reports.loading import write_report
 
-    path = find_run_path(path)
+    path = chosen_run(find_run_path(path), Path("store")).whole
     store = Store(path)
     if not (path / "scenario.toml").exists() and store.runs():
         click.echo(write_index(store))

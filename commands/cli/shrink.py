@@ -10,7 +10,7 @@ from typing import Any
 import click
 from click.core import ParameterSource
 
-from reprise.commands.cli.find_run import StoredPath, cause_option
+from reprise.commands.cli.find_run import StoredPath, cause_option, chosen_run
 from reprise.commands.cli.help_page import Command
 from reprise.commands.cli.options import (
     copy_option,
@@ -55,6 +55,7 @@ def command(
     from reprise.commands.cli.stored_run import carry_out, job_for
     from reprise.harness.store import open_run
 
+    run, _, values["cause"], _ = chosen_run(run, values["store"], values["cause"])
     job = job_for(open_run(run), values, quiet=quiet)
     subject = subject_of_run(job.run)
     results = job.run.read_results()

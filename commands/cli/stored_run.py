@@ -16,8 +16,8 @@ from reprise.commands.campaign.extras import require_encryption
 from reprise.commands.campaign.project.copies import ProgramCopy, choose_copy, listed
 from reprise.commands.campaign.repeating.changed_files import Replacer, saving_changed_files
 from reprise.commands.campaign.repeating.interface import Conclusion, RepeatJob
+from reprise.commands.campaign.run.other_code import other_commit, other_release
 from reprise.commands.campaign.run.real_worlds import ignore
-from reprise.commands.campaign.run.replay import other_release
 from reprise.commands.campaign.shrink.descent import CannotShrink
 from reprise.commands.campaign.subjects.known_names import known_in
 from reprise.commands.cli.debugger_wait import wait_for_user
@@ -48,8 +48,13 @@ _EXITS: Final = {
 
 
 def job_for(run: RunFolder, values: Mapping[str, Any], *, quiet: bool) -> RepeatJob:
-    """Return the job for `run`; `values` are the options for hosts, system and cause."""
-    reach, copy = reach_from(values), choose_copy(run, values.get("system"))
+    """Return the job for `run`; `values` are the options for hosts, system and cause.
+
+    They may also have the `copy` of the program to run.
+    """
+    reach, copy = reach_from(values), values.get("copy") or choose_copy(run, values.get("system"))
+    if words := other_commit(run, copy):
+        print_notice(words)
     known = known_in(run, copy)
     require_encryption(load_scenario(run.read_scenario(), known))
     return RepeatJob(

@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -19,6 +20,7 @@ from reprise.harness.text_files import read_text
 
 _HEAD: Final = "# Known causes, which do not fail `reprise run` or `reprise search` with --accept."
 _BEFORE_COMMENT: Final = re.compile(r"(?:\\.?|[^\\#])*")
+_BEFORE_TICKET: Final = ", ticket: "
 
 
 class AcceptFile:
@@ -91,3 +93,32 @@ def add_accepted(path: Path, entries: Iterable[str]) -> list[str]:
     if new or not path.exists():
         file.write([*file.lines, *new])
     return new
+
+
+def add_bug(path: Path, name: str, ticket: str, entries: Iterable[str]) -> list[str]:
+    """Put the `entries` that the file lacks below a comment with the `name` of their bug and its
+    `ticket`. Return the lines that are new. Raises UserMistake.
+    """
+    file = AcceptFile(path, _HEAD)
+    lines = [*file.lines]
+    at = next((at for at, line in enumerate(lines) if _is_heading(line, name)), len(lines))
+    heading = f"# {name}{_BEFORE_TICKET}{' '.join(ticket.split())}" if ticket.strip() else ""
+    heading = heading or next(iter(lines[at:]), f"# {name}")
+    lacking = [entry for entry in dict.fromkeys(entries) if entry not in file.entries]
+    lines[at : at + 1] = [heading, *lacking]
+    if new := [line for line in (heading, *lacking) if line not in file.lines]:
+        file.write(lines)
+    return new
+
+
+def ticket_in(path: Path, names: Iterable[str]) -> str:
+    """Return the ticket that `add_bug` has written for a bug with one of these `names`, if any."""
+    with suppress(UserMistake):
+        lines = AcceptFile(path).lines
+        headings = (line for name in names for line in lines if _is_heading(line, name))
+        return next(filter(None, (line.partition(_BEFORE_TICKET)[2] for line in headings)), "")
+    return ""
+
+
+def _is_heading(line: str, name: str) -> bool:
+    return line.partition(_BEFORE_TICKET)[0].strip() == f"# {name}"

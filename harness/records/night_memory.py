@@ -30,7 +30,7 @@ from reprise.harness.migration.nights import migrated_memory, migrated_observati
 from reprise.harness.records.journal_migration import observations_from_journal
 from reprise.harness.records.night_blame import Tracing
 from reprise.harness.records.night_bugs import bugs_after_night, with_bugs
-from reprise.harness.records.night_causes import Bug, CauseMemory, KnownCause
+from reprise.harness.records.night_causes import CauseMemory, KnownCause
 from reprise.harness.records.night_evidence import Observation
 from reprise.harness.records.night_folder import NightFolder, copy_run, nights_of
 from reprise.harness.toml_reader import NotToml, parse_toml
@@ -117,16 +117,10 @@ def read_checkpoint(file: Path) -> CauseMemory:
         raise UserMistake(f"{file} is damaged: {error}; the next night rebuilds it") from None
 
 
-def find_bug(store: Path, name: str) -> list[tuple[str, CauseMemory, Bug]]:
-    """Return the bug with this `name` of each plan that has one, with that plan and its memory."""
+def memories_in(store: Path) -> dict[str, CauseMemory]:
+    """Return the memory of each plan that has one in `store`, by the name of the plan."""
     plans = {folder.name for top in ("memory", "nights") for folder in store.glob(f"{top}/*/")}
-    memories = {plan: read_memory(store, plan) for plan in sorted(plans)}
-    return [
-        (plan, memory, bug)
-        for plan, memory in memories.items()
-        for bug in memory.bugs
-        if name in (bug.name, *bug.other_names)
-    ]
+    return {plan: read_memory(store, plan) for plan in sorted(plans)}
 
 
 def causes_of_step(entry: str, step: Path) -> list[KnownCause]:

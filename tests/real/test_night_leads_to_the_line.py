@@ -38,12 +38,29 @@ CHANGES = """
 
 def reprise(copy, *words, **more):
     variables = {**os.environ, "PYTHONPATH": f"{copy}/src", "DB_PASSWORD": "hunter2hunter2"}
+    variables["XDG_CACHE_HOME"] = str(copy.with_name("cache"))
     command = [sys.executable, "-P", "-m", "reprise.commands.cli", *words]
     return subprocess.run(command, cwd=copy, env=variables, text=True, check=False, **more)
 
 
 def night(copy, store):
     return reprise(copy, "nightly", "plan.toml", f"--store={store}").returncode
+
+
+def _check_the_name_after_a_revert(copy, store, name):
+    """A replay names the commit of the run, and the debugger gets that in a worktree."""
+    revert = "git rev-parse --short=7 HEAD; git checkout -q HEAD~2 cluster; commit Revert"
+    had = subprocess.check_output(["sh", "-ec", COMMIT + revert], cwd=copy, text=True).strip()
+    words = ("replay", name, f"--store={store}")
+
+    replayed = reprise(copy, *words, capture_output=True)
+    debugged = reprise(copy, *words, "--debug", input="quit\n", capture_output=True)
+
+    assert (replayed.returncode, debugged.returncode) == (2, 0), debugged.stderr
+    assert f"the run had commit {had}" in replayed.stderr
+    assert "upgrade" not in replayed.stderr
+    assert re.search(r"^> .*/cache/reprise/worktrees/.*core\.py", debugged.stdout, re.MULTILINE)
+    assert re.search(r"^-> .*bool\(entries\) and hard_state", debugged.stdout, re.MULTILINE)
 
 
 def test_a_night_names_the_guarantee_the_commits_and_the_line_that_ran(tmp_path, require):
@@ -64,6 +81,7 @@ def test_a_night_names_the_guarantee_the_commits_and_the_line_that_ran(tmp_path,
         copy, "replay", store / cause["run"], "--debug", input="quit\n", stdout=subprocess.PIPE
     )
     assert re.search(r"^-> .*bool\(entries\) and hard_state", debugged.stdout, re.MULTILINE)
+    _check_the_name_after_a_revert(copy, store, cause["bug"])
     shutil.rmtree(copy)
     hunks = [hunk for hunk in cause["changes"]["hunks"] if hunk["function"]]
     executed = {Path(hunk["file"]).name: hunk["is_executed"] for hunk in hunks}

@@ -124,6 +124,20 @@ def name_and_build(text: str) -> tuple[str, str]:
     return file.name, file.build
 
 
+def accept_files(text: str, of_command: str) -> dict[str, str]:
+    """Return the file of accepted causes of each entry that must not fail; ``""`` if it has none.
+
+    The paths begin at the folder of the plan. Raises UserMistake.
+    """
+    file = _parsed(text)
+    entries = (entry for entry in file.entries if entry.expect != "invalid")
+    return {entry.name: _own_accept_file(entry) or of_command or file.accept for entry in entries}
+
+
+def _own_accept_file(entry: WrittenEntry) -> str:
+    return (entry.explore and entry.explore.accept) or entry.accept
+
+
 def _parsed(text: str) -> _File:
     try:
         raw = parse_toml(text)
@@ -135,10 +149,11 @@ def _parsed(text: str) -> _File:
 def load_plan(text: str, about: PlanContext) -> NightPlan:
     """Return the plan in the TOML `text`. Raises UserMistake, and the errors of `about.read`."""
     file = _parsed(text)
+    shared = str(about.accept.absolute()) if about.accept else file.accept
     steps: dict[str, PlanEntry] = {}
     for number, entry in enumerate(file.entries):
         try:
-            step = _with_accepted(_step(entry, about), entry.accept, file.accept, about)
+            step = _with_accepted(_step(entry, about), entry, shared, about)
         except UserMistake as mistake:
             raise UserMistake(f"entries[{number}] {entry.name!r}: {mistake}") from None
         if step.name in steps:
@@ -216,13 +231,14 @@ def _search_of_all(entry: WrittenEntry, about: PlanContext) -> PlanEntry:
     raise mistakes[0]
 
 
-def _with_accepted(step: PlanEntry, own: str, of_plan: str, about: PlanContext) -> PlanEntry:
-    """Give `step` its file of accepted causes: its `own`, else that of the command or the plan."""
-    own = (step.explore and step.explore.accept) or own
-    name = own or (str(about.accept.absolute()) if about.accept else of_plan)
-    if not name:
+def _with_accepted(
+    step: PlanEntry, entry: WrittenEntry, shared: str, about: PlanContext
+) -> PlanEntry:
+    """Give `step` its file of accepted causes: its own, else that of the command or the plan."""
+    own = _own_accept_file(entry)
+    if not (own or shared):
         return step
-    file = about.folder.absolute() / name
+    file = about.folder.absolute() / (own or shared)
     if step.expect == "invalid" and not own:
         return step  # it must go on failing, whatever other entries accept
     lines = read_accepted(file, may_be_missing=about.accept_all) if step.scenarios else []

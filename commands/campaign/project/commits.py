@@ -66,6 +66,14 @@ def own_commit() -> Commit:
     return commit_of_checkout() if IN_CHECKOUT else Commit(installed_commit())
 
 
+def has_commit(folder: Path, commit: str) -> bool:
+    """Return whether the repository around `folder` has `commit`."""
+    with suppress(GitFailed):
+        git_text(folder, "cat-file", "-e", "--end-of-options", f"{commit}^{{commit}}")
+        return True
+    return False
+
+
 def commits_between(folder: Path, good: str, bad: Commit) -> list[ChangedFiles] | None:
     """Return the commits after `good`, newest first; None if this repository lacks either."""
     listing = ["--no-show-signature", "--name-only", "--format=%x00%H %s", f"{good}..{bad.id}"]

@@ -14,6 +14,7 @@ import msgspec
 
 from reprise.cluster.ledger import legible
 from reprise.cluster.worlds.hosts.simulator.fixed_world import RUN
+from reprise.cluster.worlds.hosts.simulator.moved_folders import Move, renamed
 from reprise.commands.campaign.systems.python_stacks import find_py_spy, runs_python
 
 _SHELLS = ("sh", "ash", "bash", "dash", "zsh", "busybox")
@@ -32,9 +33,10 @@ class StoppedProcess(msgspec.Struct, frozen=True, kw_only=True):
     """``""`` unless it runs Python."""
 
 
-def stopped_processes(pids: Sequence[int]) -> list[StoppedProcess]:
+def stopped_processes(pids: Sequence[int], moves: Sequence[Move] = ()) -> list[StoppedProcess]:
     """Describe these processes in their order, but shells last: those only start the program."""
-    return [_describe(pid) for pid in sorted(pids, key=_is_shell)]
+    project = next((move for move in moves if move.is_project and move.now != move.then), None)
+    return [_describe(pid, project) for pid in sorted(pids, key=_is_shell)]
 
 
 def debugger_lines(processes: Sequence[StoppedProcess]) -> list[str]:
@@ -56,7 +58,8 @@ def _is_shell(pid: int) -> bool:
     return Path(f"/proc/{pid}/exe").readlink().name in _SHELLS
 
 
-def _describe(pid: int) -> StoppedProcess:
+def _describe(pid: int, moved: Move | None) -> StoppedProcess:
+    """The process sees a `moved` project at its old path, where other files may lie by now."""
     folder = Path(f"/proc/{pid}")
     mapped = os.fsdecode((folder / "maps").read_bytes())
     arguments = os.fsdecode((folder / "cmdline").read_bytes()).rstrip("\0 ").split("\0")
@@ -64,11 +67,16 @@ def _describe(pid: int) -> StoppedProcess:
     # By itself gdb reads files in the node's mount namespace, which only root may enter.
     own_code = re.search(rf"^\S+ ..x. .* {re.escape(RUN)}/", mapped, re.MULTILINE)
     root = f"{folder}/root" if own_code else "/"
+    gdb = ["gdb", "-p", str(pid), "-iex", f"set sysroot {root}"]
+    if moved:
+        program = renamed(str((folder / "exe").readlink()), {moved.then: moved.now})
+        gdb += [] if own_code else ["-iex", "set exec-file-mismatch off", "-se", program]
+        gdb += ["-iex", f'set substitute-path "{moved.then}" "{moved.now}"']
     py_spy = shlex.quote(find_py_spy() or "py-spy")
     return StoppedProcess(
         pid=pid,
         title=legible(" ".join(short)),
         threads=len([*(folder / "task").iterdir()]),
-        gdb=f"gdb -p {pid} -iex 'set sysroot {root}'",
+        gdb=shlex.join(gdb),
         py_spy=f"{py_spy} dump --pid {pid}" if runs_python(pid) else "",
     )

@@ -77,7 +77,8 @@ def look_into(job: RepeatJob, look: ReplayInspection) -> Conclusion:
         if not ending.stopped:
             crashes = [] if stop.crash else _crashes_of(look.debugged, trace)
             raise UserMistake(f"--debug: {_why_not_stopped(look.debugged, ending, crashes)}")
-        processes = [] if ending.has_pdb else stopped_processes(ending.stopped)
+        moves = moves_since(job.run, job.copy)
+        processes = [] if ending.has_pdb else stopped_processes(ending.stopped, moves)
         summary |= {"node": look.debugged, "processes": msgspec.to_builtins(processes)}
         lines += [*_stop_lines(stop, ending), *debugger_lines(processes)]
     return Conclusion(
@@ -98,6 +99,9 @@ def _chosen_stop(job: RepeatJob, look: ReplayInspection, trace: Sequence[Event])
         look = replace(look, until_s=blamed.time_ns / 1e9, debugged=blamed.node)
         return _Stop(look, blamed=blamed)
     results = job.run.read_results()
+    is_left_open = look.until_s is None and not look.debugged and results.valid is False
+    if is_left_open and (crash := _crash_at(None, armed_crashes(trace))):
+        return _Stop(replace(look, until_s=crash.end.at_ns / 1e9, debugged=crash.end.node), crash)
     if not look.debugged:
         also = ", and --until" if look.until_s is None else ""
         raise UserMistake(f"--debug needs a node of the system ({', '.join(results.nodes)}){also}")

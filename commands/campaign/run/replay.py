@@ -14,9 +14,9 @@ import msgspec
 from reprise.cluster.command_name import CALLED
 from reprise.commands.campaign.project.copies import ProgramCopy, listed
 from reprise.commands.campaign.project.libraries import PROGRAM, SYSTEM_FILE
+from reprise.commands.campaign.run.other_code import edited_since
 from reprise.commands.campaign.run.outcome import Finished
 from reprise.harness.checkers.checker import verdict_word
-from reprise.harness.code_version import environment
 from reprise.harness.errors import UserMistake
 from reprise.harness.records.failure_cause import Cause, causes_of, followers_of, other_causes
 from reprise.harness.run_result import RunResult
@@ -57,14 +57,6 @@ def failure_of(
     results = run.read_results()
     verdict = verdict_word(results.valid).replace("invalid", "invalid without a finding")
     raise error(f"{run.path}: the run is {verdict}; there is no failure to {purpose}")
-
-
-def other_release(run: RunFolder) -> str:
-    """Return the version of Reprise that has made `run`; ``""`` if it is this one."""
-    results = run.read_results()
-    is_same = results.code_version == environment()["code"]
-    commit = results.release.partition(" ")[2]
-    return "" if is_same else f"{results.code_version} {commit}".strip()
 
 
 def replay(
@@ -112,7 +104,7 @@ def replay(
         if not same
     ]
     other_versions = _other_versions(before, now.environment)
-    reasons = _reasons(other_versions, copy or ProgramCopy(), of_system=bool(scenario.system))
+    reasons = _reasons(other_versions, copy or ProgramCopy(), before)
     if not reasons and "fingerprint" not in differs and "history" in differs:
         raise NotARunFolder(
             f"{folder.history} is damaged: the replay has the fingerprint of the run, "
@@ -164,17 +156,20 @@ def _bytes(path: Path) -> bytes:
         ) from None
 
 
-def _reasons(versions: dict[str, list[str]], copy: ProgramCopy, *, of_system: bool) -> list[str]:
+def _reasons(versions: dict[str, list[str]], copy: ProgramCopy, before: RunResult) -> list[str]:
     """Return why a replay may differ from its run; `versions` are the old and the new ones."""
     named = {PROGRAM + Path(name).name for name in copy.changed}
     named |= {SYSTEM_FILE} if copy.changed else set()
-    named |= {"code"} if of_system else set()
+    commit = edited_since(before) if "code" in versions else ""
+    named |= {"code"} if before.system or commit else set()
     others = [
         f"{name} was {old}, is {new}" for name, (old, new) in versions.items() if name not in named
     ]
     reasons = [f"the program has changed ({listed(copy.changed)})"] if copy.changed else []
     reasons += [listed(copy.left_out)] if copy.left_out else []
-    if of_system and "code" in versions:
+    if commit:
+        reasons += [f"the code of this checkout has changed since the run, which had {commit}"]
+    elif before.system and "code" in versions:
         reasons += ["the simulator has changed (Reprise was {}, is {})".format(*versions["code"])]
     reasons += [f"the versions differ ({listed(others)})"] if others else []
     if copy.is_moved and not reasons:

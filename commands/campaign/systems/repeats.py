@@ -25,8 +25,9 @@ from reprise.cluster.command_name import CALLED
 from reprise.cluster.worlds.hosts.ssh.addresses import SshAccess
 from reprise.commands.campaign.project.copies import ProgramCopy, choose_copy
 from reprise.commands.campaign.run.evidence import keeping_evidence
+from reprise.commands.campaign.run.other_code import other_release
 from reprise.commands.campaign.run.outcome import Finished
-from reprise.commands.campaign.run.replay import another_way, failure_of, other_release
+from reprise.commands.campaign.run.replay import another_way, failure_of
 from reprise.commands.campaign.run.storing import store_finished
 from reprise.commands.campaign.systems.crash_states.aimed_run import execute_scenario
 from reprise.commands.campaign.systems.crash_states.resumed_run import execute_state

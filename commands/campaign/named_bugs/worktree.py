@@ -1,0 +1,98 @@
+"""Get the commit of a stored run into a worktree of git, for ``replay NAME --debug``.
+
+The worktree lies in the user's cache: inside the checkout, test runners and build tools would take
+it for a part of the project. Nothing is built, because the build of an old commit may install it.
+The files that git does not have, such as a compiled program, are those that the run has kept.
+"""
+
+from __future__ import annotations
+
+import os
+import shutil
+from pathlib import Path
+from typing import NamedTuple
+
+from reprise.cluster.user_cache import cache_folder
+from reprise.commands.campaign.bisect.job import find_program
+from reprise.commands.campaign.project.commits import has_commit
+from reprise.commands.campaign.project.copies import kept_copy, listed
+from reprise.commands.campaign.project.files import hash_of
+from reprise.commands.campaign.project.modes import restore_modes
+from reprise.harness.code_version import environment
+from reprise.harness.errors import UserMistake
+from reprise.harness.git import git_text
+from reprise.harness.records.night_evidence import Commit, digest
+from reprise.harness.records.project import Project
+from reprise.harness.store import RunFolder
+
+
+class NoWorktree(UserMistake):
+    """The run can be repeated only with the program that any replay would choose."""
+
+
+class Worktree(NamedTuple):
+    """The `commit` in the folder `top`."""
+
+    commit: Commit
+    top: Path
+    root: Path
+    """The folder of the project, or that of Reprise for the reference cluster."""
+    project: Project | None
+    is_new: bool
+
+
+def worktree_of(run: RunFolder, name: str, here: Path) -> Worktree:
+    """Return the worktree for the `run` of the bug `name`. One that exists keeps all its edits.
+
+    Raises NoWorktree and UserMistake.
+    """
+    results = run.read_results()
+    commit = Commit.of(results.commit)
+    if not commit.id:
+        raise NoWorktree("its run has no commit")
+    try:
+        project, repository, subfolder = find_program(run, here)
+    except UserMistake:
+        raise NoWorktree("there is no checkout of its program here") from None
+    if commit.is_dirty and project is None and results.code_version == environment()["code"]:
+        raise NoWorktree("its run had the changes that you have not committed")
+    if not has_commit(repository, commit.id):
+        raise UserMistake(f"{repository} lacks {commit.id[:12]}, the commit of {name}; fetch it")
+    # The files of a project may lie beside its repository.
+    around = os.path.commonpath([repository, (repository / subfolder).resolve()])
+    own = cache_folder() / "worktrees" / digest(str(repository)) / f"{name}-{commit.id[:7]}"
+    top = own.resolve() / repository.relative_to(around)
+    root, is_new = (top / subfolder).resolve(), not (top / ".git").exists()
+    if is_new:
+        # With --force, git does not mind that it still lists a worktree which was deleted.
+        git_text(repository, "worktree", "add", "--force", "--detach", str(top), commit.id)
+    worktree = Worktree(commit, top, root, project, is_new)
+    if project is not None:
+        sources = (kept_copy(run.path, project), repository / subfolder)
+        _complete(worktree, project, sources)
+    return worktree
+
+
+def _complete(worktree: Worktree, project: Project, sources: tuple[Path, Path]) -> None:
+    """Add the files of the run that the commit lacks, from its kept copy or from the checkout."""
+    missing = []
+    for name, wanted in project.files.items():
+        target, today = worktree.root / name, sources[-1] / name
+        if hash_of(target) == wanted or (target.exists() and not worktree.is_new):
+            continue
+        alike = [source / name for source in sources if hash_of(source / name) == wanted]
+        if name in project.private and today.is_file() and not target.exists():
+            alike.append(today)
+        # A link of the commit may lead to the user's own files.
+        if alike and target.parent.resolve().is_relative_to(cache_folder().resolve()):
+            target.parent.mkdir(parents=True, exist_ok=True)
+            target.unlink(missing_ok=True)
+            shutil.copy(alike[0], target)
+        elif not target.exists() and name not in project.written:
+            missing.append(name)
+    restore_modes(project, worktree.root)
+    if missing:
+        raise UserMistake(
+            f"the run has kept no copy of {listed(missing)}; "
+            f"build your program in {worktree.top}, and repeat this command"
+        )

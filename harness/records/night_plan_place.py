@@ -1,0 +1,34 @@
+"""Where the plan of a nightly run lies, so that commands which get only a bug's name find it."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import msgspec
+
+from reprise.cluster.atomic_files import write_atomically
+from reprise.harness.records.night_memory import memory_folder
+
+
+class PlanPlace(msgspec.Struct, frozen=True, kw_only=True):
+    """That of the last night."""
+
+    file: str = ""
+    in_repository: str = ""
+    """The path of `file` from the top of its repository, which also holds on another machine."""
+    accept: str = ""
+    """The value of ``--accept``, from the folder of the plan."""
+
+
+def write_plan_place(store: Path, plan: str, place: PlanPlace) -> None:
+    """Store it in the memory of `plan`."""
+    write_atomically(memory_folder(store, plan) / "plan.json", msgspec.json.encode(place))
+
+
+def read_plan_place(store: Path, plan: str) -> PlanPlace:
+    """One that is missing or damaged is empty; the next night writes it again."""
+    try:
+        content = (memory_folder(store, plan) / "plan.json").read_bytes()
+        return msgspec.json.decode(content, type=PlanPlace)
+    except (OSError, msgspec.MsgspecError):
+        return PlanPlace()
