@@ -438,7 +438,9 @@ def _commands(
     if not results.system and results.world == "sim":
         commands["debug"] = ["replay", *which, "--debug"]
     is_ours = not results.system and IN_CHECKOUT  # its commits are those of the checkout
-    if cause.state in FAILING and cause.last_seen.commit.id and (project or is_ours):
+    # The command would find the earlier bug, whose hunks only a night leaves out.
+    is_open = cause.state in FAILING and not cause.origin.hidden_by
+    if is_open and cause.last_seen.commit.id and (project or is_ours):
         good, bad = (good or cause.good_commit)[:12] or "REV", cause.last_seen.commit.id[:12]
         commands["bisect"] = ["bisect", *which, "--good", good, "--bad", bad]
         if project and (build or project.executable):  # scripts alone need no build

@@ -29,7 +29,7 @@ from reprise.harness.records.night_causes import (
     NightStamp,
     after_night,
 )
-from reprise.harness.records.night_evidence import Observation
+from reprise.harness.records.night_evidence import Commit, Observation
 
 _Group = list[int]
 """The positions of a bug's symptoms among all causes."""
@@ -63,9 +63,9 @@ def bugs_after_night(
     ]
     for bug in bugs:
         causes = _after_fix(bug, causes, night, tested)
-    commits = [part.commit for part in observations if part.commit.id]
+    commit = next((part.commit for part in observations if part.commit.id), Commit())
     later = replace(later, causes=tuple(causes), bugs=tuple(bugs))
-    return _with_bugs(later, NightStamp(night, *commits[-1:]))
+    return _with_bugs(later, NightStamp(night, commit))
 
 
 def with_bugs(memory: CauseMemory) -> CauseMemory:

@@ -57,6 +57,7 @@ class Bisections:
         self._plan, self._night, self._bar = plan, night, bar
         self._steps = {step.name: step for step in plan.steps}
         self._earlier_turns: dict[tuple[str, str], int] = {}
+        self._has_setting: dict[tuple[str, str], bool] = {}
         self.began_s = time.monotonic()
         self.has_built_old_commit = False
         """Whether that was without an overlay."""
@@ -77,11 +78,13 @@ class Bisections:
 
     def is_possible(self, cause: KnownCause) -> bool:
         """Return whether `cause` can be run on other commits, and there is time left for that."""
-        try:
-            setting_of(self._plan, self._steps[cause.entry], cause, self._run_of(cause))
-        except (HarnessError, OSError):
-            return False
-        return time.monotonic() < self._end_s(cause)
+        key = (cause.entry, cause.signature)
+        if key not in self._has_setting:  # it asks git, and does not change during a night
+            self._has_setting[key] = False
+            with suppress(HarnessError, OSError):
+                setting_of(self._plan, self._steps[cause.entry], cause, self._run_of(cause))
+                self._has_setting[key] = True
+        return self._has_setting[key] and time.monotonic() < self._end_s(cause)
 
     def bisect(self, cause: KnownCause, others: Sequence[KnownCause]) -> None:
         """Bisect `cause` or go on with that, and note its origin. Raises KeyboardInterrupt.

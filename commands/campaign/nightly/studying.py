@@ -7,6 +7,7 @@ the same revert cures it. Only a symptom that it does not cure is shrunk and bis
 
 from __future__ import annotations
 
+import time
 from collections import Counter
 from collections.abc import Sequence
 from typing import Final
@@ -28,6 +29,8 @@ from reprise.reports.night_page import write_pages
 
 _OWN_STUDY: Final = ""
 """Stands for a cause's own bisection, among the cures that were tried on it."""
+_STEP_WITH_RUNS_S: Final = 1.0
+"""A shorter step has only read what earlier nights have found, so the pages can wait."""
 
 
 def study_bugs(plan: NightPlan, night: NightFolder, bar: ProgressReporter, notice: Say) -> None:
@@ -74,9 +77,11 @@ class _Study:
         while True:
             memory = read_memory(self._night.store, self._plan.name)
             causes = sorted(filter(memory.fails_night, memory.causes), key=self._order)
+            began_s = time.monotonic()
             if not any(self._take_step(cause, causes) for cause in causes):
                 return
-            write_pages(self._plan, self._night)
+            if time.monotonic() - began_s > _STEP_WITH_RUNS_S:
+                write_pages(self._plan, self._night)
 
     def _order(self, cause: KnownCause) -> tuple[object, ...]:
         """Quick reproducers come first, and then the bisections that have had the fewest nights."""
