@@ -20,6 +20,11 @@ from reprise.harness.manual import with_installed_pages
 TEMPLATES = Path(__file__).parents[1] / "templates"
 EXAMPLES = ROOT / "examples"
 _SYSTEM = re.compile(r"^(class \w+\((reprise\.)?System\)|\[system\]|x-reprise:)", re.MULTILINE)
+_ENTRY_TO_TRY = """[[entries]]
+name = "the reference cluster, until you have a system"
+search = "registry"
+budget = "1m"
+"""
 
 
 @click.group(name="new", cls=CommandGroup, example="new system mydb")
@@ -63,14 +68,13 @@ def plan(name: str) -> None:
     """Write NAME.toml, a plan of searches and runs for a night."""
     _write(name, {"plan.toml": "{}.toml"})
     file = Path(f"{name}.toml")
-    head, own, *others = file.read_text(encoding="utf-8").split("\n[[entries]]")
-    own = f"[[entries]]{own}"
+    head, marker, keys = file.read_text(encoding="utf-8").partition("[[entries]]")
     if system := _system_here():
-        own = own.replace("./mydb.py", f"./{system}")
+        entries = marker + keys.replace("./mydb.py", f"./{system}")
     else:
-        own = textwrap.indent(own, "# ")
+        entries = f"{textwrap.indent(marker + keys, '# ')}\n{_ENTRY_TO_TRY}"
         click.echo("there is no system here yet, so the entry for your program is a comment")
-    file.write_text("\n[[entries]]".join([f"{head}\n{own}", *others]), encoding="utf-8")
+    file.write_text(head + entries, encoding="utf-8")
     click.echo(f"try: {CALLED} nightly {name}.toml")
 
 

@@ -56,4 +56,4 @@ def read_list(file: Path) -> ChecklistProgress:
     except FileNotFoundError:
         return {}
     except msgspec.MsgspecError as error:
-        raise UserMistake(f"{file} is damaged: {error}") from None
+        raise UserMistake(f"{file} is damaged: {error}; the next night sets it aside") from None

@@ -144,7 +144,8 @@ def test_a_new_scenario_runs_and_a_new_plan_loads(tmp_path, monkeypatch) -> None
     assert (main(["new", "scenario", "first"]), main(["new", "plan", "night"])) == (0, 0)
     assert main(["run", "--scenario", "first.toml"]) == 0
     about = PlanContext(known=known(), usual=USUAL, read=str)
-    assert load_plan(Path("night.toml").read_text(), about).name == "night"
+    plan = load_plan(Path("night.toml").read_text(), about)
+    assert (plan.name, [step.expect for step in plan.steps]) == ("night", ["valid"])
 
 
 @pytest.mark.slow

@@ -135,7 +135,7 @@ def test_damaged_progress_is_refused_with_what_to_do(tmp_path):
     [file] = (tmp_path / "memory" / "plan" / "lists").iterdir()
     file.write_text("[")
 
-    with pytest.raises(UserMistake, match=f"{file.name} is damaged: .*; remove it"):
+    with pytest.raises(UserMistake, match=f"{file.name} is damaged: .*; the next night sets it"):
         list_progress(step_of(tmp_path, "2"), "a", 0)
 
 
