@@ -56,7 +56,7 @@ def hunk_phrase(hunk: Hunk) -> str:
     return f"{hunk.place}, in {hunk.function}" if hunk.function else hunk.place
 
 
-def cure_sentence(cure: Cure) -> str:
+def cure_sentence(cure: Cure, whole: str = "commit") -> str:
     """Return what was run to prove the hunks guilty, or why none is named."""
     if cure.end == "none":
         why = "no revert of its hunks was shown to cure it"
@@ -67,7 +67,7 @@ def cure_sentence(cure: Cure) -> str:
     these = "this hunk" if len(cure.hunks) == 1 else f"these {len(cure.hunks)} hunks"
     before, reverted = cure.before, cure.reverted
     rate = f"{before.hits} of {counted(before.hits + before.clean, 'run')}"
-    sentences = [f"The commit fails in {rate}; with {these} reverted, in 0 of {reverted.clean}."]
+    sentences = [f"The {whole} fails in {rate}; with {these} reverted, in 0 of {reverted.clean}."]
     if reverted.with_other_causes:
         sentences.append(f"Of these, {reverted.with_other_causes} still failed for another cause.")
     if reverted.at_neighbours:
@@ -77,7 +77,7 @@ def cure_sentence(cure: Cure) -> str:
     return " ".join(sentences)
 
 
-def cure_lines(cure: Cure, *, with_code: bool = False) -> list[str]:
+def cure_lines(cure: Cure, *, with_code: bool = False, whole: str = "commit") -> list[str]:
     """Return the guilty hunks and their proof, for a summary or the terminal."""
     lines = []
     for hunk in cure.hunks if cure.end == "found" else ():
@@ -85,7 +85,7 @@ def cure_lines(cure: Cure, *, with_code: bool = False) -> list[str]:
         if with_code:
             lines += [f"  {line.sign} {line.text}" for line in hunk.lines]
             lines += [f"  and {hunk.more_lines:,} more lines"] if hunk.more_lines else []
-    return [*map(printable, lines), cure_sentence(cure)]
+    return [*map(printable, lines), cure_sentence(cure, whole)]
 
 
 def runs_phrase(tested: TestedCommit) -> str:

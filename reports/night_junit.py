@@ -21,16 +21,23 @@ _COUNTED_TAGS = {"failures": "failure", "errors": "error", "skipped": "skipped"}
 
 def render_junit(view: NightView) -> str:
     """Return the XML of a night."""
-    root = Element("testsuites")
-    seconds = sum(row.wall_s for row in view.rows)
-    root.append(_suite(view.name, [_entry_case(view, row) for row in view.rows], f"{seconds:.3f}"))
+    seconds = f"{sum(row.wall_s for row in view.rows):.3f}"
+    suites = [junit_suite(view.name, [_entry_case(view, row) for row in view.rows], seconds)]
     if view.causes:
-        root.append(_suite(f"{view.name}.causes", _cause_cases(view), "0"))
+        suites.append(junit_suite(f"{view.name}.causes", _cause_cases(view), "0"))
+    return junit_text(suites)
+
+
+def junit_text(suites: list[Element]) -> str:
+    """Return the file with these `suites`."""
+    root = Element("testsuites")
+    root.extend(suites)
     text = _NOT_IN_XML.sub("", tostring(root, encoding="unicode"))
     return printable(f'<?xml version="1.0" encoding="UTF-8"?>\n{text}\n')
 
 
-def _suite(name: str, cases: list[Element], seconds: str) -> Element:
+def junit_suite(name: str, cases: list[Element], seconds: str) -> Element:
+    """Return a suite that counts its `cases`."""
     counts = {
         attribute: str(sum(case.find(tag) is not None for case in cases))
         for attribute, tag in _COUNTED_TAGS.items()

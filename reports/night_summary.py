@@ -188,7 +188,7 @@ def _row(
     is_first: bool,
 ) -> NightRow:
     now = "unfinished" if outcome is None else grade(step, outcome)
-    message = _description(step, outcome)
+    message = outcome_phrase(step, outcome)
     if failing and now in ("passed", "unknown", "skipped"):
         own = "it was skipped" if now == "skipped" else "its own runs"
         now, message = "failed", f"{counted(len(failing), 'bug')} still open; {own}: {message}"
@@ -245,7 +245,7 @@ def _flaky(grades: Sequence[str]) -> str:
     return f"not passed in {failed} of {len(finished)} ({failed / len(finished):.0%})"
 
 
-def _description(step: PlanEntry, outcome: EntryOutcome | None) -> str:
+def outcome_phrase(step: PlanEntry, outcome: EntryOutcome | None) -> str:
     """Return why the entry did not finish, or the run with an unexpected verdict, or that all is as
     expected.
     """

@@ -39,6 +39,7 @@ COMMANDS: Final[dict[str, str]] = {
     "bugs": "List the seeded bugs, or measure how many of them are found.",
     "convert": "Convert a history to the format of another tool.",
     "nightly": "Run a plan of searches and runs, each with a time budget.",
+    "guard": "Test a change against the bugs of the nightly runs, and against its base.",
     "accept": "Let a bug of the nightly runs no longer fail them.",
     "lint": "Check that the client of a system treats unknown outcomes as unknown.",
     "new": "Write a file to start from: a system, workload, scenario or plan.",

@@ -26,6 +26,15 @@ MEANINGS = {
     Exit.INTERNAL: "The run could not be made, as when a node does not start; or Reprise failed.",
 }
 
+EXIT_FOR_GRADE: dict[str, Exit] = {
+    "error": Exit.INTERNAL,
+    "failed": Exit.INVALID,
+    "unknown": Exit.UNKNOWN,
+    "passed": Exit.VALID,
+    "skipped": Exit.UNKNOWN,  # it is the worst only if no entry has run
+}
+"""For a night and a guard."""
+
 _FOR_VALID: dict[Any, Exit] = {True: Exit.VALID, False: Exit.INVALID, "unknown": Exit.UNKNOWN}
 
 

@@ -12,7 +12,7 @@ import click
 import msgspec
 
 from reprise.commands.campaign.run.store_check import check_store
-from reprise.commands.cli.exit_codes import Exit
+from reprise.commands.cli.exit_codes import EXIT_FOR_GRADE
 from reprise.commands.cli.help_page import Command
 from reprise.commands.cli.options import output_options, read_text, scheduler_option, store_option
 from reprise.commands.cli.output import print_notice, print_result
@@ -23,13 +23,6 @@ from reprise.harness.records.night_plan import NightPlan
 from reprise.harness.toml_locations import located
 
 _KILLED: Final = "the night before has not finished: it was killed, or its machine has stopped"
-_EXITS: Final[dict[str, Exit]] = {
-    "error": Exit.INTERNAL,
-    "failed": Exit.INVALID,
-    "unknown": Exit.UNKNOWN,
-    "passed": Exit.VALID,
-    "skipped": Exit.UNKNOWN,  # it is the worst only if no entry has run
-}
 
 
 @click.command(name="nightly", cls=Command, example="nightly night.toml")
@@ -66,13 +59,13 @@ def command(
     with announcing(plan, store, print_notice) as announcer:
         check_store(store)
         text = read_text(plan)
-        with _naming_the_line(plan, text):
+        with naming_the_line(plan, text):
             name, _ = name_and_build(text)
         with only_night(store, name) as was_killed:
             if was_killed:
                 say(_KILLED)
                 announcer.post_news(_KILLED)
-            with _naming_the_line(plan, text):
+            with naming_the_line(plan, text):
                 loaded, built = build_and_load(plan, text, accepting, say)
             night = begin_night(loaded, store, print_notice)
             note_plan_place(store, name, plan, accepting["accept"])
@@ -85,7 +78,8 @@ def command(
 
 
 @contextmanager
-def _naming_the_line(plan: Path, text: str) -> Iterator[None]:
+def naming_the_line(plan: Path, text: str) -> Iterator[None]:
+    """Let a mistake in the `text` of `plan` say where it is."""
     try:
         yield
     except UserMistake as mistake:
@@ -100,4 +94,4 @@ def _print_result(plan: NightPlan, night: NightFolder, *, json: bool, quiet: boo
     view = view_of(plan, night, is_portable=False)
     worst, text = next(iter(view.counts)), "\n".join(night_lines(view, night.index))
     print_result(text, msgspec.json.decode(night.results.read_bytes()), json=json, quiet=quiet)
-    return _EXITS[worst]
+    return EXIT_FOR_GRADE[worst]

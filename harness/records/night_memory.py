@@ -15,7 +15,6 @@ it lacks. So a kill loses nothing, and either the nights or this folder may be d
 
 from __future__ import annotations
 
-import os
 import shutil
 from contextlib import suppress
 from pathlib import Path
@@ -138,17 +137,17 @@ def save_memory(store: Path, plan: str, *, has_ended: bool = True) -> None:
         _copy_if_missing(store / run, folder / "runs" / run)
     if not has_ended:
         # The unfinished night of another machine must not be overwritten before it is taken over.
-        _write_checkpoint(folder, _newest_checkpoint(store, plan))
+        write_checkpoint(folder, _newest_checkpoint(store, plan))
         write_atomically(folder / UNFINISHED, msgspec.json.encode(memory))
         return
-    _write_checkpoint(folder, memory)
+    write_checkpoint(folder, memory)
     (folder / UNFINISHED).unlink(missing_ok=True)
     for kept in sorted(folder.glob("runs/*/*")):
         if f"{kept.parent.name}/{kept.name}" not in runs:
             shutil.rmtree(kept, ignore_errors=True)
 
 
-def _write_checkpoint(folder: Path, memory: CauseMemory) -> None:
+def write_checkpoint(folder: Path, memory: CauseMemory) -> None:
     """The nights from which it could be rebuilt may be gone, so it is stored twice."""
     for name in (ENDED, SPARE):
         write_atomically(folder / name, msgspec.json.encode(memory))
@@ -159,20 +158,27 @@ def keep_reproducer(store: Path, plan: str, cause: KnownCause) -> None:
     for run in reproducer_folders(CauseMemory(causes=(cause,))):
         copy = memory_folder(store, plan) / "runs" / run
         if (store / run).is_dir() and copy.exists():
-            outdated = copy.rename(copy.with_name(f".{copy.name}.{os.getpid()}.old"))
-            shutil.rmtree(outdated)
+            outdated = copy.with_name(f".{copy.name}.old")
+            shutil.rmtree(outdated, ignore_errors=True)  # a night that was killed may have left one
+            shutil.rmtree(copy.rename(outdated))
         _copy_if_missing(store / run, copy)
 
 
 def restore_reproducers(store: Path, plan: str) -> None:
     """Put reproducers back that are missing from the store, so that their commands work."""
-    folders = [
-        memory_folder(store, plan) / "runs",
-        *(night.runs for night in nights_of(store, plan)),
-    ]
-    for run in reproducer_folders(read_memory(store, plan)):
-        if kept := next((folder / run for folder in folders if (folder / run).is_dir()), None):
-            _copy_if_missing(kept, store / run)
+    for run, kept in kept_reproducers(store, plan).items():
+        _copy_if_missing(kept, store / run)
+
+
+def kept_reproducers(store: Path, plan: str) -> dict[str, Path]:
+    """Return the best copy of each of the `reproducer_folders` that has one."""
+    of_nights = (night.runs for night in nights_of(store, plan))
+    folders = [memory_folder(store, plan) / "runs", *of_nights, store]
+    return {
+        run: kept
+        for run in reproducer_folders(read_memory(store, plan))
+        if (kept := next((folder / run for folder in folders if (folder / run).is_dir()), None))
+    }
 
 
 def reproducer_folders(memory: CauseMemory) -> list[str]:

@@ -1,6 +1,6 @@
-"""The shipped workflow for GitHub Actions, night after night, and the shipped line for cron.
+"""The shipped workflows for GitHub Actions, night after night, and the shipped line for cron.
 
-The steps come from the workflow's file. GitHub's actions have stand-ins, which behave as their
+The steps come from the workflows' files. GitHub's actions have stand-ins, which behave as their
 sources and manuals say: a cache that fails only warns, and an artifact is a zip of plain files.
 """
 
@@ -60,6 +60,10 @@ __attribute__((constructor)) static void litter(void) {
 """
 
 
+def workflow_of(name):
+    return yaml.safe_load((ROOT / "examples" / f"github-{name}.yml").read_text())
+
+
 def upload(path, archive):
     """Zip as the action does: without modes, links, hidden files and empty folders."""
     files = [path] if path.is_file() else [path for path in path.rglob("*") if not path.is_dir()]
@@ -91,22 +95,26 @@ class GitHub:
         print(f"$ {script}\n{done.stdout}{done.stderr}")  # noqa: T201 - shown if the test fails
         return done
 
-    def job(self, *, broken="", allow_empty=""):
-        """Return the steps that have failed. The cache's "restore" or "save" may be `broken`."""
+    def job(self, *, broken="", allow_empty="", pull_request=""):
+        """Return the steps that have failed. The cache's "restore" or "save" may be `broken`.
+
+        With the script that makes a `pull_request`, it is the job of the guard.
+        """
         self.number += 1
         self.work = self.top / f"work-{self.number}"
         self.summary = self.top / f"summary-{self.number}"
-        self.broken = broken
+        self.broken, self.pull_request = broken, pull_request
         self.values = {
             "github.run_id": f"90{self.number}",
             "github.run_number": str(self.number),
             "github.run_attempt": "1",
+            "github.base_ref": "main",
             "inputs.allow_empty": allow_empty,
             "secrets.REPRISE_WEBHOOK": "",
         }
-        workflow = yaml.safe_load((ROOT / "examples" / "github-nightly.yml").read_text())
+        [job] = workflow_of("guard" if pull_request else "nightly")["jobs"].values()
         failed = []
-        for step in workflow["jobs"]["night"]["steps"]:
+        for step in job["steps"]:
             name = step.get("name") or step["uses"].partition("@")[0]
             if name not in INSTALLING and self._is_due(step, failed):
                 has_passed = self._step(step)
@@ -131,6 +139,8 @@ class GitHub:
     def _is_due(self, step, failed):
         if "if" not in step:
             return not failed
+        if step["if"] == "always()":
+            return True
         name, wanted = re.fullmatch(r"always\(\) && (\S+) == '(\w+)'", step["if"]).groups()
         return self.values[name] == wanted
 
@@ -141,8 +151,12 @@ class GitHub:
         }
         match step.get("uses", "").partition("@")[0]:
             case "actions/checkout":
-                clone = f"git clone -q --depth 1 file://{self.top}/origin {self.work}"
+                depth = "" if given.get("fetch-depth") == "0" else "--depth 1"
+                clone = f"git clone -q {depth} file://{self.top}/origin {self.work}"
                 self.shell(clone).check_returncode()
+                if self.pull_request:
+                    change = f"git checkout -q --detach && {self.pull_request} && {COMMIT}"
+                    self.shell(change, self.work).check_returncode()
             case "actions/cache/restore":
                 key = self._restore(given)
                 self.values[f"steps.{step.get('id')}.outputs.cache-matched-key"] = key
@@ -188,7 +202,7 @@ def github():
         github = GitHub(top)
         if github.shell("reprise --version").returncode and WITHOUT_ROOT:
             pytest.skip("only root can read this checkout or its Python")
-        github.shell("git init -q origin").check_returncode()
+        github.shell("git init -q -b main origin").check_returncode()
         for file in ("tally.c", "tally.py"):
             shutil.copy(ROOT / "tests" / "support" / "programs" / file, top / "origin")
         texts = {"night.toml": PLAN, "crash.toml": SCENARIO, "bugs.h": f"#define TWICE\n{LITTER}"}
@@ -235,6 +249,35 @@ def test_a_lost_cache_is_given_up_only_on_request(github):
     assert github.job() == ["Require the memory"]
     assert github.job(allow_empty="true") == []
     assert "empty list" in github.summary.read_text()
+
+
+def test_the_guard_stops_a_fixed_bug_with_the_cache_of_the_nights(github):
+    """It needs that cache, saves none, and passes a harmless change."""
+    harmless = "echo '// harmless' >> bugs.h"
+    assert github.job(pull_request=harmless) == ["actions/cache/restore", "Show the summary"]
+    github.job(allow_empty="true")
+    github.shell(f"sed -i /TWICE/d bugs.h && {COMMIT}", "origin").check_returncode()
+    assert github.job() == []
+    caches = [*github.caches]
+
+    assert github.job(pull_request=harmless) == []
+    assert "still fixed" in github.summary.read_text()
+    assert github.job(pull_request="echo '#define TWICE' >> bugs.h") == ["The guard"]
+    assert re.search(r"(?s)### Back: .*guilty hunk: bugs\.h:\d", github.summary.read_text())
+    assert (github.top / f"guard-{github.number}-1.zip").exists()
+    assert github.caches == caches
+
+
+def test_the_guard_gives_the_code_of_a_fork_no_secret_and_no_right_to_write():
+    """Nor does a name of the pull request become a part of a script."""
+    workflow = workflow_of("guard")
+    steps = workflow["jobs"]["guard"]["steps"]
+
+    assert workflow[True] == "pull_request", "YAML reads the key `on` as true"
+    assert workflow["permissions"] == {"contents": "read"}
+    assert steps[0]["with"]["persist-credentials"] is False
+    assert "secrets." not in str(workflow)
+    assert not any("${{" in step.get("run", "") for step in steps)
 
 
 def test_the_mail_of_cron_tells_a_failed_pull_from_a_failed_night(github):

@@ -35,6 +35,7 @@ RUN_BY = {
     r"reprise repair ": "tests/real/test_repair_on_processes.py",
     r" --hosts ": "tests/real/test_ssh_world.py",
     r" -m dask | --scheduler tcp:": "tests/real/test_many_machines.py",
+    r"reprise guard ": "tests/real/test_guard_of_changes.py",
     r" shy-eagle\b": "tests/real/test_bugs_by_name.py",
     r" store/latest --debug$": "tests/real/test_pdb_in_a_store.py",
     r" RUN --debug\b": "tests/unit/cli/test_cli_debug.py",

@@ -60,8 +60,8 @@ class History:
 
 def commit_range(repository: Path, good: str, bad: str) -> tuple[str, str]:
     """Return the commits that the user's two revisions name. Raises UserMistake."""
-    first = _commit(repository, "--good", good)
-    last = _commit(repository, "--bad", bad)
+    first = commit_named(repository, "--good", good)
+    last = commit_named(repository, "--bad", bad)
     if first == last or git_text(repository, "merge-base", first, last, allowed=1) != first:
         raise UserMistake(f"--good {good} must be a commit that {bad} descends from")
     return first, last
@@ -74,7 +74,8 @@ def last_common_commit(repository: Path, commit: str, other: str) -> str:
     return ""
 
 
-def _commit(repository: Path, option: str, revision: str) -> str:
+def commit_named(repository: Path, option: str, revision: str) -> str:
+    """Return the commit that the user has given with `option`. Raises UserMistake."""
     arguments = ("rev-parse", "--quiet", "--verify", "--end-of-options", f"{revision}^{{commit}}")
     if commit := git_text(repository, *arguments, allowed=1):
         return commit

@@ -122,8 +122,8 @@ def bisect_run(order: BisectionOrder) -> tuple[Bisection, Path]:
         earlier_bugs = [GuiltyChange(clone.folder, blame) for blame in order.without]
         likely = [*dict.fromkeys(earlier.commit for earlier in order.likely if earlier.commit)]
         result = bisect(history, ends, without(earlier_bugs, test), likely, order.older)
-        if project and result.end == "already there":
-            result.obstacle = _code_of_today(order, project, repository, subfolder)
+        if result.end == "already there":
+            result.obstacle = code_of_today(order)
             result.end = "skipped" if result.obstacle else result.end
         if order.with_hunks and result.commit:
             reverts = Reverts(clone.folder, result.commit, str(subfolder / code) if code else ".")
@@ -247,10 +247,11 @@ def _tester(
     )
 
 
-def _code_of_today(
-    order: BisectionOrder, project: Project, repository: Path, subfolder: Path
-) -> str:
+def code_of_today(order: BisectionOrder) -> str:
     """Return why all commits may have run the same code; ``""`` if nothing points to that."""
+    project, repository, subfolder = find_program(order.run, order.here)
+    if project is None:
+        return ""
     shown = "every commit that could be tested shows it, but"
     if not order.with_overlay:
         return (

@@ -15,7 +15,7 @@ from reprise.harness.records.changes import Hunk, hunk_between
 
 _OF_FILES: Final = ("100644", "100755")
 """The modes of what has lines."""
-_NOBODY: Final = {
+NOBODY: Final = {
     f"GIT_{who}_{what}": value
     for who in ("AUTHOR", "COMMITTER")
     for what, value in (("NAME", "Reprise"), ("EMAIL", "reprise@localhost"), ("DATE", "@0 +0000"))
@@ -115,6 +115,6 @@ class Reverts:
 
     def _git(self, *arguments: str, stdin: bytes = b"") -> str:
         """The clone's own index belongs to the commit that is checked out."""
-        variables = {**_NOBODY, "GIT_INDEX_FILE": str(self._clone / ".git" / "reverts.index")}
+        variables = {**NOBODY, "GIT_INDEX_FILE": str(self._clone / ".git" / "reverts.index")}
         output = git_bytes(self._clone, *arguments, stdin=stdin, variables=variables)
         return output.decode(errors="surrogateescape").removesuffix("\n")

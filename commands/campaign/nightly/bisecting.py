@@ -98,7 +98,7 @@ class Bisections:
                 note_guilty_hunks(self._run_of(cause), cause.example.cause, own.result)
             else:
                 results = (self._kept(other).result for other in others if other is not cause)
-                order = replace(self._order(cause, own), likely=[*filter(None, results)])
+                order = replace(self.order_for(cause, own), likely=[*filter(None, results)])
                 shown = printable(cause.signature)
                 self._bar.say(f"{cause.entry}: looking for the commit of {shown}")
                 own.turns += time.monotonic() < order.end_s
@@ -123,7 +123,7 @@ class Bisections:
             f"{cause.entry}: trying the cure of {other.bug} on {printable(cause.signature)}"
         )
         with suppress(HarnessError, OSError):  # its own bisection says what is in the way
-            order, now_s = self._order(cause, own), time.monotonic()
+            order, now_s = self.order_for(cause, own), time.monotonic()
             end_s = now_s + _SHARE_OF_A_CURE * (order.end_s - now_s)
             order = replace(order, end_s=end_s, without=other.origin.hidden_by)
             cure = try_known_cure(order, blame.commit, known.cure)
@@ -140,7 +140,7 @@ class Bisections:
         the hunks of the `others` are reverted there.
         """
         with suppress(HarnessError, OSError, OutOfTime):
-            order = self._order(cause, KeptBisection())
+            order = self.order_for(cause, KeptBisection())
             order = replace(order, without=others, keep=ignore)
             tonight = self._steps[cause.entry].commit.id
             return try_commit(order, tonight, clean_needed).mark == "good"
@@ -157,8 +157,8 @@ class Bisections:
             advice = f"see {log}, and run it again"
             notice(f"after the bisection, the plan's build {built.ending}; {advice}")
 
-    def _order(self, cause: KnownCause, own: KeptBisection) -> BisectionOrder:
-        """Raises UserMistake with the reason for no bisection."""
+    def order_for(self, cause: KnownCause, own: KeptBisection) -> BisectionOrder:
+        """Return the bisection of `cause`. Raises UserMistake with the reason for none."""
         plan, step, run = self._plan, self._steps[cause.entry], self._run_of(cause)
         supply_passwords(step)
         setting = setting_of(plan, step, cause, run)

@@ -8,7 +8,7 @@ night. The pages are written after every entry, so that an interrupted night has
 from __future__ import annotations
 
 import time
-from contextlib import suppress
+from contextlib import AbstractContextManager, suppress
 from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
@@ -67,14 +67,19 @@ def run_night(
     plan: NightPlan, built: Build, night: NightFolder, scheduler: str, output: NightOutput
 ) -> None:
     """Do what is left of `night`. After a full disk it goes on as after any interruption."""
-    secrets = secrets_around(Path(plan.steps[0].folder), kept=plan.keep_variables)
     with (
-        masking(night.path, secrets, ("shrink.txt", "steps/*/*.txt")),
+        masking_logs(plan, night),
         output.progress("nightly", len(plan.steps)) as bar,
     ):
         go_on = partial(_go_on, plan, built, night, bar, scheduler=scheduler, output=output)
         with_room(night.store, go_on)
         with_room(night.store, partial(_finish_night, plan, night, night.store, bar))
+
+
+def masking_logs(plan: NightPlan, night: NightFolder) -> AbstractContextManager[object]:
+    """Mask the secrets in the logs of `night` when the block ends."""
+    secrets = secrets_around(Path(plan.steps[0].folder), kept=plan.keep_variables)
+    return masking(night.path, secrets, ("shrink.txt", "steps/*/*.txt"))
 
 
 def _go_on(

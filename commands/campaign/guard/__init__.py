@@ -1,0 +1,1 @@
+"""``reprise guard``: test a change against the bugs that the nights know, and against its base."""

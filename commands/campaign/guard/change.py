@@ -1,0 +1,67 @@
+"""The change that a guard tests: all that the checkout has beyond its merge base, as one commit.
+
+So a bisection has nothing to narrow down, and finds hunks with the line numbers of today's files,
+committed or not. No branch leads to that commit, and git deletes it in time.
+"""
+
+from __future__ import annotations
+
+import shutil
+from pathlib import Path
+from tempfile import TemporaryDirectory
+from typing import NamedTuple
+
+from reprise.commands.campaign.bisect.clone import top_of
+from reprise.commands.campaign.bisect.history import History, commit_named, last_common_commit
+from reprise.commands.campaign.bisect.reverts import NOBODY
+from reprise.commands.campaign.project.commits import commit_in
+from reprise.harness.errors import UserMistake
+from reprise.harness.git import git_bytes, git_text
+from reprise.harness.records.night_evidence import Commit
+
+
+class Change(NamedTuple):
+    """The commit `whole` has the files of `head` with their edits, and `base` as its parent."""
+
+    repository: Path
+    base: Commit
+    head: Commit
+    whole: str
+
+    def touches(self, file: Path) -> bool:
+        """Return whether it has changed `file`."""
+        if not (file := file.resolve()).is_relative_to(self.repository):
+            return False
+        ends = (self.base.id, self.whole)
+        return bool(git_text(self.repository, "diff-tree", "-r", *ends, "--", str(file)))
+
+
+def change_since(base: str, plan: Path) -> Change:
+    """Return that of the repository with `plan`, or else of the current one. Raises UserMistake."""
+    repository = top_of(plan.parent) or top_of(Path.cwd())
+    if repository is None:
+        raise UserMistake("guard compares two commits; run it in the git checkout of your program")
+    head = commit_in(repository)
+    merge_base = last_common_commit(repository, commit_named(repository, "--base", base), "HEAD")
+    if not merge_base:
+        raise UserMistake(
+            f"--base {base} has no commit in common with HEAD; "
+            "a shallow clone needs git fetch --unshallow"
+        )
+    first = Commit(merge_base, History(repository).subject(merge_base))
+    return Change(repository, first, head, _commit_of_files(repository, merge_base))
+
+
+def _commit_of_files(repository: Path, parent: str) -> str:
+    """Only files that git tracks count: the others may be secrets, or the output of a build."""
+    index = repository / git_text(repository, "rev-parse", "--git-path", "index")
+    with TemporaryDirectory(prefix="reprise-") as folder:
+        # By the time of an index, git knows which of its entries may be out of date.
+        variables = {**NOBODY, "GIT_INDEX_FILE": shutil.copy2(index, f"{folder}/index")}
+
+        def git(*arguments: str) -> str:
+            return git_bytes(repository, *arguments, variables=variables).decode().strip()
+
+        git("add", "--update")
+        tree = git("write-tree")
+        return git("commit-tree", "--no-gpg-sign", "-p", parent, "-m", "The change", tree)
