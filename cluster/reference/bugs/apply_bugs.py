@@ -10,6 +10,7 @@ from collections.abc import Iterator, Sequence
 from typing import Any
 
 from reprise.cluster.reference.bugs.bug import BugScenario, bug_of
+from reprise.cluster.reference.bugs.strikes import keys_of, strike
 from reprise.cluster.reference.machine.entries import OPCODE_KV, body_of, opcode_of
 from reprise.cluster.reference.machine.kv_requests import KvRequest, KvResponse, decode_kv
 from reprise.cluster.reference.machine.machine import StateMachine
@@ -24,6 +25,7 @@ from reprise.cluster.reference.node.replica import Replica
 from reprise.cluster.reference.raft.messages import Entry
 from reprise.cluster.reference.storage.state_store import APPLIED_INDEX_KEY
 
+_SEEN = "\x00seen"
 _BETWEEN = "eng.after_apply_before_set_applied"
 """The crash point these bugs add between effect and index. A correct machine writes
 both together.
@@ -36,6 +38,7 @@ class IndexBeforeEffect(StateMachine):
     """
 
     def commit_run(self, index: int) -> None:
+        strike(index)
         self.store.batch((), applied_index=index, sync=True)
         self._probe.reach(_BETWEEN)
         super().commit_run(index)
@@ -48,6 +51,7 @@ class EffectBeforeIndex(StateMachine):
 
     def commit_run(self, index: int) -> None:
         puts, _ = self._rows.changes()
+        strike(index)
         self.store.batch([put for put in puts if put[0].startswith(USER_PREFIX)], sync=True)
         self._probe.reach(_BETWEEN)
         super().commit_run(index)
@@ -57,6 +61,7 @@ class SessionsLeftOut(StateMachine):
     """R-B3: snapshots omit the session table (Raft thesis 6.3; compare etcd #14890)."""
 
     def dump(self) -> Iterator[bytes]:
+        strike(self.applied)
         header = encode_header(SnapshotHeader(self.hlc_ceiling_ms))
         pairs = [pair for pair in self.store.scan(b"") if not pair[0].startswith(SESSION_PREFIX)]
         return iter([header, *encode_dump(pairs)])
@@ -67,7 +72,9 @@ class _ReplaysKnown(StateMachine):
 
     def _apply_again(self, data: bytes) -> None:
         if opcode_of(data) == OPCODE_KV:
-            self._perform(decode_kv(body_of(data)))
+            request = decode_kv(body_of(data))
+            strike(keys=keys_of(request))
+            self._perform(request)
 
 
 class LastEntryTwice(_ReplaysKnown):
@@ -105,7 +112,8 @@ class ResultsDiffer(StateMachine):
 
     def _perform(self, request: KvRequest) -> KvResponse:
         response = super()._perform(request)
-        self._rows.put(USER_PREFIX + b"\x00seen", str(self.store.applied_index()).encode())
+        strike(self.applied + 1, (_SEEN,))
+        self._rows.put(USER_PREFIX + _SEEN.encode(), str(self.store.applied_index()).encode())
         return response
 
 
@@ -117,7 +125,10 @@ class ScratchCopy(StateMachine):
     leads = False
 
     def _perform(self, request: KvRequest) -> KvResponse:
-        return super()._perform(request) if self.leads else KvResponse(True, None)
+        if self.leads:
+            return super()._perform(request)
+        strike(self.applied + 1, keys_of(request))
+        return KvResponse(True, None)
 
 
 class LeaderAwareReplica(Replica):
@@ -136,6 +147,8 @@ class IndexFallsBack(StateMachine):
 
     def set_durable_applied_index(self, index: int) -> None:
         super().set_durable_applied_index(index)
+        if index < self.store.applied_index():
+            strike(index)
         self.store.batch([(APPLIED_INDEX_KEY, index.to_bytes(8, "little"))], sync=True)
 
 
@@ -146,6 +159,7 @@ class BatchNotSynced(StateMachine):
 
     def commit_run(self, index: int) -> None:
         puts, deletes = self._rows.changes()
+        strike(index)
         self.store.batch(puts, deletes, applied_index=index, sync=False)
         self._probe.claim("D3", self.config.store_path)
 

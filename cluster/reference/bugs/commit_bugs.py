@@ -11,6 +11,7 @@ from typing import Any
 import msgspec
 
 from reprise.cluster.reference.bugs.bug import BugScenario, bug_of
+from reprise.cluster.reference.bugs.strikes import instead, strike
 from reprise.cluster.reference.raft.configuration import Configuration
 from reprise.cluster.reference.raft.core import Raft
 from reprise.cluster.reference.raft.messages import Entry, HardState, SnapshotMeta
@@ -24,7 +25,8 @@ class AloneWithoutSync(Raft):
     """
 
     def _must_sync(self, entries: tuple[Entry, ...], hard_state: HardState | None) -> bool:
-        return not self._is_quorum_alone() and super()._must_sync(entries, hard_state)
+        must_sync = super()._must_sync(entries, hard_state)
+        return instead(must_sync and not self._is_quorum_alone(), of=must_sync)
 
 
 class _OneByOne(Raft):
@@ -43,7 +45,7 @@ class OldTermsByCount(_OneByOne):
     """
 
     def _may_commit(self, index: int) -> bool:
-        return index > self.commit
+        return instead(index > self.commit, of=super()._may_commit(index), index=index)
 
 
 class CommitsOwnTail(Raft):
@@ -52,7 +54,7 @@ class CommitsOwnTail(Raft):
     """
 
     def _matched_up_to(self, last: int) -> int:
-        return self.log.last_index
+        return instead(self.log.last_index, of=super()._matched_up_to(last))
 
 
 class SentIsHeld(Raft):
@@ -61,7 +63,8 @@ class SentIsHeld(Raft):
     """
 
     def _on_acknowledged(self, progress: Progress, index: int, now_ns: int) -> None:
-        super()._on_acknowledged(progress, max(index, progress.next - 1), now_ns)
+        held = instead(max(index, progress.next - 1), of=index)
+        super()._on_acknowledged(progress, held, now_ns)
 
 
 class SlowestDecides(Raft):
@@ -73,7 +76,7 @@ class SlowestDecides(Raft):
         matches = [
             self._progress[name].match for name in self.configuration.voters if name != self.id
         ]
-        return min([*matches, self.log.stable])
+        return instead(min([*matches, self.log.stable]), of=super()._quorum_commit_index())
 
 
 class ChangesBeforeOwnCommit(Raft):
@@ -82,14 +85,14 @@ class ChangesBeforeOwnCommit(Raft):
     """
 
     def _may_change(self) -> bool:
-        return True
+        return instead(True, of=super()._may_change())
 
 
 class ChangesOverlap(Raft):
     """R-E2: a membership change begins before the previous one is committed (Raft thesis 4.1)."""
 
     def _is_changing(self) -> bool:
-        return bool(self.configuration.outgoing)
+        return instead(bool(self.configuration.outgoing), of=super()._is_changing())
 
 
 class TruncatedChangeStays(Raft):
@@ -99,6 +102,7 @@ class TruncatedChangeStays(Raft):
         before = self.log.configuration
         super()._take_entries(entries, sender)
         if self.log.configuration.index < before.index:
+            strike()
             self.log.configuration = before
 
 
@@ -109,9 +113,11 @@ class UncommittedChangeInSnapshot(Raft):
 
     def meta_at(self, index: int) -> SnapshotMeta:
         now = self.configuration
-        return msgspec.structs.replace(
-            super().meta_at(index), voters=now.voters, outgoing=now.outgoing, learners=now.learners
+        right = super().meta_at(index)
+        wrong = msgspec.structs.replace(
+            right, voters=now.voters, outgoing=now.outgoing, learners=now.learners
         )
+        return instead(wrong, of=right, index=index)
 
 
 class LearnersCount(Raft):
@@ -120,7 +126,8 @@ class LearnersCount(Raft):
     def _quorum_commit_index(self) -> int:
         matches = {name: progress.match for name, progress in self._progress.items()}
         matches[self.id] = self.log.stable
-        return majority_value([matches[name] for name in self.configuration.members])
+        agreed = majority_value([matches[name] for name in self.configuration.members])
+        return instead(agreed, of=super()._quorum_commit_index())
 
 
 class RemovedLeaderCounts(Raft):
@@ -131,7 +138,9 @@ class RemovedLeaderCounts(Raft):
         if self.id in configuration.voters:
             return super()._quorum_commit_index()
         matches = [self._progress[name].match for name in configuration.voters]
-        return majority_value([*matches, self.log.stable])
+        return instead(
+            majority_value([*matches, self.log.stable]), of=super()._quorum_commit_index()
+        )
 
 
 class NewHalfDecides(Raft):
@@ -143,7 +152,7 @@ class NewHalfDecides(Raft):
         configuration = Configuration(self.configuration.voters)
         matches = {name: progress.match for name, progress in self._progress.items()}
         matches[self.id] = self.log.stable
-        return agreed_value(configuration, matches)
+        return instead(agreed_value(configuration, matches), of=super()._quorum_commit_index())
 
 
 _CHANGING: dict[str, Any] = {"interval_s": 0.1, "loss_percent": 20}

@@ -9,6 +9,7 @@ the checkers find it. `BUGS` gives each a scenario that does.
 from typing import Any
 
 from reprise.cluster.reference.bugs.bug import BugScenario, bug_of
+from reprise.cluster.reference.bugs.strikes import strike
 from reprise.cluster.reference.node.journal import RaftJournal
 from reprise.cluster.reference.node.replica import Replica
 from reprise.cluster.reference.raft.config import Restored
@@ -42,7 +43,7 @@ class _SyncErrorsSwallowed(_FaultyLogDisk):
         try:
             self._inner.fsync()
         except DiskFault:
-            return
+            strike()
 
 
 class _ShortWritesSwallowed(_FaultyLogDisk):
@@ -50,12 +51,14 @@ class _ShortWritesSwallowed(_FaultyLogDisk):
         try:
             self._inner.write(offset, data)
         except DiskFull:
-            return
+            strike()
 
 
 class _NamesNotSynced(_FaultyLogDisk):
     def fsync_dir(self, path: str) -> None:
-        if not path.endswith("/wal"):
+        if path.endswith("/wal"):
+            strike()
+        else:
             self._inner.fsync_dir(path)
 
 
@@ -95,7 +98,9 @@ class SegmentNameNotSynced(_OnDisk):
 
 class _SwapNotSynced(_FaultyLogDisk):
     def fsync_dir(self, path: str) -> None:
-        if not self._inner.exists(f"{path}/store"):
+        if self._inner.exists(f"{path}/store"):
+            strike()
+        else:
             self._inner.fsync_dir(path)
 
 
@@ -109,6 +114,8 @@ class StoreSwapNotSynced(_OnDisk):
 
 class _KeepsTornTail(WriteAheadLog):
     def _take_over(self) -> None:
+        if self.torn_bytes:
+            strike()
         self._file = self._disk.open(self._path(self.current_segment))
         self._size = self._file.size()
         self._file.fsync()
@@ -125,6 +132,8 @@ class TornTailKept(RaftJournal):
 
 class _CutsAnywhere(WriteAheadLog):
     def _judge_tail(self, path: str, data: bytes, base: int, end: int, *, sealed: bool) -> None:
+        if end < len(data):
+            strike()
         self.torn_bytes += len(data) - end
 
 
@@ -144,6 +153,7 @@ class AppliedBehindCommitRefused(Raft):
     def _restore(self, restored: Restored) -> None:
         super()._restore(restored)
         if restored.applied > restored.hard_state.commit:
+            strike()
             what = f"applied {restored.applied} is above commit {restored.hard_state.commit}"
             raise RaftInvariantBroken(self.id, what)
 

@@ -14,6 +14,7 @@ the checkers find it. `BUGS` gives each a scenario that does.
 from collections.abc import Sequence
 
 from reprise.cluster.reference.bugs.bug import BugScenario, bug_of
+from reprise.cluster.reference.bugs.strikes import keys_of, strike
 from reprise.cluster.reference.machine.entries import (
     OPCODE_KV,
     body_of,
@@ -69,6 +70,8 @@ class _KeepsPastValues(StateMachine):
 
     def _perform(self, request: KvRequest) -> KvResponse:
         response, changes = self._decide(_steps(request))
+        if (response, changes) != self._on_present_state(_steps(request)):
+            strike(self._index, keys_of(request))
         for key, value in changes.items():
             past = [*self._changes_of(key), [self._index, self._rows.get(key)]]
             self._rows.put(_PAST + key, encode_value(past[-_PAST_MAX:]))

@@ -13,6 +13,7 @@ from typing import Any
 import msgspec
 
 from reprise.cluster.reference.bugs.bug import BugScenario, bug_of
+from reprise.cluster.reference.bugs.strikes import instead, strike
 from reprise.cluster.reference.raft.config import Restored
 from reprise.cluster.reference.raft.core import Raft
 from reprise.cluster.reference.raft.messages import (
@@ -31,7 +32,9 @@ class VoteForgotten(Raft):
 
     def _restore(self, restored: Restored) -> None:
         forgetful = msgspec.structs.replace(restored.hard_state, vote="")
-        super()._restore(msgspec.structs.replace(restored, hard_state=forgetful))
+        super()._restore(
+            msgspec.structs.replace(restored, hard_state=instead(forgetful, of=restored.hard_state))
+        )
 
 
 class TermForgotten(Raft):
@@ -42,7 +45,9 @@ class TermForgotten(Raft):
     def _restore(self, restored: Restored) -> None:
         last = restored.entries[-1].term if restored.entries else restored.snapshot.term
         forgetful = HardState(last, "", restored.hard_state.commit)
-        super()._restore(msgspec.structs.replace(restored, hard_state=forgetful))
+        super()._restore(
+            msgspec.structs.replace(restored, hard_state=instead(forgetful, of=restored.hard_state))
+        )
 
 
 class VoteBeforeSync(Raft):
@@ -50,6 +55,7 @@ class VoteBeforeSync(Raft):
 
     def _promise(self, message: Message) -> None:
         if isinstance(message, VoteReply):
+            strike()
             self._send_now(message)
         else:
             super()._promise(message)
@@ -60,7 +66,7 @@ class StateWithoutEntriesLost(Raft):
 
     def _take_unwritten(self) -> tuple[tuple[Entry, ...], HardState | None]:
         entries, state = super()._take_unwritten()
-        return entries, state if entries else None
+        return entries, instead(state if entries else None, of=state)
 
 
 class CandidateVotesAgain(Raft):
@@ -69,7 +75,8 @@ class CandidateVotesAgain(Raft):
     """
 
     def _has_free_vote(self, message: VoteRequest) -> bool:
-        return self.vote == self.id or super()._has_free_vote(message)
+        is_free = super()._has_free_vote(message)
+        return instead(self.vote == self.id or is_free, of=is_free)
 
 
 class OwnVoteSuffices(Raft):
@@ -78,6 +85,8 @@ class OwnVoteSuffices(Raft):
     def _count_votes(self, now_ns: int) -> None:
         granted = sum(self._votes.get(name) is True for name in self.configuration.voters)
         if 2 * granted >= len(self.configuration.voters) - 1 and self.role == "candidate":
+            if 2 * granted <= len(self.configuration.voters):
+                strike()
             self._become_leader(now_ns)
         else:
             super()._count_votes(now_ns)

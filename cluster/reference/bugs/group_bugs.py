@@ -9,6 +9,7 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from reprise.cluster.reference.bugs.bug import BugScenario, bug_of
+from reprise.cluster.reference.bugs.strikes import instead, strike
 from reprise.cluster.reference.encryption.key_applier import KeyApplier, Rows
 from reprise.cluster.reference.encryption.key_state import KeyState, key_state_rows
 from reprise.cluster.reference.encryption.node_keys import NodeKeys
@@ -28,6 +29,7 @@ class OtherGroupWritesKeys(KeyApplier):
     ) -> Rows:
         if not self._group or after is None:
             return super().take_effect(index, after, writers, path)
+        strike(index)
         self.keys.store(self.keys.following(after, self.own_epoch), path)
         return [key_state_rows(after)[0]]
 
@@ -36,7 +38,8 @@ class HaltEndsNode(Replica):
     """HZ-22: a group that halts at every start ends its node, so none of its groups is served."""
 
     @staticmethod
-    def halts_alone(_halt: NodeHalted) -> bool:
+    def halts_alone(halt: NodeHalted) -> bool:
+        strike(halt.index)
         return False
 
 
@@ -52,6 +55,7 @@ class OpensWithoutGroup(Replica):
         except REFUSALS as error:
             if given["group"] == 0:
                 raise
+            strike()
             raise NodeHalted(
                 group=given["group"],
                 index=0,
@@ -76,7 +80,8 @@ class _OwnCache:
         return getattr(self._keys, name)
 
     def seal(self, at: bytes, value: bytes) -> bytes:
-        return self._keys.seal(at, value) if self._encrypts else value
+        encrypts = instead(self._encrypts, of=self._keys.encrypts("storage"))
+        return self._keys.seal(at, value) if encrypts else value
 
 
 class CachePerGroup(KeyApplier):

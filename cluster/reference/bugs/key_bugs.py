@@ -13,6 +13,7 @@ from typing import Any, Final
 import msgspec
 
 from reprise.cluster.reference.bugs.bug import Bug, BugScenario, bug_of
+from reprise.cluster.reference.bugs.strikes import instead, strike
 from reprise.cluster.reference.encryption.applier import Decision
 from reprise.cluster.reference.encryption.errors import (
     EncryptionApplyError,
@@ -48,6 +49,7 @@ class BootstrapHaltsAfterRotation(KeyApplier):
             bootstrap.storage_dek_id,
             bootstrap.raft_dek_id,
         ):
+            strike(index)
             raise KeyConflict(f"already bootstrapped, with the active data keys {active}")
         return super().apply_bootstrap(index, bootstrap)
 
@@ -60,6 +62,7 @@ class BootstrapRowsRollBack(KeyApplier):
             for writer in bootstrap.rows:
                 value = self._registry.get_registry_row(self.row_key(writer))
                 if value is not None and decode_row(value).last_seen_epoch > writer.local_epoch:
+                    strike(index)
                     raise LocalEpochRollback(
                         f"entry {index} registers node {writer.full_node_id:016x} at epoch "
                         f"{writer.local_epoch}; the row has seen a larger one"
@@ -72,6 +75,7 @@ class BootstrapResetsEpochs(KeyApplier):
 
     def apply_bootstrap(self, index: int, bootstrap: Bootstrap) -> Rows:
         if index <= self.state.index:
+            strike(index)
             keys = dict(self.keys.sidecar.keys)
             for key_id in (bootstrap.storage_dek_id, bootstrap.raft_dek_id):
                 keys[str(key_id)] = msgspec.structs.replace(keys[str(key_id)], local_epoch=0)
@@ -87,7 +91,10 @@ class CutoverForgetsWriter(KeyApplier):
     def writer_rows(self, index: int, writers: Sequence[Registration]) -> Rows:
         sidecar = self.keys.sidecar
         cutovers = (sidecar.storage_envelope_cutover_index, sidecar.raft_envelope_cutover_index)
-        return [] if index in cutovers else super().writer_rows(index, writers)
+        if index in cutovers:
+            strike(index)
+            return []
+        return super().writer_rows(index, writers)
 
 
 class OldKeyActiveAgain(KeyApplier):
@@ -96,6 +103,7 @@ class OldKeyActiveAgain(KeyApplier):
     def apply_rotation(self, index: int, rotation: Rotation) -> Rows:
         installed = rotation.sub_tag == SUB_TAG_ROTATE_DEK and rotation.dek_id in self.state.keys
         if installed and index < self.state.index:
+            strike(index)
             active = self.keys.sidecar.active
             storage = rotation.purpose == PURPOSE_STORAGE
             active = ActiveKeys(
@@ -129,6 +137,7 @@ class _InvalidEntriesHalt(KeyApplier):
             return apply()
         except KeyEntryRejected as error:
             if halts:
+                strike()
                 raise EncryptionApplyError(str(error)) from error
             raise
 
@@ -159,6 +168,7 @@ class SidecarBeforeRow(KeyApplier):
             try:
                 self.writer_rows(index, writers)
             except KeyEntryRejected as error:
+                strike(index)
                 self.keys.adopt(after, path, self.own_epoch)
                 raise LocalEpochRollback(str(error)) from error
         return super().take_effect(index, after, writers, path)
@@ -175,6 +185,7 @@ class OwnRowRequired(KeyApplier):
         if self._group == 0 and self.state.keys and self.keys.encrypts("storage"):
             row = registry_key(key_id, node16(self.keys.full_id))
             if self._registry.get_registry_row(row) is None:
+                strike()
                 raise LocalEpochRollback(f"{self.keys.node} is not registered under key {key_id}")
 
 
@@ -182,7 +193,9 @@ class KeysNotInSnapshots(NodeKeys):
     """HZ-12: a node that receives a snapshot does not get the data keys of the entries in it."""
 
     def adopt(self, state: KeyState, path: str, own_epoch: Callable[[int], int]) -> None:
-        if path != "adopt":
+        if path == "adopt":
+            strike()
+        else:
             super().adopt(state, path, own_epoch)
 
 
@@ -194,6 +207,7 @@ class StoreCheckedTooEarly(NodeKeys):
     def __init__(self, *, disk: Disk, **given: Any) -> None:
         super().__init__(disk=disk, **given)
         if self.encrypts("storage") and not disk.exists("g0/store"):
+            strike()
             raise LocalEpochRollback(f"{self.node} has data keys, but no store with its epochs")
 
 
@@ -201,7 +215,7 @@ class SidecarMayBeOld(KeyApplier):
     """HZ-14: a node starts with a lost or old sidecar, and begins an epoch that it has used."""
 
     def check_own_epochs(self) -> None:
-        return
+        strike()
 
 
 class InvalidRequestsHalt(_InvalidEntriesHalt):
@@ -215,7 +229,7 @@ class GuessedEpochIgnored(NodeKeys):
     """HZ-18: a process begins at epoch 1, whatever epoch the operator gave in the bootstrap."""
 
     def epoch_of_new_key(self, purpose: str, registered: int) -> int:
-        return super().epoch_of_new_key(purpose, 0)
+        return super().epoch_of_new_key(purpose, instead(0, of=registered))
 
 
 class CutoverNotAwaited(Replica):
@@ -224,7 +238,7 @@ class CutoverNotAwaited(Replica):
     """
 
     def _check_cutover(self, payload: bytes) -> None:
-        self._cutover_at = 0
+        self._cutover_at = instead(0, of=self._cutover_at)
         super()._check_cutover(payload)
 
 
@@ -237,6 +251,7 @@ class ProposesTooEarly(Replica):
         except NotNow:
             if self.raft.term_of(self.machine.applied) == self.raft.term:
                 raise
+            strike()
 
 
 class RefusedCutoverAwaited(Replica):
@@ -247,6 +262,7 @@ class RefusedCutoverAwaited(Replica):
     def _check_cutover(self, payload: bytes) -> None:
         super()._check_cutover(payload)
         if is_raft_cutover(payload):
+            strike()
             self._cutover_at, self._cutover_term = self.raft.last_index + 1, self.raft.term
 
 
@@ -266,10 +282,13 @@ class ClearAfterRestart(NodeKeys):
         return path != "adopt" and self.sidecar.storage_envelope_active
 
     def seal(self, at: bytes, value: bytes) -> bytes:
-        return super().seal(at, value) if self._encrypts else value
+        return super().seal(at, value) if self._is_sealing() else value
 
     def seal_version(self, at: bytes, stored: bytes) -> bytes:
-        return super().seal_version(at, stored) if self._encrypts else stored
+        return super().seal_version(at, stored) if self._is_sealing() else stored
+
+    def _is_sealing(self) -> bool:
+        return instead(self._encrypts, of=self.encrypts("storage"))
 
 
 class SecondBootstrapAccepted(KeyApplier):
@@ -277,6 +296,8 @@ class SecondBootstrapAccepted(KeyApplier):
 
     def apply_bootstrap(self, index: int, bootstrap: Bootstrap) -> Rows:
         if index > self.state.index:
+            if self.state.keys:
+                strike(index)
             self.state = KeyState()
         return super().apply_bootstrap(index, bootstrap)
 
@@ -290,6 +311,7 @@ class EqualEpochRefused(KeyApplier):
             registered = self.own_epoch(key_id)
             known = self.keys.sidecar.keys.get(str(key_id))
             if registered and known is not None and known.local_epoch == registered:
+                strike()
                 raise LocalEpochRollback(f"epoch {registered} of data key {key_id} is used already")
 
 
@@ -303,6 +325,9 @@ class OnlyOldLeaderEncrypts(Replica):
             super().propose(request, payload, now_ns)
         else:
             self._check_cutover(payload)
+            keys = self.machine.keys
+            if is_raft_cutover(payload) or (keys is not None and keys.encrypts("raft")):
+                strike()
             self._track_proposal(request, *self.raft.propose(payload, now_ns))
 
 
@@ -313,7 +338,9 @@ class RollbackIgnored(KeyApplier):
         self, row: RegistryRow | None, registration: Registration, index: int, row_index: int
     ) -> Decision:
         decision = super().decide(row, registration, index, row_index)
-        return "noop_older" if decision == "rollback" else decision
+        return instead(
+            "noop_older" if decision == "rollback" else decision, of=decision, index=index
+        )
 
 
 class _Original(

@@ -13,6 +13,7 @@ from typing import Any
 import msgspec
 
 from reprise.cluster.reference.bugs.bug import BugScenario, bug_of
+from reprise.cluster.reference.bugs.strikes import instead, keys_of, strike
 from reprise.cluster.reference.machine.kv_requests import KvRequest, KvResponse, micro_operations
 from reprise.cluster.reference.machine.machine import MachineConfig, StateMachine
 from reprise.cluster.reference.machine.transactions import transact
@@ -26,6 +27,7 @@ class StaleReads(Replica):
     """
 
     def read(self, request: int, query: Query, now_ns: int) -> None:
+        strike()
         self.read_here(request, query, 0, now_ns)
 
 
@@ -42,7 +44,7 @@ class _TwoViews(Query, frozen=True):
             return reply
         mixed = list(late.value)
         mixed[self.first :: 2] = self.early[self.first :: 2]
-        return {**reply, "result": KvResponse(True, mixed)}
+        return {**reply, "result": KvResponse(True, instead(mixed, of=list(late.value)))}
 
 
 class KeysOneByOne(Replica):
@@ -63,6 +65,8 @@ class TokenIgnored(Replica):
     """
 
     def read_here(self, request: int, query: Query, at_least: int, now_ns: int) -> None:
+        if self.machine.applied < at_least:
+            strike()
         super().read_here(request, query, 0, now_ns)
 
 
@@ -73,6 +77,8 @@ class AppendsAgain(StateMachine):
 
     def _execute(self, request: KvRequest, stamp: int) -> KvResponse:
         if request.op == "append" or any(step.op == "append" for step in _steps(request)):
+            if self._sessions.answered(request) is not None:
+                strike(self.applied + 1, keys_of(request))
             response = self._perform(request)
             self._sessions.record(request, response, stamp)
             return response
@@ -95,6 +101,11 @@ class OneSession(StateMachine):
         small = msgspec.structs.replace(config, sessions_max=1)
         super().__init__(store, applier, probe, small, applied)
 
+    def _execute(self, request: KvRequest, stamp: int) -> KvResponse:
+        if self._sessions.answered(request) is None:  # it takes the place of another session
+            strike(self.applied + 1)
+        return super()._execute(request, stamp)
+
 
 class AnswersForgotten(StateMachine):
     """K-12: the reply to a retry says that the request was done, but omits what it read (against
@@ -104,6 +115,7 @@ class AnswersForgotten(StateMachine):
     def _execute(self, request: KvRequest, stamp: int) -> KvResponse:
         answered = self._sessions.answered(request)
         if answered is not None and answered.ok and isinstance(answered.value, list):
+            strike(self.applied + 1, keys_of(request))
             return KvResponse(True, [None] * len(answered.value))
         return super()._execute(request, stamp)
 
@@ -119,6 +131,8 @@ class FirstComparisonOnly(StateMachine):
             compared += step.op == "compare"
             if step.op != "compare" or compared == 1:
                 kept.append(step)
+        if compared > 1:
+            strike(self.applied + 1, keys_of(request))
         if kept:
             request = msgspec.structs.replace(request, value=kept)
         return super()._perform(request)
@@ -139,6 +153,7 @@ class TornTransactions(StateMachine):
                 self._rows.delete(key)
                 continue
             if position == 0 and len(changes) > 1:
+                strike(self.applied + 1, keys_of(request))
                 self.store.batch([(key, value)], sync=True)
                 self._probe.reach("eng.after_apply_before_set_applied")
             self._rows.put(key, value)

@@ -9,6 +9,7 @@ the checkers find it. `BUGS` gives each a scenario that does.
 """
 
 from reprise.cluster.reference.bugs.bug import BugScenario, bug_of
+from reprise.cluster.reference.bugs.strikes import instead, strike
 from reprise.cluster.reference.raft.core import Raft
 from reprise.cluster.reference.raft.messages import (
     Append,
@@ -27,6 +28,7 @@ class AppendBeforeSync(Raft):
 
     def _promise(self, message: Message) -> None:
         if isinstance(message, AppendReply):
+            strike()
             self._send_now(message)
         else:
             super()._promise(message)
@@ -41,6 +43,8 @@ class PreviousNotChecked(Raft):
         previous = message.prev_index
         if not self.commit <= previous <= self.log.last_index:
             return super()._append_outcome(message)
+        if previous < self.log.last_index or self.log.term_at(previous) != message.prev_term:
+            strike()
         self.log.cut(previous + 1)
         self.log.extend(message.entries)
         last = previous + len(message.entries)
@@ -55,6 +59,7 @@ class LateAppendTruncates(Raft):
 
     def _take_entries(self, entries: tuple[Entry, ...], sender: str) -> None:
         if entries[0].index <= self.log.last_index:
+            strike()
             self.log.cut(entries[0].index)
         self.log.extend(entries)
 
@@ -64,7 +69,7 @@ class CommitOnOneAcknowledgement(Raft):
 
     def _quorum_commit_index(self) -> int:
         matches = [progress.match for progress in self._progress.values()]
-        return max(matches, default=self.log.stable)
+        return instead(max(matches, default=self.log.stable), of=super()._quorum_commit_index())
 
 
 class VotesTwice(Raft):
@@ -73,21 +78,21 @@ class VotesTwice(Raft):
     """
 
     def _has_free_vote(self, message: VoteRequest) -> bool:
-        return True
+        return instead(True, of=super()._has_free_vote(message))
 
 
 class LateVotesCount(Raft):
     """R-D9: votes of an earlier election count in the present one (Xraft #33)."""
 
     def _counts(self, message: VoteReply) -> bool:
-        return self.role in ("pre_candidate", "candidate")
+        return instead(self.role in ("pre_candidate", "candidate"), of=super()._counts(message))
 
 
 class VotesForAnyLog(Raft):
     """R-P1: a vote does not depend on the candidate's log (paper section 5.4.1 omitted)."""
 
     def _is_up_to_date(self, message: VoteRequest) -> bool:
-        return True
+        return instead(True, of=super()._is_up_to_date(message))
 
 
 class NothingKept(Raft):
@@ -96,10 +101,10 @@ class NothingKept(Raft):
     """
 
     def _take_unwritten(self) -> tuple[tuple[Entry, ...], HardState | None]:
-        entries, _ = super()._take_unwritten()
+        entries, state = super()._take_unwritten()
         if entries:
             self.log.stable_to(entries[-1].index, entries[-1].term)
-        return (), None
+        return instead(((), None), of=(entries, state))
 
 
 class _NeverStepsDown(Raft):
@@ -120,6 +125,7 @@ class EarlierTermsTaken(_NeverStepsDown):
 
     def step(self, message: Message, now_ns: int) -> None:
         if message.term < self.term and isinstance(message, (VoteRequest, *LEADER_MESSAGES)):
+            strike()
             self._handlers[message.__class__](message, now_ns)
         else:
             super().step(message, now_ns)
@@ -129,7 +135,7 @@ class ReadBeforeFirstCommit(Raft):
     """R-D14: a new leader answers reads before its no-op is committed (redisraft PR #22)."""
 
     def _may_read(self) -> bool:
-        return True
+        return instead(True, of=super()._may_read())
 
 
 _CUT_OFF = {"interval_s": 0.5, "election_timeout_ms": 150, "heartbeat_ms": 40}

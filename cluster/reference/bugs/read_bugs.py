@@ -9,6 +9,7 @@ the checkers find it. `BUGS` gives each a scenario that does.
 from typing import Any
 
 from reprise.cluster.reference.bugs.bug import BugScenario, bug_of
+from reprise.cluster.reference.bugs.strikes import instead, strike
 from reprise.cluster.reference.machine.outcome import ApplyOutcome
 from reprise.cluster.reference.node.queries import Query
 from reprise.cluster.reference.node.replica import Replica
@@ -26,6 +27,7 @@ class ReadsWhileRecovering(Replica):
         if self.raft.leader:
             super().read(request, query, now_ns)
         else:
+            strike()
             self.read_here(request, query, 0, now_ns)
 
 
@@ -35,7 +37,7 @@ class LeaderTrustsItself(Raft):
     """
 
     def _is_quorum_alone(self) -> bool:
-        return True
+        return instead(True, of=super()._is_quorum_alone())
 
 
 class LeaseByOwnClock(Raft):
@@ -55,7 +57,8 @@ class LeaseByOwnClock(Raft):
 
     def _is_quorum_alone(self) -> bool:
         contact_ns = self._quorum_contact_ns(self._clock_ns)
-        return self._clock_ns < contact_ns + self.config.election_timeout_ns
+        has_lease = self._clock_ns < contact_ns + self.config.election_timeout_ns
+        return instead(has_lease, of=super()._is_quorum_alone())
 
 
 class NeverStepsDown(Raft):
@@ -67,7 +70,7 @@ class NeverStepsDown(Raft):
         return now_ns
 
     def _is_quorum_alone(self) -> bool:
-        return True
+        return instead(True, of=super()._is_quorum_alone())
 
 
 class AnsweredByIndex(Replica):
@@ -78,6 +81,8 @@ class AnsweredByIndex(Replica):
     def _resolve(self, entry: Entry, outcome: ApplyOutcome) -> None:
         proposal = self._proposals.pop(entry.index, None)
         if proposal is not None:
+            if proposal[0] != entry.term:
+                strike(entry.index)
             done = {"index": entry.index, "decision": outcome.decision, "result": outcome.result}
             self._outbox.complete(proposal[1], ok(done))
 

@@ -10,7 +10,9 @@ replay mode and guard each one shows.
 import msgspec
 
 from reprise.cluster.reference.bugs.bug import Bug, BugScenario, bug_of
+from reprise.cluster.reference.bugs.strikes import instead, strike
 from reprise.cluster.reference.encryption.applier import Decision, EncryptionApplier
+from reprise.cluster.reference.encryption.errors import RegistryStorageFailed
 from reprise.cluster.reference.encryption.identity import node16
 from reprise.cluster.reference.encryption.payloads import Bootstrap, Registration, Rotation
 from reprise.cluster.reference.encryption.registry import (
@@ -34,7 +36,7 @@ class EqualEpochHalts(EncryptionApplier):
         self, row: RegistryRow | None, registration: Registration, index: int, row_index: int
     ) -> Decision:
         decision = super().decide(row, registration, index, row_index)
-        return "rollback" if decision == "noop" else decision
+        return instead("rollback" if decision == "noop" else decision, of=decision, index=index)
 
 
 class SmallerEpochOverwrites(EncryptionApplier):
@@ -44,7 +46,7 @@ class SmallerEpochOverwrites(EncryptionApplier):
         self, row: RegistryRow | None, registration: Registration, index: int, row_index: int
     ) -> Decision:
         decision = super().decide(row, registration, index, row_index)
-        return "advance" if decision == "rollback" else decision
+        return instead("advance" if decision == "rollback" else decision, of=decision, index=index)
 
 
 class EqualEpochWrites(EncryptionApplier):
@@ -53,7 +55,8 @@ class EqualEpochWrites(EncryptionApplier):
     def row_after(
         self, decision: Decision, row: RegistryRow | None, registration: Registration
     ) -> RegistryRow | None:
-        return super().row_after("insert" if decision == "noop" else decision, row, registration)
+        decision = instead("insert" if decision == "noop" else decision, of=decision)
+        return super().row_after(decision, row, registration)
 
 
 class EpochBeforeIdentity(EncryptionApplier):
@@ -64,9 +67,10 @@ class EpochBeforeIdentity(EncryptionApplier):
     def decide(
         self, row: RegistryRow | None, registration: Registration, index: int, row_index: int
     ) -> Decision:
+        right = super().decide(row, registration, index, row_index)
         if row is not None and registration.local_epoch <= row.last_seen_epoch:
             row = RegistryRow(registration.full_node_id, row.first_seen_epoch, row.last_seen_epoch)
-        return super().decide(row, registration, index, row_index)
+        return instead(super().decide(row, registration, index, row_index), of=right, index=index)
 
 
 class MissingKekSkips(EncryptionApplier):
@@ -75,17 +79,19 @@ class MissingKekSkips(EncryptionApplier):
     """
 
     def apply_bootstrap(self, index: int, bootstrap: Bootstrap) -> None:
-        pass
+        strike(index)
 
     def apply_rotation(self, index: int, rotation: Rotation) -> None:
-        pass
+        strike(index)
 
 
 class KeyWithoutDek(EncryptionApplier):
     """B-S11: the registry key omits the data key, so a node has one row for all data keys."""
 
     def row_key(self, registration: Registration) -> bytes:
-        return registry_key(0, node16(registration.full_node_id))
+        return instead(
+            registry_key(0, node16(registration.full_node_id)), of=super().row_key(registration)
+        )
 
 
 class IdentityIgnored(EncryptionApplier):
@@ -94,22 +100,27 @@ class IdentityIgnored(EncryptionApplier):
     def decide(
         self, row: RegistryRow | None, registration: Registration, index: int, row_index: int
     ) -> Decision:
+        right = super().decide(row, registration, index, row_index)
         if row is not None:
             row = RegistryRow(registration.full_node_id, row.first_seen_epoch, row.last_seen_epoch)
-        return super().decide(row, registration, index, row_index)
+        return instead(super().decide(row, registration, index, row_index), of=right, index=index)
 
 
 class CloseErrorIgnored(StateStoreRegistry):
     """B-S6: a value is used although the store reported an error when the read was closed."""
 
     def close_read(self) -> None:
-        self.probe.reach("reg.close_error")
+        try:
+            super().close_read()
+        except RegistryStorageFailed:
+            strike()
 
 
 class UnsyncedRow(StateStoreRegistry):
     """B-S10: the row is written without a sync, but durability is claimed."""
 
     def commit(self, puts: list[tuple[bytes, bytes]]) -> None:
+        strike()
         self.store.batch(puts, sync=False, crash_point="reg.mid_set")
 
 
@@ -121,7 +132,8 @@ class RowsWithoutIndex(EncryptionApplier):
     def decide(
         self, row: RegistryRow | None, registration: Registration, index: int, row_index: int
     ) -> Decision:
-        return super().decide(row, registration, index, 0)
+        right = super().decide(row, registration, index, row_index)
+        return instead(super().decide(row, registration, index, 0), of=right, index=index)
 
 
 class TailNotForeseen(Replica):
@@ -131,6 +143,8 @@ class TailNotForeseen(Replica):
 
     def check_registration(self, registration: Registration) -> None:
         HaltCheck(self.machine.store.get, ()).admit(registration)
+        if self.raft.last_index > self.machine.applied:
+            strike()
 
 
 class RegistrationsUnchecked(Replica):
@@ -139,7 +153,7 @@ class RegistrationsUnchecked(Replica):
     """
 
     def check_registration(self, registration: Registration) -> None:
-        return
+        strike()
 
 
 def _close_error_ignored(store: StateStore | None, probe: Probe, path: str) -> WriterRegistryStore:

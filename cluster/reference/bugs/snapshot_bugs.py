@@ -8,6 +8,7 @@ the checkers find it. `BUGS` gives each a scenario that does.
 from typing import Any
 
 from reprise.cluster.reference.bugs.bug import BugScenario, bug_of
+from reprise.cluster.reference.bugs.strikes import strike
 from reprise.cluster.reference.node.journal import RaftJournal
 from reprise.cluster.reference.node.replica import Replica
 from reprise.cluster.reference.raft.core import Raft
@@ -24,6 +25,7 @@ class LogDroppedFirst(Replica):
     def start_snapshot(self) -> bool:
         started = super().start_snapshot()
         if started:
+            strike(self.machine.applied)
             self.journal.release(self.machine.applied)
         return started
 
@@ -34,6 +36,7 @@ class RecordBeforeSnapshot(Replica):
     def start_snapshot(self) -> bool:
         started = super().start_snapshot()
         if started:
+            strike(self.machine.applied)
             self.journal.save_snapshot(self.raft.meta_at(self.machine.applied))
         return started
 
@@ -44,6 +47,7 @@ class InstallUnrecorded(RaftJournal):
     """
 
     def reset(self, meta: SnapshotMeta) -> None:
+        strike(meta.index)
         self._snapshot = meta
 
 
@@ -51,6 +55,7 @@ class ReleasesTooMuch(RaftJournal):
     """R-C8: the remaining log begins after the entry that follows the snapshot (redisraft #43)."""
 
     def release(self, index: int) -> None:
+        strike(index)
         super().release(index + 64)
 
 
@@ -62,6 +67,7 @@ class SnapshotWithoutTerm(Raft):
     def _append_outcome(self, message: Append) -> AppendReply:
         boundary = self.log.offset
         if 0 < boundary == message.prev_index == self.commit:
+            strike(boundary)
             return AppendReply(
                 self.id, message.sender, self.term, False, boundary, boundary - 1, NO_TERM
             )
@@ -76,6 +82,7 @@ class PurgesTooMuch(SnapshotFiles):
     def save_record(self, token: bytes, meta: bytes) -> None:
         super().save_record(token, meta)
         for index in self.indexes()[:-1]:
+            strike(index)
             self.disk.unlink(self.stream_path(index))
 
 

@@ -13,8 +13,10 @@ from typing import Any, Final
 import msgspec
 
 from reprise.cluster.reference.bugs.bug import Bug, BugScenario, bug_of
+from reprise.cluster.reference.bugs.strikes import keys_of, strike
 from reprise.cluster.reference.machine.entries import (
     OPCODE_KV,
+    OPCODE_LEASE,
     body_of,
     encode_entry,
     opcode_of,
@@ -47,6 +49,7 @@ class _UnaidedStamps(CommitStamps):
     """Continues after the last lease, not after what was committed."""
 
     def next_clock(self, machine: StateMachine) -> HybridClock:
+        strike()
         return HybridClock(machine.hlc_ceiling_ms, 0)
 
 
@@ -69,6 +72,7 @@ class _StampedWrites(ForwardedWrites):
         if self._clock.ceiling_ms < machine.hlc_ceiling_ms:
             self._clock = HybridClock(machine.hlc_ceiling_ms, self._clock.last)
         self._clock.last = max(self._clock.last, machine.versions.last_commit_ts)
+        strike()
         try:
             return _with_timestamp(data, self._clock.next(0))
         except CeilingExpired:
@@ -102,6 +106,7 @@ class ReplaysByTimestamp(StateMachine):
             steps = micro_operations(request.value)
             written = [versions.timestamps(step.key.encode()) for step in steps]
             if all(request.commit_ts in timestamps for timestamps in written):
+                strike(self.applied + 1, keys_of(request))
                 return KvResponse(True, [None] * len(steps))
         return super()._perform(request)
 
@@ -115,6 +120,7 @@ class _BoundlessClock(HybridClock):
         except CeilingExpired:
             if not self.ceiling_ms:
                 raise
+            strike()
             self.last = max(now_ms << 16, self.last + 1)
             return self.last
 
@@ -138,6 +144,7 @@ class TimestampChosenEarly(Replica):
 
     def read(self, request: int, query: Query, now_ns: int) -> None:
         if query.operations and not query.at:
+            strike()
             query = msgspec.structs.replace(query, at=self.machine.read_timestamp())
         super().read(request, query, now_ns)
 
@@ -148,10 +155,13 @@ class CeilingForgotten(StateMachine):
     """
 
     def replay_volatile(self, data: bytes) -> None:
-        return
+        if opcode_of(data) == OPCODE_LEASE:
+            strike()
 
     def dump(self) -> Iterator[bytes]:
         ceiling_ms, self.hlc_ceiling_ms = self.hlc_ceiling_ms, 0
+        if ceiling_ms:
+            strike(self.applied)
         stream = super().dump()
         self.hlc_ceiling_ms = ceiling_ms
         return stream
@@ -159,6 +169,7 @@ class CeilingForgotten(StateMachine):
 
 class _MarkedLate(VersionedRows):
     def compact(self, watermark: int, store: Any, probe: Any) -> Generator[None, None, None]:
+        strike()
         yield from self._delete(self._take_obsolete(watermark), store, probe)
         yield from super().compact(watermark, store, probe)
 
@@ -174,6 +185,7 @@ class DeletedBeforeMarked(StateMachine):
 class _Unmarked(VersionedRows):
     def compact(self, watermark: int, store: Any, probe: Any) -> Generator[None, None, None]:
         yield from super().compact(watermark, store, probe)
+        strike()
         store.batch((), [FINAL_WATERMARK_KEY, PENDING_WATERMARK_KEY], sync=True)
         self.oldest_ts = 0
 
@@ -202,6 +214,7 @@ class TornEntry(StateMachine):
             else:
                 self._rows.put(key, value)
             if position == 0:
+                strike(self.applied + 1, keys_of(request))
                 self.commit_run(self.applied + 1)
                 self._probe.reach("eng.after_apply_before_set_applied")
         return response
