@@ -17,7 +17,7 @@ import msgspec
 
 from reprise.cluster.decoding import prepared
 from reprise.harness.formats.jepsen_edn import with_results
-from reprise.harness.formats.missing_processes import UNNAMED, add_processes
+from reprise.harness.formats.missing_processes import UNNAMED, add_processes, named_client
 from reprise.harness.formats.source import LINE_BYTES_MAX, UNREADABLE, HistorySource, reason_of
 from reprise.harness.history.journal import HistoryDamaged
 from reprise.harness.history.operation import NEMESIS, Kind, Operation
@@ -85,6 +85,8 @@ def _operation(source: HistorySource, text: bytes) -> Operation:
         raise source.damage(
             f"begins something that is not an operation: {reason_of(error)}"
         ) from None
+    if isinstance(entry.process, str) and (problem := named_client(entry.process, entry.type)):
+        raise source.damage(problem)
     process = NEMESIS if isinstance(entry.process, str) else entry.process
     is_transaction = isinstance(entry.value, list) and all(
         isinstance(micro, list) for micro in entry.value

@@ -28,7 +28,7 @@ from reprise.harness.formats.edn import (
     write_form,
 )
 from reprise.harness.formats.edn_lines import LineBatch, batch_at, no_batch
-from reprise.harness.formats.missing_processes import UNNAMED, add_processes
+from reprise.harness.formats.missing_processes import UNNAMED, add_processes, named_client
 from reprise.harness.formats.source import LINE_BYTES_MAX, HistorySource
 from reprise.harness.history.operation import NEMESIS, Kind, Operation
 from reprise.harness.history.values import Keyword, Tagged
@@ -261,6 +261,8 @@ def operation_of(fields: Mapping[str, Any]) -> Operation:
     if not isinstance(f, str) or not f:
         raise EdnDamaged(f"has an operation whose :f is {write_form(f)}", 0)
     if type(process) is Keyword:
+        if problem := named_client(str(process), kind):
+            raise EdnDamaged(problem, 0)
         process = NEMESIS
     elif process is None:
         process = UNNAMED

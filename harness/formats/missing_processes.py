@@ -23,6 +23,18 @@ UNNAMED: Final = -2
 """The process of an operation without one."""
 
 
+def named_client(name: str, kind: str) -> str:
+    """Return why a process with a name cannot be the nemesis, as all such are in Jepsen; ``""`` if
+    it can. Its operations would be left unchecked.
+    """
+    if kind not in ("ok", "fail") or "nemesis" in name.lower():
+        return ""
+    return (
+        f"has a client whose process is the name {name!r}; "
+        "number the processes of clients, and call that of faults nemesis"
+    )
+
+
 def add_processes(source: HistorySource, operations: Iterator[Operation]) -> Iterator[Operation]:
     """Yield `operations` with processes. Raise HistoryDamaged if one cannot be determined."""
     operations = add_invocations(source, operations, UNNAMED)
