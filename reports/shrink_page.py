@@ -6,8 +6,8 @@ completely; its charts are in the report of the run, which is linked.
 """
 
 from collections.abc import Sequence
-from itertools import zip_longest
-from typing import Final
+from itertools import takewhile, zip_longest
+from typing import Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
@@ -26,6 +26,7 @@ from reprise.cluster.trace import (
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.records.failure_cause import findings_of
 from reprise.harness.records.shrunk import Shrunk, ShrunkFiles
+from reprise.harness.store import RunFolder
 from reprise.reports.fault_spans import is_fault
 from reprise.reports.key_steps import KeySteps, key_steps
 from reprise.reports.loading import read_run
@@ -34,7 +35,9 @@ from reprise.reports.verdicts import failure_headline, portable_command
 from reprise.reports.wording import INJECTOR, compact, event_phrase, injection_phrase, time_phrase
 
 EVENTS_MAX: Final = 150
-"""Maximum number of listed events. For a longer run the page says how many are missing."""
+"""Maximum number of listed events before the failure, and after it. The page counts the others."""
+_COMMON_MAX: Final = 6
+_DIFFERING_MAX: Final = 12
 
 _LISTED: Final = (Started, Stopped, Halted, HitPoint, SnapshotTaken, Installed, FalseClaim)
 """Events of nodes that are listed, besides a node that becomes leader."""
@@ -57,32 +60,66 @@ class RunEvent(msgspec.Struct, frozen=True, kw_only=True):
     at_us: int = 0
 
 
+class Difference(NamedTuple):
+    """The last steps that read the same in two runs, and those that follow in each."""
+
+    common: Sequence[RunEvent] = ()
+    here: Sequence[RunEvent] = ()
+    there: Sequence[RunEvent] = ()
+
+
 def write_shrink_page(folder: ShrunkFiles) -> None:
     """Write the page into the folder. Raise NotARunFolder for missing or damaged files."""
-    page = render_shrink_page(read_run(folder.run), folder.read())
-    folder.page.write_text(page, encoding="utf-8")
-
-
-def render_shrink_page(data: ReportData, shrunk: Shrunk) -> str:
-    """Return the HTML page of the shrunk run `data`."""
+    data, shrunk = read_run(folder.run), folder.read()
+    key, sibling = _key_steps(data, shrunk), shrunk.sibling
     lines = run_events(data.history, data.trace)
-    sibling, key = shrunk.sibling, _key_steps(data, shrunk)
+    until = sum(key is None or line.at_us <= key.card.at_us for line in lines)
+    before, after = lines[:until][-EVENTS_MAX:], lines[until:][:EVENTS_MAX]
+    passing = RunFolder(folder.passing)
+    is_compared = sibling is not None and passing.results.exists()
     needed_faults = data.explanation.needed_faults
-    return render_template(
+    links = {
+        "the original run": "../report.html",
+        "the run that passes": f"{folder.passing.name}/report.html" if is_compared else "",
+        "the regression test": folder.test.name,
+    }
+    page = render_template(
         "shrink.html",
         shrunk=shrunk,
         key=key,
         headline=failure_headline(key.card, needed_faults) if key else shrunk.cause.words,
-        until=sum(key is None or line.at_us <= key.card.at_us for line in lines),
-        lines=lines[:EVENTS_MAX],
-        missing=max(0, len(lines) - EVENTS_MAX),
-        common=_events(sibling.common) if sibling else [],
-        here=_events(sibling.here) if sibling else [],
-        there=_events(sibling.there) if sibling else [],
+        before=before,
+        after=after,
+        earlier=until - len(before),
+        later=len(lines) - until - len(after),
+        difference=difference(data, read_run(passing)) if is_compared else Difference(),
         parted=time_phrase(sibling.parted_at_ns) if sibling else "",
+        links={words: to for words, to in links.items() if (folder.run.path / to).is_file()},
         scenario=data.scenario.strip(),
         command=portable_command(data.results.command),
     )
+    folder.page.write_text(page, encoding="utf-8")
+
+
+def difference(failing: ReportData, passing: ReportData) -> Difference:
+    """Return where two runs first read differently. Their traces may part earlier, in what no
+    words show, such as the hash of a state.
+    """
+    here, there = _steps(failing), _steps(passing)
+    pairs = zip(here, there, strict=False)
+    same = sum(1 for _ in takewhile(lambda pair: _is_same(*pair), pairs))
+    end = same + _DIFFERING_MAX
+    return Difference(here[:same][-_COMMON_MAX:], here[same:end], there[same:end])
+
+
+def _is_same(first: RunEvent, second: RunEvent) -> bool:
+    return (first.who, first.text) == (second.who, second.text)
+
+
+def _steps(data: ReportData) -> list[RunEvent]:
+    of_clients = (operation for operation in data.history if operation.process != NEMESIS)
+    steps = [*map(_event, data.trace), *map(_operation, of_clients)]
+    return sorted(steps, key=lambda step: step.at_us)
 
 
 def run_events(history: Sequence[Operation], trace: Sequence[Event]) -> list[RunEvent]:
@@ -138,7 +175,3 @@ def _event(event: Event) -> RunEvent:
 
 def _line(at_ns: int, who: str, kind: str, text: str) -> RunEvent:
     return RunEvent(at=time_phrase(at_ns), at_us=at_ns // 1000, who=who, kind=kind, text=text)
-
-
-def _events(events: Sequence[Event]) -> list[RunEvent]:
-    return [_event(event) for event in events]

@@ -17,7 +17,6 @@ import msgspec
 
 from reprise.cluster.atomic_files import write_atomically
 from reprise.cluster.decoding import prepared
-from reprise.cluster.trace import Event
 from reprise.harness.records.failure_cause import Cause, causes_of, followers_of, signatures_of
 from reprise.harness.store import NotARunFolder, RunFolder
 
@@ -79,9 +78,6 @@ class ClosestPassingRun(msgspec.Struct, frozen=True, kw_only=True):
     valid: Any
     same: int
     parted_at_ns: int
-    common: list[Event]
-    here: list[Event]
-    there: list[Event]
     siblings: int
     """How many passing runs were compared."""
 
@@ -101,6 +97,8 @@ class Shrunk(msgspec.Struct, frozen=True, kw_only=True):
     replays: int
     identical: int
     sibling: ClosestPassingRun | None
+    siblings_tried: int = 0
+    """How many runs with one thing left out were judged."""
 
 
 class ShrunkFiles:

@@ -19,6 +19,7 @@ from typing import Any
 
 import msgspec
 import pytest
+from markupsafe import escape
 
 from reprise.cluster.worlds.tape import Tape
 from reprise.commands.campaign.reference.plan import make_plan
@@ -33,6 +34,9 @@ from reprise.commands.cli.options import known
 from reprise.harness.records.failure_cause import causes_of, main_cause
 from reprise.harness.scenario import Scenario, load_scenario
 from reprise.harness.store import Store, open_run
+from reprise.reports import shrink_page
+from reprise.reports.loading import read_run
+from reprise.reports.shrink_page import difference
 from reprise.workloads.catalogue import ON_REFERENCE
 from reprise.workloads.reference.registry import COLLIDING
 from reprise.workloads.reference.registry_steps import registration
@@ -141,6 +145,55 @@ def test_shrinking_leaves_a_run_that_replays_and_a_page(whole: Path) -> None:
     assert "became leader of term" in page
     assert "100 of 100 replays were identical" in page
     assert "window.REPRISE" in folder.run.report.read_text()
+
+
+def test_the_page_shows_steps_that_differ_and_links_to_the_other_runs(whole: Path) -> None:
+    """The first events that differ have only other hashes of states, which no words show."""
+    folder = ShrunkFolder(open_run(whole))
+    page = folder.page.read_text()
+    steps = difference(read_run(folder.run), read_run(open_run(folder.passing)))
+
+    assert (steps.here[0].who, steps.here[0].text) != (steps.there[0].who, steps.there[0].text)
+    assert escape(steps.there[0].text) in page
+    for target in ("../report.html", "passing/report.html", folder.test.name):
+        assert f'href="{target}"' in page
+        assert (folder.run.path / target).is_file()
+
+
+def page_of_a_copy(whole: Path, copy: Path, **changes: Any) -> str:
+    """The page of the shrunk run, with `changes` to what is stored of its shrinking."""
+    folder = ShrunkFolder(open_run(shutil.copytree(whole, copy)))
+    folder.about.write_bytes(msgspec.json.encode(msgspec.structs.replace(folder.read(), **changes)))
+    shrink_page.write_shrink_page(folder)
+    return folder.page.read_text()
+
+
+@pytest.mark.parametrize(
+    ("tried", "words"),
+    [(0, "was not compared with one that passes"), (3, "3 runs with one thing removed were tried")],
+)
+def test_without_a_run_that_passes_the_page_says_what_was_tried(
+    whole: Path, tmp_path: Path, tried: int, words: str
+) -> None:
+    """It claims nothing of runs that were not made."""
+    assert words in page_of_a_copy(whole, tmp_path / "run", sibling=None, siblings_tried=tried)
+
+
+def test_of_too_many_events_those_before_the_failure_are_listed(
+    whole: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The first ones are left out."""
+
+    def listed(page: str) -> list[str]:
+        table = page.partition('id="events"')[2].partition("</table>")[0]
+        return re.findall("<tr.*</tr>", table)
+
+    every = listed(page_of_a_copy(whole, tmp_path / "all"))
+    monkeypatch.setattr(shrink_page, "EVENTS_MAX", 3)
+    page = page_of_a_copy(whole, tmp_path / "few")
+
+    assert listed(page) == every[-3:]
+    assert f"has {len(every) - 3} earlier events" in page
 
 
 def test_the_written_test_rests_on_the_rate_of_other_seeds(whole: Path) -> None:

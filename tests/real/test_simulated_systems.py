@@ -111,7 +111,8 @@ def test_shrinking_ends_in_one_fault_and_a_test(copied, reprise) -> None:
     scenario = tomllib.loads((copied / "shrunk/scenario.toml").read_text())
     assert [step["f"] for step in scenario["options"]["exact_operations"]] == ["add"]
     assert 'f = "power"' in Path(shrunk["test"]).read_text()
-    assert Path(shrunk["page"]).exists()
+    assert "Without the fault power at" in Path(shrunk["page"]).read_text()
+    assert open_run(Path(shrunk["passing"])).read_results().valid is not False
 
 
 @pytest.mark.long("variants")

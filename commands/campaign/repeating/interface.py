@@ -116,8 +116,8 @@ class Conclusion(msgspec.Struct, frozen=True, kw_only=True):
             write_report(shrunk.run)
             if summary["passing"]:
                 write_report(open_run(shrunk.passing))
-            write_shrink_page(shrunk)
             write_report(open_run(shrunk.run.path.parent))  # it points to the shrunk run now
+            write_shrink_page(shrunk)  # it links to the reports that exist
 
         identical = summary["identical"] == summary["replays"]
         return cls(

@@ -254,11 +254,16 @@ def singles_left_out(schedule: RecordedSchedule) -> Iterator[tuple[str, Recorded
     """
     for position, fault in enumerate(schedule.faults):
         rest = _without_faults(schedule, slice(position, position + 1))
-        yield f"the fault {fault_name(fault.f)} at {moment_s(fault):g} s", rest
+        yield fault_words(fault), rest
     for position, step in enumerate(schedule.steps):
         when = "after the healing" if step.last else f"at {step.at_s:g} s"
         rest = _without_steps(schedule, slice(position, position + 1))
         yield f"the operation {step.f} {when}", rest
+
+
+def fault_words(fault: ExactFault) -> str:
+    """Return how a page names a fault that was left out."""
+    return f"the fault {fault_name(fault.f)} at {moment_s(fault):g} s"
 
 
 def with_seeds(schedule: RecordedSchedule, seeds: int) -> Iterator[RecordedSchedule]:

@@ -23,6 +23,7 @@ from reprise.commands.campaign.project.systems import load_system
 from reprise.commands.campaign.run.cutting_off import give_up_at
 from reprise.commands.campaign.run.executor import Threads
 from reprise.commands.campaign.run.outcome import Finished
+from reprise.commands.campaign.shrink.closest_passing_run import find_closest_passing_run
 from reprise.commands.campaign.shrink.descent import CannotShrink, how_it_ends
 from reprise.commands.campaign.shrink.episode_passes import single_crash_points
 from reprise.commands.campaign.shrink.first_guesses import (
@@ -41,6 +42,7 @@ from reprise.commands.campaign.shrink.passes import (
     STEPS,
     Pass,
     Sweep,
+    fault_words,
     fewer_kinds,
     fewer_nodes,
     plainer_faults,
@@ -89,7 +91,7 @@ class _Candidates:
         self.best: list[Finished] = []
         history = failure.run.read_history().operations
         self.size = _size(failure.scenario, failure.run.read_results(), history)
-        self._end_s = time.time() + budget_s
+        self.end_s = time.time() + budget_s
         self._least_kept_s = self._kept_s = RATE_SHARE * budget_s
         """The time that is kept for the runs of the result."""
         self._cause, self._jobs, self._progress = failure.cause, jobs, progress
@@ -116,7 +118,7 @@ class _Candidates:
         self._executor.close()
 
     def _interrupt(self) -> None:
-        give_up_at(self._end_s - (self._kept_s if self.best else 0))
+        give_up_at(self.end_s - (self._kept_s if self.best else 0))
 
     def _is_new(self, candidate: Candidate) -> bool:
         before = len(self.known)
@@ -157,6 +159,12 @@ def shrink_simulated(
     runs += [simulate_system(best[-1].scenario) for _ in range(REPLAYS - 1) if ended == "complete"]
     end_s = 0 if ended == "interrupted" else began_s + budget_s
     result = runs[0].scenario
+    compared = find_closest_passing_run(
+        runs[0],
+        _without_each_fault(result) if ended == "complete" else (),
+        partial(simulate_system, interrupt=partial(give_up_at, candidates.end_s)),
+        over=lambda: True,  # the runs are slow, and other seeds need the time
+    )
     further = further_seeds(
         result, failure.cause, seeds=other_seeds(result), jobs=jobs, end_s=end_s
     )
@@ -174,9 +182,10 @@ def shrink_simulated(
         wall_s=round(time.monotonic() - began_s, 1),
         replays=len(runs),
         identical=sum(run.results.fingerprint == best[-1].results.fingerprint for run in runs),
-        sibling=None,
+        sibling=compared.closest,
+        siblings_tried=compared.tried,
     )
-    folder.write(runs[0], shrunk, None, others)
+    folder.write(runs[0], shrunk, compared.run, others)
     rate = FailureRate(others.failed + 1, others.runs + 1)  # replay counts its own seed too
     rate.write(folder.run)
     measured = msgspec.structs.asdict(rate)
@@ -229,6 +238,12 @@ def _reduce(failure: Failure, starts: list[Scenario], candidates: _Candidates) -
     passes += [partial(fewer_nodes, sizes=sizes), shorter_values, plainer_faults]
     for seeds in SEEDS:
         schedule = repeat_passes(schedule, passes, candidates.first, seeds)
+
+
+def _without_each_fault(scenario: Scenario) -> Iterator[tuple[str, Scenario]]:
+    for position, fault in enumerate(scenario.faults):
+        rest = (*scenario.faults[:position], *scenario.faults[position + 1 :])
+        yield fault_words(fault), msgspec.structs.replace(scenario, faults=rest)
 
 
 def _outline(guess: RecordedSchedule) -> str:

@@ -10,7 +10,7 @@ continues at the next call.
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from contextlib import closing
 from functools import partial
 from itertools import takewhile
@@ -21,16 +21,16 @@ import msgspec
 from reprise.commands.campaign.reference.code_locations import with_code_locations
 from reprise.commands.campaign.reference.recorded_run import recorded_plan, schedule_of
 from reprise.commands.campaign.reference.shrink.candidates import Candidates, fails_alike, needs_bug
-from reprise.commands.campaign.reference.shrink.closest_passing_run import find_closest_passing_run
 from reprise.commands.campaign.reference.shrink.closing import closed
 from reprise.commands.campaign.reference.shrink.known_answers import KnownResults, code_version
 from reprise.commands.campaign.reference.simulation import simulate
 from reprise.commands.campaign.run.outcome import Finished
 from reprise.commands.campaign.run.replay import failure_of
+from reprise.commands.campaign.shrink.closest_passing_run import find_closest_passing_run
 from reprise.commands.campaign.shrink.descent import CannotShrink, how_it_ends
 from reprise.commands.campaign.shrink.first_guesses import Clue, clue_of, guesses
 from reprise.commands.campaign.shrink.minimiser import minimise
-from reprise.commands.campaign.shrink.passes import with_seeds
+from reprise.commands.campaign.shrink.passes import singles_left_out, with_seeds
 from reprise.commands.campaign.shrink.recorded_schedule import RecordedSchedule, scenario_of
 from reprise.commands.campaign.shrink.result_folder import ShrunkFolder, summary_of
 from reprise.commands.campaign.shrink.seed_count import (
@@ -112,7 +112,9 @@ def shrink(
     )
     interrupted |= measurement.is_interrupted
     replays, identical = _replays(finished, lambda: interrupted or over(1.0))
-    sibling = find_closest_passing_run(schedule, finished, lambda: interrupted or over(1.0))
+    compared = find_closest_passing_run(
+        finished, _siblings(schedule), simulate, lambda: interrupted or over(1.0)
+    )
     shrunk = Shrunk(
         run=str(run.path),
         cause=cause,
@@ -123,11 +125,10 @@ def shrink(
         wall_s=round(time.monotonic() - began_s, 1),
         replays=replays,
         identical=identical,
-        sibling=sibling[0] if sibling else None,
+        sibling=compared.closest,
+        siblings_tried=compared.tried,
     )
-    folder.write(
-        with_code_locations(finished), shrunk, sibling[1] if sibling else None, measurement.others
-    )
+    folder.write(with_code_locations(finished), shrunk, compared.run, measurement.others)
     seeds = seeds_summary(finished.scenario, measurement.others)
     return {**summary_of(shrunk, folder), **seeds, "interrupted": interrupted}
 
@@ -160,6 +161,14 @@ def _reduce(
     if guess := candidates.first(guesses(failing, clue)):
         on_failing(failing := guess)
     minimise(failing, candidates.first, on_failing)
+
+
+def _siblings(schedule: RecordedSchedule) -> Iterator[tuple[str, Scenario]]:
+    """Yield the scenario without its seeded bug, and without each fault and operation."""
+    if bug := schedule.scenario.bug:
+        yield f"the seeded bug {bug}", msgspec.structs.replace(scenario_of(schedule), bug="")
+    for left_out, other in singles_left_out(schedule):
+        yield left_out, scenario_of(other)
 
 
 def _try_other_seeds(
