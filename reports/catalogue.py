@@ -9,9 +9,9 @@ from collections.abc import Sequence
 from typing import TYPE_CHECKING, Any
 
 from reprise.cluster.trace import Appended, Applied, Event
-from reprise.harness.checkers.trace_views import once_per_trace
 from reprise.harness.history.operation import Operation
 from reprise.harness.run_result import RunResult
+from reprise.reports.finding_context import LoggedRequest
 from reprise.reports.replica_lanes import PlannedHalt
 
 if TYPE_CHECKING:
@@ -61,15 +61,19 @@ def raft_logs(trace: Sequence[Event], moments_us: Sequence[int]) -> dict[str, An
     return log_picture(trace, moments_us)
 
 
-def entries_phrase(operation: Operation, invoked_ns: int, trace: Sequence[Event]) -> str:
-    """Say which log entries hold the request of an operation; ``""`` if the trace shows none."""
-    if not _has_log_entries(trace):
-        return ""
-    from reprise.reports.reference.log_entries import describe_entries
+def requests_in_log(
+    results: RunResult, history: Sequence[Operation], trace: Sequence[Event]
+) -> list[LoggedRequest]:
+    """Return the operations of a run with findings that have log entries."""
+    if results.valid is True or not any(type(event) is Appended for event in trace):
+        return []
+    from reprise.reports.reference.log_entries import logged_requests
 
-    return describe_entries(operation, invoked_ns, trace)
+    return logged_requests(history, trace)
 
 
-@once_per_trace
-def _has_log_entries(trace: Sequence[Event]) -> bool:
-    return any(type(event) is Applied for event in trace)
+def is_replay(event: Applied, trace: Sequence[Event]) -> bool:
+    """Return whether the node had applied this entry before."""
+    from reprise.reports.reference.log_entries import replays
+
+    return id(event) in replays(trace)

@@ -43,7 +43,7 @@ def chart_data(
     moments_us = [card.at_us for card in found if card.at_us >= 0]
     moments_us += [line.at_us for card in found for line in card.lines]
     with without_collector():
-        all_rows = rows(context.history, end_ns)
+        all_rows = rows(context.history, end_ns, context.requests)
         replica_logs = raft_logs(context.trace, moments_us)
     bands = collect_fault_spans(context.trace, context.history, end_ns, results.faults_struck)
     return {

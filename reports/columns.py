@@ -22,6 +22,7 @@ import msgspec
 from reprise.harness.fault_names import fault_name, shown_value
 from reprise.harness.history.operation import NEMESIS, Operation
 from reprise.harness.history.promise_calls import is_call
+from reprise.reports.finding_context import LoggedRequest
 from reprise.reports.operation_keys import keys_of
 from reprise.reports.wording import compact
 
@@ -56,10 +57,13 @@ class OperationRow(msgspec.Struct, frozen=True, kw_only=True):
     keys: tuple[str, ...] = ()
 
 
-def rows(history: Iterable[Operation], end_ns: int) -> list[OperationRow]:
+def rows(
+    history: Iterable[Operation], end_ns: int, requests: Iterable[LoggedRequest] = ()
+) -> list[OperationRow]:
     """Return the paired operations in order of invocation, including those of the nemesis.
 
-    In a large history, operations that ended ``ok`` have no text.
+    In a large history, operations that ended ``ok`` have no text. Those among `requests` name their
+    log entries as stories do, so that the filter finds them by these words.
     """
     open_operations: dict[int, Operation] = {}
     pairs: list[tuple[Operation, Operation | None]] = []
@@ -72,15 +76,14 @@ def rows(history: Iterable[Operation], end_ns: int) -> list[OperationRow]:
     pairs += [(invoked, None) for invoked in open_operations.values()]
     pairs.sort(key=lambda pair: (pair[0].time_ns, pair[0].index))
     large = len(pairs) > JSON_ROWS_MAX
-    return [
-        _row(
-            invoked,
-            completed,
-            end_ns,
-            "" if large and completed and completed.type == "ok" else None,
-        )
-        for invoked, completed in pairs
-    ]
+    phrases = {id(request.invoked): f"; {request.phrase}" for request in requests}
+
+    def text(invoked: Operation, completed: Operation | None) -> str:
+        if large and completed and completed.type == "ok":
+            return ""
+        return _text(invoked, completed) + phrases.get(id(invoked), "")
+
+    return [_row(*pair, end_ns, text(*pair)) for pair in pairs]
 
 
 def columns(all_rows: Sequence[OperationRow], around_us: int = 0) -> dict[str, Any]:
@@ -143,9 +146,7 @@ def _keys(shown: Sequence[OperationRow], around_us: int) -> dict[str, Any]:
         count //= 2
 
 
-def _row(
-    invoked: Operation, completed: Operation | None, end_ns: int, text: str | None
-) -> OperationRow:
+def _row(invoked: Operation, completed: Operation | None, end_ns: int, text: str) -> OperationRow:
     end_us = (completed.time_ns if completed is not None else max(end_ns, invoked.time_ns)) // 1000
     return OperationRow(
         start_us=invoked.time_ns // 1000,
@@ -154,7 +155,7 @@ def _row(
         f=fault_name(invoked.f) if invoked.process == NEMESIS else invoked.f,
         type=completed.type if completed is not None else "info",
         node=(completed.node if completed is not None else "") or invoked.node,
-        text=_text(invoked, completed) if text is None else text,
+        text=text,
         keys=() if invoked.process == NEMESIS else keys_of(invoked.value),
     )
 

@@ -3,6 +3,7 @@ which a report builds the *card* (the section that explains one finding of a che
 """
 
 from collections.abc import Sequence
+from typing import NamedTuple
 
 import msgspec
 
@@ -12,6 +13,22 @@ from reprise.harness.history.operation import Operation
 from reprise.harness.records.explanation import CodePlaces, CrashStack
 from reprise.reports.node_log import NodeLog
 from reprise.reports.replica_lanes import PlannedHalt
+
+
+class LoggedRequest(NamedTuple):
+    """An operation on the reference cluster, and the log entries that hold its request."""
+
+    invoked: Operation
+    ended: Operation
+    group: int
+    indexes: list[int]
+    words: str
+
+    @property
+    def phrase(self) -> str:
+        """Such as ``entry 3: put 5``."""
+        numbers = " and ".join(f"{index:,}" for index in self.indexes)
+        return f"{'entry' if len(self.indexes) == 1 else 'entries'} {numbers}: {self.words}"
 
 
 class FindingContext(msgspec.Struct, frozen=True, kw_only=True):
@@ -26,3 +43,4 @@ class FindingContext(msgspec.Struct, frozen=True, kw_only=True):
     stacks: Sequence[CrashStack] = ()
     places: CodePlaces = CodePlaces()
     planned: Sequence[PlannedHalt] = ()
+    requests: Sequence[LoggedRequest] = ()

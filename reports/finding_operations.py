@@ -3,17 +3,17 @@ with its invocation, and word them for the *card*, the section of a report that 
 finding.
 """
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
+from itertools import islice
 from typing import Any, Final, NamedTuple
 
 import msgspec
 from msgspec.structs import replace
 
 from reprise.cluster.decoding import prepared
-from reprise.cluster.trace import Event
 from reprise.harness.checkers.run.circumstances import compared, elements_of, steps_of_loss
 from reprise.harness.history.operation import NEMESIS, Operation
-from reprise.reports.catalogue import entries_phrase
+from reprise.reports.finding_context import FindingContext
 from reprise.reports.operation_context import answer_to
 from reprise.reports.wording import ROLES, compact, counted, injection_phrase
 
@@ -54,6 +54,41 @@ def named_operations(
     """
     names = steps_of_loss(found, history) or found.get("operations") or ()
     return [operation for name in names if (operation := _named(name, history))]
+
+
+def operations_behind(found: Mapping[str, Any], context: FindingContext) -> list[NamedOperation]:
+    """Return the read that the node of a finding has answered, or the operations whose requests are
+    in its log entry. That of a snapshot is merely its last.
+    """
+    if found.get("event") == "read":
+        return [*islice(_reads_answered(found["node"], found["time_ns"], context), 1)]
+    if found.get("event") in ("snapshot", "installed"):
+        return []
+    return [
+        NamedOperation(request.invoked, request.ended)
+        for request in context.requests
+        if request.group == (found.get("group") or 0) and found.get("index") in request.indexes
+    ][:OPERATIONS_MAX]
+
+
+def _reads_answered(node: str, at_ns: int, context: FindingContext) -> Iterator[NamedOperation]:
+    for position, ended in enumerate(context.history):
+        is_later = ended.node == node and ended.time_ns >= at_ns
+        if is_later and (read := _named(position, context.history)):
+            answer = answer_to(ended, read.invoked.time_ns, context.trace)
+            if answer and answer.at_ns == at_ns:
+                yield read
+
+
+def failed_after(at_ns: int, history: Sequence[Operation]) -> list[NamedOperation]:
+    """Return the first operation of a client from `at_ns` on that did not succeed, if any."""
+    begun = (
+        NamedOperation(operation, completion_of(position, history))
+        for position, operation in enumerate(history)
+        if operation.type == "invoke" and operation.process != NEMESIS
+        if operation.time_ns >= at_ns
+    )
+    return [*islice((operation for operation in begun if operation.ended.type != "ok"), 1)]
 
 
 def compared_operations(
@@ -135,16 +170,20 @@ def _operation_phrase(operation: Operation) -> str:
 
 
 def completion_phrase(
-    found: Mapping[str, Any], operation: NamedOperation, trace: Sequence[Event]
+    found: Mapping[str, Any], operation: NamedOperation, context: FindingContext
 ) -> str:
     """Return how an operation ended, with what the trace knows of it."""
     ended, invoked_ns = operation.ended, operation.invoked.time_ns
     text = _read_phrase(found, ended) or _operation_phrase(ended)
-    if answer := answer_to(ended, invoked_ns, trace):
+    if answer := answer_to(ended, invoked_ns, context.trace):
         role = ROLES.get(answer.role, answer.role)
         text += f"; answered as {role} of term {answer.term:,} at applied index {answer.applied:,}"
-    elif entries := entries_phrase(ended, invoked_ns, trace):
-        text += f"; {entries}"
+    else:
+        text += "".join(
+            f"; {request.phrase}"
+            for request in context.requests
+            if (request.invoked.process, request.invoked.time_ns) == (ended.process, invoked_ns)
+        )
     return text + SOURCE if isinstance(operation, SourceWrite) else text
 
 

@@ -1,27 +1,18 @@
 """Turn the findings of the checkers into cards: what is wrong, where, and what led to it.
 
-Only ``what`` is required in a finding. A card lists the events that explain it (`reports.story`),
-its faults (`reports.finding_faults`) and its operations (`reports.finding_operations`). For a
-system it also follows the offending element (`reports.element`).
+Only ``what`` is required in a finding. A card lists the events, faults and operations that explain
+it (`reports.card_lines`). For a system it also follows the offending element (`reports.element`).
 """
 
 from collections.abc import Mapping, Sequence
+from itertools import takewhile
 from typing import Any, Final
 
 import msgspec
-from msgspec.structs import replace
 
 from reprise.cluster.trace import (
-    Applied,
     Event,
-    Fault,
-    Halted,
-    Reported,
-    RoleChanged,
-    Started,
-    Stopped,
     WorkLost,
-    effective_ns,
 )
 from reprise.harness.checkers.finding import Finding
 from reprise.harness.checkers.finding_order import FindingKind, alike, summary
@@ -33,51 +24,34 @@ from reprise.harness.checkers.run.circumstances import (
     steps_of_loss,
     where_it_showed,
 )
-from reprise.harness.checkers.run.fired_faults import CRASHES
-from reprise.harness.history.operation import NEMESIS
-from reprise.harness.records.explanation import Excerpt
+from reprise.harness.checkers.run.recovery import is_about_recovery
 from reprise.harness.records.stuck_nodes import WAITS
-from reprise.reports.code_locations import CALLS_SHOWN, frames_of_events, location_phrase
-from reprise.reports.element.crashes import ShownStack, code_of, crash_stacks, shown_stack
+from reprise.reports.card_lines import CardLine, event_lines, operation_lines, step_line
 from reprise.reports.element.element_story import ElementStory, element_story
-from reprise.reports.element.in_history import answer_phrase
-from reprise.reports.element.steps import STUCK, StoryStep
-from reprise.reports.element.subject import FollowedValue
+from reprise.reports.element.steps import STUCK
 from reprise.reports.element.wrong_value import with_source
 from reprise.reports.finding_context import FindingContext
-from reprise.reports.finding_faults import (
-    FAULTS_MAX,
-    faults_in_time,
-    last_restore,
-    leaders_between,
-    lost_work,
-    with_both_ends,
-)
 from reprise.reports.finding_operations import (
     NamedOperation,
     compared_operations,
-    completion_phrase,
-    invocation_phrase,
+    failed_after,
     named_operations,
+    operations_behind,
     shown_operations,
 )
 from reprise.reports.node_past import NodePast, past_of
 from reprise.reports.operation_context import (
     answer_to,
-    applied_together,
     crashes_between,
     unsynced_sentence,
 )
-from reprise.reports.reported_story import ReportedStory, quoted_group, reported_story
-from reprise.reports.story import story
+from reprise.reports.reported_story import quoted_group
 from reprise.reports.svg import cycle
 from reprise.reports.wording import (
-    INJECTOR,
     ROLES,
+    VALUE_LENGTH_MAX,
     compact,
     counted,
-    event_phrase,
-    offset_phrase,
     time_phrase,
     zeros_phrase,
 )
@@ -97,8 +71,7 @@ FINDINGS_MAX: Final = 25
 """Maximum number of cards on a page; results.json has all findings."""
 
 _CYCLES: Final = 3
-_SIGNS_OF_ENDS: Final = {"stop": "stopped", "halt": "ended"}
-"""Pages give ``stopped`` the colour of a fault, and ``exited`` that of a violation."""
+_OTHERS_MAX: Final = 12
 
 _SHOWN_FIELDS: Final = frozenset(
     {
@@ -140,6 +113,7 @@ _SHOWN_FIELDS: Final = frozenset(
         "failed_write",
         "rows",
         "rows_differing",
+        "other_nodes",
         "state_hash",
         "expected_hash",
         "steps",
@@ -158,28 +132,6 @@ _ABOUT_EPOCHS: Final = ("replay-changes-nothing", "rollback-halts", "no-unexpect
 """The rules for which a card compares the epochs of entry and row."""
 
 
-class CardLine(msgspec.Struct, frozen=True, kw_only=True):
-    """One event near a finding. `sign` is the kind of event; `here` marks the event of the finding
-    itself.
-    """
-
-    at_us: int
-    offset: str
-    who: str
-    sign: str
-    text: str
-    here: bool
-    place: str = ""
-    """The code with which a node of the reference cluster took this step."""
-    code: dict[str, Excerpt] = {}
-    """The source of the calls in `place`."""
-    stack: ShownStack | None = None
-    is_nearest_fault: bool = False
-    """Whether no other fault came as soon after a node had handled the element."""
-    is_quoted: bool = False
-    """Whether it is a printed event of Raft that the finding quotes."""
-
-
 class Occurrence(msgspec.Struct, frozen=True, kw_only=True):
     """Another finding of the same kind."""
 
@@ -187,6 +139,7 @@ class Occurrence(msgspec.Struct, frozen=True, kw_only=True):
     at_us: int
     at: str
     what: str = ""
+    invariant: str = ""
 
 
 class DifferingRow(msgspec.Struct, frozen=True, kw_only=True):
@@ -236,6 +189,10 @@ class Card(msgspec.Struct, frozen=True, kw_only=True):
     """See `where_it_showed`."""
     rows: list[DifferingRow] = []
     rows_differing: int = 0
+    other_nodes: list[str] = []
+    """See `Finding.other_nodes`."""
+    logs: list[str] = []
+    """The nodes of the finding, or else of its operations, that have a log."""
     pictures: list[str] = []
     subject: str = ""
     """The element that `lines` follow, such as ``job 700134``."""
@@ -247,6 +204,16 @@ class Card(msgspec.Struct, frozen=True, kw_only=True):
     past: NodePast = NodePast()
     raft_group: str = "0"
     """Of a system: the group of the events that it quotes."""
+
+    @property
+    def listed_others(self) -> list[Occurrence]:
+        """The first of the `others`, and the first with each further rule."""
+        firsts = {other.invariant: other for other in reversed(self.others)}
+        return [
+            other
+            for number, other in enumerate(self.others)
+            if number < _OTHERS_MAX or other is firsts[other.invariant]
+        ]
 
 
 def cards(evidence: Sequence[Mapping[str, Any]], context: FindingContext) -> list[Card]:
@@ -268,6 +235,16 @@ def _not_among(
     ]
 
 
+def _further_operations(
+    found: Finding, at_ns: int, element: ElementStory, context: FindingContext
+) -> list[NamedOperation]:
+    """Return the operations that a finding does not name itself."""
+    further = [*element.operations, *operations_behind(found, context)]
+    if not (further or found.operations or found.node) and is_about_recovery(found):
+        return failed_after(at_ns, context.history)
+    return further
+
+
 def _card(number: int, kind: FindingKind, context: FindingContext) -> Card:
     found = kind.first
     named = named_operations(found, context.history)
@@ -281,33 +258,29 @@ def _card(number: int, kind: FindingKind, context: FindingContext) -> Card:
     element = element_story(found, named, at_ns, context) if context.system else ElementStory()
     if at_ns < 0 and (element.subject or element.faults) and context.history:
         at_ns = context.history[-1].time_ns  # a rule about the whole history
-    lines, faults_left_out = _story(found, named, at_ns, crashes, context, element=element)
+    lines, faults_left_out = event_lines(found, named, at_ns, crashes, context, element=element)
     shown = with_source(shown_operations(found, named), found, named, context.history)
     left_out = {"more operation": sum(operation not in shown for operation in named)}
     left_out |= {"more fault": faults_left_out, **element.left_out}
-    shown += _not_among(element.operations, shown)
+    shown += _not_among(_further_operations(found, at_ns, element, context), shown)
     of_clients = [
         line
         for operation in shown
-        for line in _operation_lines(found, operation, at_ns, context.trace, element.subject)
+        for line in operation_lines(found, operation, at_ns, context, element.subject)
     ]
-    lines = [*of_clients, *(_step_line(step, at_ns) for step in element.steps), *lines]
+    lines = [*of_clients, *(step_line(step, at_ns) for step in element.steps), *lines]
     what, *sentences = named_finding(str(found.get("what", "no description"))).split("\n")
     if found.get("summary"):
         what, sentences = summary(found), [what.split(";", 1)[0].rstrip(":")]
     files, zeros = _lost_files(found, crashes, element, lines, context.trace)
-    unsynced = unsynced_sentence(files)
-    if zeros:
-        sentences.append(f"Before this, {zeros_phrase(zeros)}.")
     has_epochs = name_of(found.invariant) in _ABOUT_EPOCHS or not found.meaning
     past = past_of(found, at_ns, context)
-    sentences += _what_to_do(found, past)
     rows = [*map(_differing, found.get("rows", ()))]
     return Card(
         number=number,
         what=what,
         meaning=found.meaning,
-        sentences=[*sentences, unsynced] if unsynced else sentences,
+        sentences=[*sentences, *_further_sentences(found, past, files, zeros)],
         crashes=where_it_showed(found),
         checker=str(found.get("checker", "")),
         invariant=name_of(str(found.get("invariant", ""))),
@@ -330,6 +303,8 @@ def _card(number: int, kind: FindingKind, context: FindingContext) -> Card:
         ],
         rows=rows,
         rows_differing=int(found.get("rows_differing") or len(rows)),
+        other_nodes=found.other_nodes,
+        logs=_logs(found, shown, context),
         pictures=_pictures(found),
         subject=element.subject.name if element.subject else "",
         remarks=element.remarks,
@@ -340,11 +315,22 @@ def _card(number: int, kind: FindingKind, context: FindingContext) -> Card:
     )
 
 
-def _what_to_do(found: Finding, past: NodePast) -> list[str]:
-    sentences = [f"{past.advice.capitalize()}."] if past.advice else []
+def _logs(found: Finding, shown: Sequence[NamedOperation], context: FindingContext) -> list[str]:
+    nodes = {found.node, *found.other_nodes} - {""} or {ended.node for _, ended in shown}
+    return [log.node for log in context.logs if log.node in nodes]
+
+
+def _further_sentences(
+    found: Finding, past: NodePast, files: Sequence[str], zeros: Sequence[str]
+) -> list[str]:
+    sentences = [f"Before this, {zeros_phrase(zeros)}."] if zeros else []
+    if past.advice:
+        sentences.append(f"{past.advice.capitalize()}.")
+    if found.other_nodes:
+        sentences.append("Either side may be wrong: the run does not show which state is right.")
     if found.is_accepted:
         sentences.append("This cause is accepted, so it does not fail the run.")
-    return sentences
+    return [*sentences, unsynced_sentence(files)] if files else sentences
 
 
 def _lost_files(
@@ -376,18 +362,6 @@ def _of_nodes(paths: Sequence[str], nodes: set[str], trace: Sequence[Event]) -> 
             for path in (*event.names, *(path for path, _, _ in event.files)):
                 owners.setdefault(path, set()).add(event.node)
     return [path for path in paths if path not in owners or owners[path] & nodes]
-
-
-def _step_line(step: StoryStep, at_ns: int) -> CardLine:
-    return CardLine(
-        at_us=step.at_ns // 1000,
-        offset=offset_phrase(step.at_ns - at_ns),
-        who=step.node,
-        sign=step.sign,
-        text=step.text,
-        here=False,
-        stack=step.stack,
-    )
 
 
 def _crash_point(found: Mapping[str, Any]) -> str:
@@ -424,14 +398,27 @@ def _answered(
 
 
 def _differing(row: Mapping[str, Any]) -> DifferingRow:
-    expected, actual = row["expected"], row["actual"]
+    sides = (row["expected"], row["actual"])
+    expected, actual = ("no row" if side is None else compact(side) for side in sides)
+    if expected == actual:  # both were cut short
+        expected, actual = _from_first_difference(*sides)
     return DifferingRow(
         key=str(row["key"]),
-        expected="no row" if expected is None else compact(expected),
-        actual="no row" if actual is None else compact(actual),
+        expected=expected,
+        actual=actual,
         expected_entry=row["expected_entry"],
         actual_entry=row["actual_entry"],
     )
+
+
+def _from_first_difference(*values: Any) -> list[str]:
+    texts = [msgspec.json.encode(value).decode() for value in values]
+    same = takewhile(lambda pair: pair[0] == pair[1], zip(*texts, strict=False))
+    start = max(0, len([*same]) - VALUE_LENGTH_MAX // 4)
+    end = start + VALUE_LENGTH_MAX
+    return [
+        f"{'…' if start else ''}{text[start:end]}{'…' if end < len(text) else ''}" for text in texts
+    ]
 
 
 def _pictures(found: Mapping[str, Any]) -> list[str]:
@@ -450,6 +437,7 @@ def _other(found: Mapping[str, Any]) -> Occurrence:
         at_us=at_ns // 1000 if at_ns >= 0 else -1,
         at=time_phrase(at_ns),
         what=summary(found),
+        invariant=found.get("invariant", ""),
     )
 
 
@@ -458,126 +446,3 @@ def _time(found: Mapping[str, Any], operations: Sequence[NamedOperation]) -> int
     if isinstance(at_ns, int):
         return at_ns
     return compared_operations(found, operations)[1].ended.time_ns if operations else -1
-
-
-def _operation_lines(
-    found: Mapping[str, Any],
-    operation: NamedOperation,
-    at_ns: int,
-    trace: Sequence[Event],
-    subject: FollowedValue | None,
-) -> list[CardLine]:
-    """Return the lines of an invocation and its completion."""
-    ends = (
-        [(operation.invoked, invocation_phrase(operation))]
-        if operation.invoked is not operation.ended
-        else []
-    )
-    cut = answer_phrase(operation.ended, subject) if subject else ""
-    ends.append((operation.ended, cut or completion_phrase(found, operation, trace)))
-    return [
-        CardLine(
-            at_us=end.time_ns // 1000,
-            offset=offset_phrase(end.time_ns - at_ns),
-            who=INJECTOR if end.process == NEMESIS else f"client {end.process}",
-            sign=end.type,
-            text=text,
-            here=end is operation.ended and end.time_ns == at_ns,
-        )
-        for end, text in ends
-    ]
-
-
-def _story(
-    found: Mapping[str, Any],
-    named: Sequence[NamedOperation],
-    at_ns: int,
-    crashes: Sequence[Event],
-    context: FindingContext,
-    *,
-    element: ElementStory,
-) -> tuple[list[CardLine], int]:
-    """Return the lines of the events that explain a finding, `crashes` among them, and how many
-    faults are left out. A finding without a node is about the one that answered its last operation.
-    """
-    if at_ns < 0:
-        return [], 0
-    trace, faults, printed = context.trace, [], ReportedStory()
-    pair = compared_operations(found, named)
-    node = str(found.get("node") or (pair[1].ended.node if pair else ""))
-    known_ns = pair[0].invoked.time_ns if pair else 0
-    events = story({**found, "node": node}, at_ns, trace)
-    if crashes or context.system:  # What came later did not lead to it.
-        events = [event for event in events if event.at_ns <= at_ns]
-    if context.system:
-        faults = faults_in_time(named, node, known_ns, at_ns, trace)
-        events = [event for event in events if not _is_routine(event)]
-        if element.subject and len(named) < 2:
-            # One answer does not tell when the harm was done, nor is its node a suspect.
-            events, faults = [], []
-            known_ns = min(
-                (operation.invoked.time_ns for operation in element.operations), default=0
-            )
-        ranked = (*element.faults, *faults)
-        events += [*{id(fault.begin): fault.begin for fault in ranked}.values()][:FAULTS_MAX]
-        since_ns = min((operation.invoked.time_ns for operation in named), default=at_ns)
-        events += leaders_between(since_ns, at_ns, trace)
-        printed = reported_story(found, known_ns, at_ns, trace)
-        if printed.has_leaders:
-            events = [event for event in events if not isinstance(event, RoleChanged)]
-        events += printed.events
-        events += last_restore(node, at_ns, trace)
-        events += [] if found.get("is_stuck") else lost_work(events, known_ns, trace)
-    phrases = {**with_both_ends([*events, *crashes], trace), **printed.phrases}
-    shown = {id(event) for event in (*events, *crashes)}
-    stacks = crash_stacks(context.stacks, trace)
-    code = frames_of_events(context.places, trace, shown | phrases.keys())
-    lines: list[CardLine] = []
-    for event in (event for event in trace if id(event) in shown or id(event) in phrases):
-        line = _event_line(
-            event, phrases.get(id(event)) or event_phrase(event), found, at_ns, trace
-        )
-        is_nearest = any(event is fault.begin for fault in element.faults[:1])
-        frames = code.get(id(event), ())
-        stack = shown_stack(frames) if line.here and frames else stacks.get(id(event))
-        if frames and lines and stack == lines[-1].stack:  # two events of one step
-            stack = None
-        line = replace(line, place=location_phrase(frames), code=code_of(frames[:CALLS_SHOWN]))
-        if isinstance(event, Reported):
-            line = replace(line, here=event is printed.wrong, is_quoted=event in printed.quoted)
-        elif isinstance(event, Halted) and any(halt.caused(event) for halt in context.planned):
-            line = replace(line, sign="planned", text=f"{line.text} (as planned)")
-        lines.append(replace(line, stack=stack, is_nearest_fault=is_nearest))
-    return lines, len(
-        {id(fault.begin) for fault in (*faults, *element.other_faults)} - phrases.keys()
-    )
-
-
-def _is_routine(event: Event) -> bool:
-    """Return whether every run of a system has this event, or `faults_in_time` decides on it."""
-    if isinstance(event, Started):
-        return event.incarnation == 1
-    return isinstance(event, Fault) or (isinstance(event, Stopped) and event.cause == "stop")
-
-
-def _event_line(
-    event: Event, text: str, found: Mapping[str, Any], at_ns: int, trace: Sequence[Event]
-) -> CardLine:
-    index, sign = found.get("index"), str(type(event).__struct_config__.tag)
-    if isinstance(event, Stopped) and event.cause not in CRASHES:
-        sign = _SIGNS_OF_ENDS.get(event.cause, "exited")
-    if found.get("checker") == "agreement" and isinstance(event, Applied):
-        others = applied_together(event, trace) - 1
-        text += f", in one batch with {counted(others, 'other')}" if others > 0 else ""
-    return CardLine(
-        at_us=effective_ns(event) // 1000,
-        offset=offset_phrase(effective_ns(event) - at_ns),
-        who=event.node,
-        sign=sign,
-        text=text,
-        here=event.at_ns == at_ns
-        and event.node == found.get("node")
-        and (found.get("event", sign) == sign or isinstance(event, Halted | Stopped))
-        and (index is None or getattr(event, "index", index) == index)
-        and ("epoch_row" not in found or hasattr(event, "index")),
-    )

@@ -5,7 +5,7 @@ terminal show that below the finding.
 
 import re
 from collections.abc import Iterator, Sequence
-from itertools import pairwise
+from itertools import dropwhile, pairwise
 from typing import Final, NamedTuple
 
 from reprise.cluster.error_line import signed_message, tells_of_trouble
@@ -77,8 +77,9 @@ def _last_done(node: str, at_ns: int, trace: Sequence[Event]) -> str:
     # All later data rests on a restore, however long ago it was.
     restores = [deed for deed in deeds[:-_DEEDS_MAX] if isinstance(deed, Restored)]
     shown = [_deed(deed, with_node=not node) for deed in (*restores[-1:], *deeds[-_DEEDS_MAX:])]
-    starts = [event for event in events if isinstance(event, Started) and event.node == node]
-    again = [start.at_ns for start in starts if start.at_ns >= deeds[-1].at_ns]
+    # A node may start and crash in one instant, so the order of events decides, not their time.
+    since = dropwhile(lambda event: event is not deeds[-1], events)
+    again = [event.at_ns for event in since if isinstance(event, Started) and event.node == node]
     started = f"; started at {_seconds(again[0])}{_change_of(node, events)}" if again else ""
     return (f"{node}: " if node else "") + ", ".join(shown) + started
 

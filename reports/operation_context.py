@@ -9,6 +9,7 @@ from typing import Final
 from reprise.cluster.trace import Applied, Event, ReadAnswered, Stopped, WorkLost
 from reprise.harness.checkers.trace_views import once_per_trace
 from reprise.harness.history.operation import Operation
+from reprise.reports.operation_keys import keys_of
 from reprise.reports.wording import LOST_MAX
 
 _READS: Final = ("read", "txn")
@@ -24,6 +25,9 @@ def answer_to(operation: Operation, invoked_ns: int, trace: Sequence[Event]) -> 
         for event in _answers(trace).get(operation.node, ())
         if invoked_ns <= event.at_ns <= operation.time_ns
     ]
+    # The node may have answered other clients meanwhile.
+    keys = {*keys_of(operation.value)}
+    answers = [event for event in answers if keys.intersection(event.keys)] or answers
     return answers[-1] if answers else None
 
 

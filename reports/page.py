@@ -36,7 +36,7 @@ from reprise.harness.run_result import RunResult
 from reprise.harness.verdict import STIMULI
 from reprise.reports.accounts import group_phrase, happened_phrase, runs_phrase
 from reprise.reports.bisection_text import cure_sentence
-from reprise.reports.catalogue import halts_on_purpose, window_of
+from reprise.reports.catalogue import halts_on_purpose, requests_in_log, window_of
 from reprise.reports.chart_data import SCRIPTS, chart_data
 from reprise.reports.cluster_crash import failed_node, state_phrase
 from reprise.reports.facts import idle_facts_of_raft, single_facts, tables
@@ -123,6 +123,7 @@ class ReportData(msgspec.Struct, frozen=True, kw_only=True):
             stacks=self.explanation.stacks,
             places=self.explanation.places,
             planned=halts_on_purpose(self.results, self.trace),
+            requests=requests_in_log(self.results, self.history, self.trace),
         )
 
 
@@ -200,13 +201,23 @@ def _standing(results: RunResult, shown: Sequence[Incident]) -> GuaranteeStatus:
     """Return the guarantees of a run that has not passed, and of its search."""
     if results.valid is True:
         return GuaranteeStatus()
-    anchors = {}
+    anchors: dict[tuple[str, str], str] = {}
     for number, incident in reversed([*enumerate(shown, 1)]):
-        for kind in (*incident.consequences, incident.cause):
-            part = "finding" if kind is incident.cause else "consequences"
-            anchors[kind.first.checker, kind.first.invariant] = f"#{part}-{number}"
+        parts = {
+            "consequences": [
+                found for kind in incident.consequences for found in findings_of(kind)
+            ],
+            "later": incident.cause.others,
+            "finding": [incident.cause.first],
+        }
+        for part, findings in parts.items():
+            anchors |= {(found.checker, found.invariant): f"#{part}-{number}" for found in findings}
     breaches = [
-        GuaranteeBreach(found, anchors.get((found.checker, found.invariant), "#checkers"))
+        GuaranteeBreach(
+            found,
+            anchors.get((found.checker, found.invariant))
+            or ("#accepted" if found.is_accepted else "#checkers"),
+        )
         for found in violations_in(results)
     ]
     if search := results.search:

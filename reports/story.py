@@ -9,6 +9,7 @@ here, such as the end of an earlier partition, is left out.
 
 import re
 from collections.abc import Callable, Iterator, Mapping, Sequence
+from itertools import dropwhile, islice
 from typing import Any, Final
 
 from reprise.cluster.node_names import OWN, service_of
@@ -16,12 +17,14 @@ from reprise.cluster.trace import (
     Appended,
     Applied,
     Committed,
+    EpochBegun,
     Event,
     FalseClaim,
     Fault,
     Halted,
     HitPoint,
     Installed,
+    KeysStored,
     MatchLost,
     ReadAnswered,
     ReadAsked,
@@ -48,6 +51,8 @@ _SOON_NS: Final = 1_000_000_000
 """How long after a finding an event of its node can be a consequence."""
 _NOTABLE: Final = (FalseClaim, Halted, HitPoint, Installed, MatchLost, Started, Stopped, Truncated)
 """Events of the finding's node that are shown if they are among the nearest."""
+_NAMED_ALONE: Final = (Appended, EpochBegun, KeysStored, ReadAnswered, ReadConfirmed)
+"""Routine events that are shown if the finding is about them."""
 
 
 def story(found: Mapping[str, Any], at_ns: int, trace: Sequence[Event]) -> list[Event]:
@@ -96,16 +101,50 @@ def story(found: Mapping[str, Any], at_ns: int, trace: Sequence[Event]) -> list[
     if found.get("index"):
         of_group = [event for event in trace if event.group == group]
         chosen += _of_entry(of_group, int(found["index"]), node, at_ns)
+    for other in found.get("other_nodes", ()):  # either side may be wrong
+        chosen += _last_start([event for event in before if event.node == other])
     if "epoch_row" in found:  # A node decides on a registration by its own row alone.
         chosen = [
             event for event in chosen if event.node == node and not isinstance(event, _OF_ELECTIONS)
         ]
         chosen = [event for event in chosen if event.at_ns <= at_ns]
+        chosen += halt_of(found, at_ns, trace)
     chosen.sort(key=lambda event: abs(event.at_ns - at_ns))
-    chosen = [*_wrote_the_state(found, at_ns, trace), *chosen]
+    chosen = [*_own_step(found, at_ns, trace), *_wrote_the_state(found, at_ns, trace), *chosen]
     kept = {id(event): event for event in _without_repetitions(chosen)}
     nearest = dict(list(kept.items())[:EVENTS_MAX])
     return [event for event in trace if id(event) in nearest]
+
+
+def _own_step(found: Mapping[str, Any], at_ns: int, trace: Sequence[Event]) -> Sequence[Event]:
+    """Return the event of a finding that no entry leads to, such as the answer to a read."""
+    step = (found.get("node"), found.get("group") or 0, found.get("event"))
+    return [
+        event
+        for event in trace
+        if event.at_ns == at_ns and isinstance(event, _NAMED_ALONE)
+        if (event.node, event.group, type(event).__struct_config__.tag) == step
+    ][:1]
+
+
+def halt_of(found: Mapping[str, Any], at_ns: int, trace: Sequence[Event]) -> list[Event]:
+    """Return the halt that a finding is about, and the exit. A real process reports them a moment
+    after the entry that it has refused.
+    """
+    if found.get("event") != "applied":
+        return []
+    own = (event for event in trace if event.node == found.get("node") and event.at_ns >= at_ns)
+    steps = (event for event in own if isinstance(event, Applied | Halted | Stopped))
+    first = [*islice(dropwhile(lambda event: not _is_entry(event, found), steps), 3)]
+    if len(first) < 2 or not isinstance(first[1], Halted) or not _is_entry(first[1], found):
+        return []
+    exits = [event for event in first[2:] if isinstance(event, Stopped) and event.cause == "halt"]
+    return [first[1], *exits]
+
+
+def _is_entry(event: Event, found: Mapping[str, Any]) -> bool:
+    entry = (found.get("group") or 0, found.get("index"))
+    return isinstance(event, Applied | Halted) and (event.group, event.index) == entry
 
 
 @once_per_trace
@@ -123,7 +162,7 @@ def _wrote_the_state(found: Mapping[str, Any], at_ns: int, trace: Sequence[Event
     ]
     own = [event for event in own if event.at_ns <= at_ns]
     rows = {
-        event.row_before
+        (_row_key(event), event.row_before)
         for event in own
         if event.index == found.get("index") and event.at_ns == at_ns
     }
@@ -131,9 +170,15 @@ def _wrote_the_state(found: Mapping[str, Any], at_ns: int, trace: Sequence[Event
     wrote = {
         event.index: event
         for event in own
-        if event.index in entries or (event.row_writes and event.row_after in rows)
+        if event.index in entries
+        or (event.row_writes and (_row_key(event), event.row_after) in rows)
     }
     return list(wrote.values())
+
+
+def _row_key(event: Applied) -> tuple[int, int]:
+    """Return the data key and the low 16 bits of the writer. Rows of other keys may be equal."""
+    return event.dek_id, event.full_node_id & 0xFFFF
 
 
 def _is_consequence(event: Event) -> bool:

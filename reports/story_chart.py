@@ -16,7 +16,8 @@ _MARGIN_OF_ONE_EVENT_US: Final = 500_000
 _LONG_WAIT: Final = 4
 """A wait is long if it takes this many times as long as all that came before it."""
 _OF_CLIENTS: Final = ("invoke", "ok", "fail", "info")
-_ENDS_OF_FAULTS: Final = ("started", "fault")
+_ENDS: Final = ("started", "fault", "info", "fail")
+"""The signs with which faults end, and operations that got no answer."""
 
 
 class StoryEvent(msgspec.Struct, frozen=True):
@@ -44,10 +45,8 @@ def story_chart(card: Card) -> StoryChart | None:
     events = [StoryEvent(line.at_us, line.who or "network", line.text, line.here) for line in lines]
     times_us = [line.at_us for line in lines]
     if card.at_us >= 0:
-        # A fault may end long after the violation, and would squeeze all else into a corner.
-        led = [
-            line for line in lines if line.at_us <= card.at_us or line.sign not in _ENDS_OF_FAULTS
-        ]
+        # These may end long after the violation, and would squeeze all else into a corner.
+        led = [line for line in lines if line.at_us <= card.at_us or line.sign not in _ENDS]
         times_us = [card.at_us, *(line.at_us for line in led)]
         times_us = _before_a_long_wait(led, card.at_us) or times_us
         if not any(event.here for event in events):

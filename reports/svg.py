@@ -2,7 +2,7 @@
 
 They are drawn from the data of a finding, so that a page can be made from results alone. Kinds are
 marked by text and shape, and colours come from the style sheet (``currentColor``). Text that does
-not fit is cut; the tooltip has all of it.
+not fit is cut; the tooltip has all of it, and that of a finding's operation is repeated below.
 """
 
 import math
@@ -25,6 +25,9 @@ _LANE: Final = 34
 _WIDTH: Final = 960
 _LEFT: Final = 96
 _LETTERS: Final = 26
+_LETTER: Final = 7.3
+"""The width of a letter, at most."""
+_LINE: Final = 16
 
 
 class Bar(msgspec.Struct, frozen=True, kw_only=True):
@@ -50,34 +53,46 @@ def timeline(bars: Sequence[Bar]) -> str:
         return ""
     events = sorted({bar.begin for bar in shown} | {bar.end for bar in shown if bar.end >= 0})
     rank = {event: index for index, event in enumerate(events)}
-    lanes = {process: lane for lane, process in enumerate(sorted({bar.process for bar in shown}))}
     unit = (_WIDTH - _LEFT - 20) / max(len(events), 1)
-    height = len(lanes) * _LANE + 30
-    parts = [
-        f'<svg class="window" viewBox="0 0 {_WIDTH} {height}" role="img" font-size="12">',
-        "<title>The operations over time</title>",
-    ]
-    for process, lane in lanes.items():
-        y = lane * _LANE + 22
+    parts, y = [], 22
+    for process in sorted({bar.process for bar in shown}):
         parts.append(
             f'<text x="4" y="{y + 4}" class="lane">process {process}</text>'
             f'<line x1="{_LEFT}" x2="{_WIDTH}" y1="{y}" y2="{y}" class="rail"/>'
         )
-    for bar in shown:
-        y = lanes[bar.process] * _LANE + 22
-        x1 = _LEFT + rank[bar.begin] * unit + 3
-        x2 = _LEFT + (rank[bar.end] if bar.end >= 0 else len(events)) * unit + 3
-        until = f"to event {bar.end}" if bar.end >= 0 else "on; it never returned"
-        letters = max(1, int((x2 - x1 - 6) / 6.4))
-        dashes = "" if bar.end >= 0 else ' stroke-dasharray="4 3"'
-        parts.append(
-            f'<g class="{"told" if bar.told else "near"}"><title>{escape(bar.label)}, '
-            f"from event {bar.begin} {until}</title>"
-            f'<rect x="{x1:.1f}" y="{y - 12}" width="{max(x2 - x1, 4):.1f}" height="24" '
-            f'rx="5"{dashes}/>'
-            f'<text x="{x1 + 5:.1f}" y="{y + 4}">{escape(_cut(bar.label, letters))}</text></g>'
-        )
-    return "".join([*parts, "</svg>"])
+        below = y + 10
+        for bar in (bar for bar in shown if bar.process == process):
+            x1 = _LEFT + rank[bar.begin] * unit + 3
+            x2 = _LEFT + (rank[bar.end] if bar.end >= 0 else len(events)) * unit + 3
+            label = _cut(bar.label, max(1, int((x2 - x1 - 6) / _LETTER)))
+            parts.append(_bar(bar, label, x1, x2, y))
+            if bar.told and label != bar.label:  # the reader needs all of this one
+                below += _LINE
+                parts.append(_label_below(bar.label, x1, below))
+        y = below - 10 + _LANE
+    return (
+        f'<svg class="window" viewBox="0 0 {_WIDTH} {y + 8}" role="img" font-size="12">'
+        f"<title>The operations over time</title>{''.join(parts)}</svg>"
+    )
+
+
+def _bar(bar: Bar, label: str, x1: float, x2: float, y: int) -> str:
+    until = f"to event {bar.end}" if bar.end >= 0 else "on; it never returned"
+    dashes = "" if bar.end >= 0 else ' stroke-dasharray="4 3"'
+    return (
+        f'<g class="{"told" if bar.told else "near"}"><title>{escape(bar.label)}, '
+        f"from event {bar.begin} {until}</title>"
+        f'<rect x="{x1:.1f}" y="{y - 12}" width="{max(x2 - x1, 4):.1f}" height="24" '
+        f'rx="5"{dashes}/>'
+        f'<text x="{x1 + 5:.1f}" y="{y + 4}">{escape(label)}</text></g>'
+    )
+
+
+def _label_below(label: str, x: float, y: int) -> str:
+    """Write a label from `x` on, or as far to the left as it needs."""
+    label = _cut(label, int((_WIDTH - 8) / _LETTER))
+    x = min(x, _WIDTH - 4 - len(label) * _LETTER)
+    return f'<text x="{x:.1f}" y="{y}" class="lane">{escape(label)}</text>'
 
 
 def cycle(steps: Sequence[Mapping[str, Any]], operations: Sequence[Mapping[str, Any]]) -> str:

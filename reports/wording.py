@@ -115,6 +115,7 @@ _FACT_NAMES: Final = {
     "entries_replayed_after_kills": "entries replayed after kills",
     "exact_faults": "exact faults and steps begun",
     "installs": "snapshots installed",
+    "recovered_after_ns": "time to recover",
     "kills_before_snapshot": "kills between apply and snapshot",
     "lost_sync_writes": "lost synced writes",
     "malformed_halted": "starts of replicas that halted at a malformed entry",

@@ -85,6 +85,8 @@ class Finding(TypedRecord):
     index: int | None = None
     """The index of an entry in the Raft log."""
     time_ns: int | None = None
+    other_nodes: list[str] = []
+    """The nodes with another state than `node`, if either side may be the wrong one."""
     row: str = ""
     """Of an applied registration: the row of the registry that it is about."""
     crash_point: str = ""

@@ -169,12 +169,9 @@ function connectButtons(view, choice, stories) {
   for (const button of document.querySelectorAll(".jump")) {
     button.addEventListener("click", () => {
       const chosen = stories.find((one) => one.number === Number(button.dataset.card));
-      if (chosen) {
-        showStory(chosen);
-      } else {
-        view.focus(Number(button.dataset.at));
-        choice.select({ ...momentOfButton(button), anchor: "charts" });
-      }
+      if (chosen) view.showStory(chosen);
+      else view.focus(Number(button.dataset.at));
+      choice.select({ ...momentOfButton(button), anchor: "charts" });
       document.getElementById("charts").scrollIntoView();
     });
   }

@@ -4,7 +4,8 @@ checker that must catch it.
 Goal: a bug that is not found any more is a regression of the harness. Method: the search of
 ``reprise bugs score``, bug by bug; and the same scenarios with nothing planted, which must not be
 invalid. The long tier makes these searches. The gate replays the short runs that
-``benchmarks/short_bug_runs.py`` has stored.
+``benchmarks/short_bug_runs.py`` has stored. Each run that shows a bug also shows whether its
+report blames what the bug has done.
 """
 
 from __future__ import annotations
@@ -14,6 +15,7 @@ from pathlib import Path
 
 import msgspec
 import pytest
+from page_truth import struck_run, untruths
 
 from reprise.cluster.reference.bugs.catalogue import CATALOGUE, PENDING
 from reprise.cluster.worlds.tape import Tape
@@ -28,6 +30,7 @@ from reprise.commands.campaign.search.reference.bug_score import (
 from reprise.commands.cli.options import known
 from reprise.harness.checkers.reference.raft.invariants import RaftInvariants
 from reprise.harness.scenario import Scenario, check_names, check_values
+from reprise.reports.page import render
 
 SCORED = {bug_id: bug for bug_id, bug in CATALOGUE.items() if bug.scenario is not None}
 
@@ -107,27 +110,33 @@ def search_with_late_seed_first(bug_id):
 def check_found(bug_id):
     found = search_with_late_seed_first(bug_id)
     assert found.found, f"{bug_id} was not found in {found.seeds} seeds"
-    check_finding(found, scenario_of(SCORED[bug_id], SCORED[bug_id].scenario, found.seed))
-
-
-def check_finding(found, scenario):
     assert found.what
+    assert check_run(scenario_of(SCORED[bug_id], SCORED[bug_id].scenario, found.seed))
+
+
+def check_run(scenario):
+    """Return whether the run shows its bug. Then its page is true, and it passes without it."""
+    data, struck = struck_run(scenario)
+    checkers = data.results.checkers
+    caught_by = [checkers[name] for name in SCORED[scenario.bug].caught_by if name in checkers]
+    failed = [checker for checker in caught_by if checker.valid is False]
+    if data.results.valid is not False or not failed:
+        return False
+    assert failed[0].evidence[0]["what"]
+    assert untruths(render(data), data, struck) == []
     clean = simulate(msgspec.structs.replace(scenario, bug="")).results
     assert clean.valid is not False, clean.evidence[:1]
+    return True
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("bug_id", SHORT_RUNS)
-def test_a_short_run_shows_a_seeded_bug_and_passes_without_it(bug_id):
+def test_a_short_run_shows_a_seeded_bug_on_a_true_page_and_passes_without_it(bug_id):
     """If a change of the simulation has spoilt the stored run, the search must find the bug."""
     bug = SCORED[bug_id]
     scenario = msgspec.structs.replace(scenario_of(bug, bug.scenario, 0), **SHORT_RUNS[bug_id])
 
-    result = _search(bug, 1, None, lambda _: scenario)
-
-    if result.found:
-        check_finding(result, scenario)
-    else:
+    if not check_run(scenario):
         check_found(bug_id)
 
 

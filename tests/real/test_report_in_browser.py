@@ -8,6 +8,7 @@ import shlex
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
+from unittest.mock import patch
 
 import msgspec
 import pytest
@@ -17,6 +18,7 @@ from synthetic_runs import synthetic_run
 from reprise.cluster.trace import Fault, Started, Stopped
 from reprise.harness.history.operation import Operation
 from reprise.harness.run_result import RunResult
+from reprise.reports import story_chart
 from reprise.reports.columns import rows
 from reprise.reports.index_page import IndexRow, render_index
 from reprise.reports.page import ReportData, render
@@ -277,6 +279,23 @@ def test_finding_jumps_to_its_time(opened: Callable[..., Page]) -> None:
 
     assert left < 2_910_000 < right
     assert right - left < 15_000_000 / 10
+
+
+def test_the_button_of_a_finding_goes_to_its_moment_after_a_long_wait(
+    opened: Callable[..., Page],
+) -> None:
+    """The chart of its story ends long before."""
+    data = synthetic_run(False)
+    with patch.object(
+        story_chart, "_before_a_long_wait", lambda lines, _: [lines[0].at_us - 400_000]
+    ):
+        page = opened(render(data))
+    page.evaluate("document.querySelector('#finding-1 .jump').click()")
+    page.settle()
+    left, right = window(page)
+
+    assert left < 2_910_000 < right
+    assert "at=2.91" in page.evaluate("location.href")
 
 
 def test_hovering_shows_the_state_of_a_replica(opened: Callable[..., Page]) -> None:

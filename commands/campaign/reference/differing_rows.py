@@ -164,11 +164,12 @@ def _as_data(name: str, values: list[tuple[Any, int]], *, session: bool = False)
 
 
 def _session(stored: bytes | None) -> tuple[Any, int]:
-    """Return the last request number of a session and the entry that holds the request."""
+    """Return the last request of a session with its answer, and the entry that holds it."""
     if stored is None:
         return None, 0
     session = msgspec.msgpack.decode(stored, type=prepared(Session))
-    return f"request {session.sequence}", session.stamp // BATCH_MAX
+    answer = session.response.error or revealed(session.response.value)
+    return {"request": session.sequence, "answer": answer}, session.stamp // BATCH_MAX
 
 
 def _writer(key: str, value: Any, log: GroupLog, index: int) -> int:

@@ -92,8 +92,9 @@ class LoggedStates:
             message, text = _AFTER_RESTART, _REPLAY
         what = f"{text.format(index=index)} than {wrong.others}"
         right = min(wrong.right, key=lambda report: report.event.node == event.node).event
+        doubt = wrong.doubt
         if isinstance(event.body, EntriesApplied) and (start := _own_start(wrong)):
-            what, right = _TWICE.format(index=event.body.index), start
+            what, right, doubt = _TWICE.format(index=event.body.index), start, {}
         found = finding(
             self.name,
             "replicas-agree",
@@ -102,6 +103,7 @@ class LoggedStates:
             index=index,
             message=message,
             guarantee=REPLAYS if message == _AFTER_RESTART else AGREED,
+            **doubt,
         )
         return Finding.of(found)
 

@@ -4,6 +4,8 @@ from reprise.harness.checkers.checker import Run, Verdict
 from reprise.harness.checkers.evidence import finding
 from reprise.harness.checkers.traits import Traits
 
+_OPERATIONS_MAX = 3
+
 
 class LivelockFound:
     """Returns invalid: the world saw the livelock and ended the run."""
@@ -17,4 +19,7 @@ class LivelockFound:
 
     def check(self, run: Run) -> Verdict:
         livelock = finding(self.name, "no-unexpected-failure", self._what, time_ns=self._at_ns)
+        # What the clients were waiting for, or had last done.
+        last = {operation.process: operation.index for operation in run.history}
+        livelock["operations"] = sorted(last.values())[-_OPERATIONS_MAX:]
         return Verdict(valid=False, evidence=[livelock])

@@ -133,6 +133,7 @@ class Availability:
                 f"although a quorum ran; {refusal['error']}",
                 group=refusal["group"],
                 time_ns=healed_ns,
+                operations=[operation.index],
             )
             for operation in healthy
             if operation.f == LAST_WRITE and operation.value

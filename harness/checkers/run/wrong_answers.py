@@ -25,6 +25,7 @@ class WrongAnswers:
                 "answer",
                 f"{operation.f}: {operation.error.removeprefix(WRONG_ANSWER)}",
                 time_ns=operation.time_ns,
+                operations=[operation.index],
                 **_location(operation),
             )
             for operation in wrong[:EVIDENCE_MAX]

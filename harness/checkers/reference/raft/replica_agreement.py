@@ -119,6 +119,7 @@ class Agreement:
             crash_point=crashes.of(event.node),
             state_hash=f"{wrong.report.state:016x}",
             expected_hash=f"{right.state:016x}",
+            **wrong.doubt,
         )
 
 

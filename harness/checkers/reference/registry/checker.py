@@ -450,9 +450,9 @@ class _RunCheck:
             self._violation("no-unexpected-halt", what, event)
             return
         tick = None
-        if isinstance(event, Applied) and event.opcode != OPCODE_REGISTRATION:
+        if isinstance(event, Applied) and expected.registration is None:
             what += f", which changes data keys; it should have {deed(expected.decision)}"
-        elif isinstance(event, Applied):
+        elif isinstance(event, Applied) and event.epoch_entry >= 0:  # else it could not be read
             is_replay = replica.is_replay(event)
             if event.epoch_entry == event.epoch_row:
                 tick = EQUAL_REPLAYS

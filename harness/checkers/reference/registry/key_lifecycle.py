@@ -255,7 +255,7 @@ class _RunCheck:
                     "the last "
                     f"fault ({len(failed)} tried): {failed[-1].error}"
                 )
-                self._violation("cluster-recovers", what)
+                self._violation("cluster-recovers", what, operations=[failed[-1].index])
 
     def _awaits_member(self, error: str) -> bool:
         """Return whether a refusal names a member that does not run and so cannot agree."""
