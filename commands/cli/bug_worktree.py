@@ -54,6 +54,6 @@ def _replay_with_its_reprise(
     words = [f"--{option}={value}" for option, value in options.items() if value]
     words += [f"--{flag}" for flag in ("json", "quiet") if values[flag]]
     words += [] if values["debugged"] is None else ["--debug", *filter(None, [values["debugged"]])]
-    main = worktree.root / "commands/cli/__main__.py"
+    command = [sys.executable, "-P", f"{worktree.root}/commands/cli/__main__.py"]
     with hidden_python_path():
-        os.execv(sys.executable, [sys.executable, "-P", main, "replay", run.path, *words])  # noqa: S606 - it is our own Python
+        os.execv(sys.executable, [*command, "replay", str(run.path), *words])  # noqa: S606 - it is our own Python

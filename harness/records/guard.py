@@ -8,7 +8,7 @@ import msgspec
 
 from reprise.harness.records.bisection import Cure
 from reprise.harness.records.night_evidence import Commit
-from reprise.harness.records.night_progress import GRADES, Grade
+from reprise.harness.records.night_progress import Grade, worst
 
 CheckState = Literal[
     "error", "back", "new", "unknown", "on the base", "not tested", "still fixed", "passed"
@@ -56,7 +56,7 @@ def result_of(
 ) -> GuardResult:
     """Return the result. A bug that the base has too keeps no change from passing."""
     ordered = sorted(checks, key=lambda check: [*GRADE_OF].index(check.state))
-    grade = min((GRADE_OF[check.state] for check in checks), key=GRADES.index, default="skipped")
+    grade = worst([GRADE_OF[check.state] for check in checks])
     return GuardResult(
         plan=plan,
         base=base,

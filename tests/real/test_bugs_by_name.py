@@ -7,9 +7,15 @@ import shlex
 import shutil
 import subprocess
 from pathlib import Path
+from unittest.mock import Mock
 
 import pytest
 from tally_checkout import COMMAND, IN_CHECKPOINT, REPLAYS, Checkout, bugs
+
+from reprise.commands.campaign.repeating import look_into
+from reprise.commands.campaign.repeating.interface import ReplayInspection
+from reprise.commands.cli.find_run import chosen_run
+from reprise.harness.store import open_run
 
 pytestmark = [pytest.mark.slow, pytest.mark.real]
 
@@ -102,6 +108,16 @@ def test_the_debugger_gets_the_commit_of_the_bug_in_a_worktree(moved_on):
     assert f"{worktree}/build/tally" in shlex.split(stopped["processes"][0]["gdb"])
     assert (worktree / "notes.txt").exists()
     assert (moved_on.git("diff", "HEAD"), moved_on.git("rev-parse", "HEAD")) == before
+
+
+def test_a_finding_without_a_node_stops_the_debugger_at_the_last_crash(checkout, monkeypatch):
+    """The command on the page names neither a node nor a time."""
+    run = open_run(chosen_run(Path(checkout.name), checkout.store).smallest)
+    monkeypatch.setattr(look_into, "blamed_moment", lambda *_: None)
+
+    stop = look_into._chosen_stop(Mock(run=run), ReplayInspection(debugged=""), run.read_trace())
+
+    assert (stop.look.debugged, "truncate" in stop.crash.end.message) == ("n1", True)
 
 
 def test_an_accepted_bug_passes_the_next_night_and_shows_its_ticket(

@@ -100,7 +100,7 @@ def _chosen_stop(job: RepeatJob, look: ReplayInspection, trace: Sequence[Event])
         return _Stop(look, blamed=blamed)
     results = job.run.read_results()
     is_left_open = look.until_s is None and not look.debugged and results.valid is False
-    if is_left_open and (crash := _crash_at(None, armed_crashes(trace))):
+    if is_left_open and (crash := _crash_at(None, [*armed_crashes(trace)])):
         return _Stop(replace(look, until_s=crash.end.at_ns / 1e9, debugged=crash.end.node), crash)
     if not look.debugged:
         also = ", and --until" if look.until_s is None else ""
