@@ -20,6 +20,8 @@ from reprise.harness.version import VERSION
 
 def other_commit(run: RunFolder, copy: ProgramCopy) -> str:
     """Return a sentence with the commit of `run`, if it is repeated at another one."""
+    if not run.results.exists():  # it has not ended, but its scenario can be run
+        return ""
     results = run.read_results()
     then = Commit.of(results.commit)
     if not then.id or copy.source == "kept":
