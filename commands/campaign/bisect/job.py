@@ -29,6 +29,7 @@ from reprise.commands.campaign.bisect.known_cures import GuiltyChange, try_cure,
 from reprise.commands.campaign.bisect.old_builds import building_without_overlay
 from reprise.commands.campaign.bisect.overlay import Overlay, overlay_obstacle
 from reprise.commands.campaign.bisect.reverts import Reverts
+from reprise.commands.campaign.bisect.rules import clean_runs_for_a_step
 from reprise.commands.campaign.bisect.todays_files import TodaysFiles, todays_files
 from reprise.commands.campaign.extras import require_encryption
 from reprise.commands.campaign.project.commits import commit_of_checkout
@@ -47,7 +48,7 @@ from reprise.harness.records.explanation import add_to_explanation, read_explana
 from reprise.harness.records.failure_cause import Cause
 from reprise.harness.records.night_blame import Blame
 from reprise.harness.records.project import Project, read_project
-from reprise.harness.records.shrunk import smallest_run
+from reprise.harness.records.shrunk import FailureRate, smallest_run
 from reprise.harness.scenario import load_scenario
 from reprise.harness.store import RunFolder
 
@@ -78,6 +79,8 @@ class BisectionOrder(msgspec.Struct, frozen=True, kw_only=True):
     """Commits that may be good if the given one is not, the newest first; see `Narrowing`."""
     without: Sequence[Blame] = ()
     """Other bugs that would hide this one. Their hunks are reverted wherever a commit has them."""
+    known_rate: FailureRate | None = None
+    """An earlier measurement for the same run. Then one failure of the bad commit is enough."""
     made: dict[str, Runs] = {}
     """See `CommitTester.made`. It gets the new runs, and `keep` is called after each commit."""
     keep: Callable[[], None] = ignore
@@ -185,7 +188,11 @@ def _test(
 ) -> TestedCommit:
     order.say(f"testing {commit[:12]} {History(tester.clone.folder).subject(commit)}")
     try:
-        return tester.test(commit, clean_needed)
+        if clean_needed is not None or (rate := order.known_rate) is None:
+            return tester.test(commit, clean_needed)
+        tested = tester.test(commit, clean_runs_for_a_step(rate, 1))
+        as_before = Runs(hits=rate.failed, clean=rate.runs - rate.failed)
+        return replace(tested, runs=as_before) if tested.mark == "bad" else tested
     finally:
         order.keep()
 

@@ -38,6 +38,7 @@ from reprise.harness.records.night_causes import (
 from reprise.harness.records.night_evidence import Commit
 from reprise.harness.records.night_folder import NightFolder
 from reprise.harness.records.night_plan import NightPlan
+from reprise.harness.records.shrunk import FailureRate
 from reprise.reports.bisection_text import runs_phrase
 
 _RUNS_OF_A_FIRST_LOOK: Final = 3
@@ -82,6 +83,8 @@ class BaseJudge:
         except (HarnessError, OSError) as error:
             return self._by_the_nights(cause, before, str(error).partition("\n")[0])
         try:
+            if before and (judgement := self._with_old_rate(order, cause, before)):
+                return judgement
             on_base = try_commit(order, base, _RUNS_OF_A_FIRST_LOOK)
             # If the base may have run today's code, it takes a night to confirm that.
             if on_base.mark == "bad" and (seen_at.id or not code_of_today(order)):
@@ -119,6 +122,21 @@ class BaseJudge:
         if on_base.mark == "skip" and not on_base.runs.error:
             return Judgement("not tested", f"{problem}; it proves nothing on the base either")
         return Judgement("unknown", f"{problem}; on the base: {runs_phrase(on_base)}")
+
+    def _with_old_rate(
+        self, order: BisectionOrder, cause: KnownCause, before: KnownCause
+    ) -> Judgement | None:
+        """Prove that a fixed bug is back, without the many runs that would measure its rate again.
+
+        Return None unless that has worked.
+        """
+        old = before.reproducer
+        if before.state != "fixed" or not old.hits or cause.example.run != before.example.run:
+            return None
+        judgement = self._bisect(replace(order, known_rate=FailureRate(old.hits, old.runs)))
+        if judgement.cure:
+            judgement.cure.before = order.made[self._change.whole]  # what was really run
+        return judgement if judgement.state == "new" else None
 
     def _bisect(self, order: BisectionOrder) -> Judgement:
         result, _ = bisect_run(replace(order, likely=self._found))
