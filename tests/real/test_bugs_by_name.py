@@ -37,7 +37,10 @@ def reprise(checkout, *words, store=None, typed=""):
 
 @pytest.fixture(scope="module")
 def checkout(tmp_path_factory):
-    """A night has found the bug `name` in the commit `guilty`, which is still checked out."""
+    """A night has found the bug `name` in the commit `guilty`, which is still checked out.
+
+    Its reproducer is shrunk.
+    """
     checkout = Checkout(tmp_path_factory.mktemp("named"), IN_CHECKPOINT)
     (checkout.folder / "known.txt").write_text("# Ours.\n")
     checkout.commit("Accept nothing")
@@ -45,6 +48,7 @@ def checkout(tmp_path_factory):
     checkout.guilty = checkout.commit("Guilty", REPLAYS)
     checkout.night(KEYS, BUILD)
     [checkout.name] = bugs(checkout)
+    assert reprise(checkout, "shrink", checkout.name, "--budget", "3s").returncode == 0
     return checkout
 
 

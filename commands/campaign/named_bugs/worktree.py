@@ -18,6 +18,7 @@ from reprise.commands.campaign.project.commits import has_commit
 from reprise.commands.campaign.project.copies import kept_copy, listed
 from reprise.commands.campaign.project.files import hash_of
 from reprise.commands.campaign.project.modes import restore_modes
+from reprise.commands.campaign.run.other_code import results_with_commits
 from reprise.harness.code_version import environment
 from reprise.harness.errors import UserMistake
 from reprise.harness.git import git_text
@@ -46,7 +47,7 @@ def worktree_of(run: RunFolder, name: str, here: Path) -> Worktree:
 
     Raises NoWorktree and UserMistake.
     """
-    results = run.read_results()
+    results = results_with_commits(run)
     commit = Commit.of(results.commit)
     if not commit.id:
         raise NoWorktree("its run has no commit")

@@ -18,11 +18,20 @@ from reprise.harness.store import RunFolder
 from reprise.harness.version import VERSION
 
 
+def results_with_commits(run: RunFolder) -> RunResult:
+    """Return the results of `run`. A shrunk run has the commits of the run around it."""
+    results, whole = run.read_results(), RunFolder(run.path.resolve().parent)
+    if results.release or not (whole.scenario.exists() and whole.results.exists()):
+        return results
+    around = whole.read_results()
+    return results.replace(release=around.release, commit=around.commit)
+
+
 def other_commit(run: RunFolder, copy: ProgramCopy) -> str:
     """Return a sentence with the commit of `run`, if it is repeated at another one."""
     if not run.results.exists():  # it has not ended, but its scenario can be run
         return ""
-    results = run.read_results()
+    results = results_with_commits(run)
     then = Commit.of(results.commit)
     if not then.id or copy.source == "kept":
         return ""
@@ -40,7 +49,7 @@ def other_commit(run: RunFolder, copy: ProgramCopy) -> str:
 
 def other_release(run: RunFolder) -> str:
     """Return the version of Reprise that has made `run`; ``""`` unless that is another release."""
-    results = run.read_results()
+    results = results_with_commits(run)
     if results.code_version == environment()["code"] or edited_since(results):
         return ""
     return f"{results.code_version} {results.release.partition(' ')[2]}".strip()

@@ -14,7 +14,7 @@ import msgspec
 from reprise.cluster.command_name import CALLED
 from reprise.commands.campaign.project.copies import ProgramCopy, listed
 from reprise.commands.campaign.project.libraries import PROGRAM, SYSTEM_FILE
-from reprise.commands.campaign.run.other_code import edited_since
+from reprise.commands.campaign.run.other_code import edited_since, results_with_commits
 from reprise.commands.campaign.run.outcome import Finished
 from reprise.harness.checkers.checker import verdict_word
 from reprise.harness.errors import UserMistake
@@ -82,7 +82,7 @@ def replay(
             f"{folder.path} ran on {scenario.world}, in real time: it can be run again "
             f"({CALLED} run --scenario {folder.scenario}), but not replayed byte for byte"
         )
-    before = folder.read_results()
+    before = results_with_commits(folder)
     if before.is_cut_off:
         raise CannotReplay(
             f"{folder.path} was cut off by its search, so a replay cannot be compared with it; "

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from reprise.cluster.reference.node import recovery
+from reprise.cluster.reference.node import recovery, snapshots
 from reprise.cluster.worlds.reference.simulator.network import SimNetwork
 from reprise.commands.cli import main
 from reprise.harness.records.explanation import EXPLANATION_FILE
@@ -31,7 +31,8 @@ faults = [
     { f = "start", targets = ["n1"], when = { kind = "at", time_s = 1.2 } },
 ]
 """
-OPEN_MACHINE = recovery.open_machine
+OPEN_MACHINE = snapshots.open_machine
+"""Had `snapshots` been imported during a test, it would keep that test's stand-in for good."""
 
 
 def skipping(config, *arguments, applied):
