@@ -98,9 +98,16 @@ def run_nights(folder: Path) -> Path:
     return max(folder.glob("store/nights/*/*/index.html"))
 
 
+def as_in_a_checkout(page: Path, store: Path) -> Path:
+    """Take the folders of this machine out of the commands of `page`."""
+    text = page.read_text(encoding="utf-8").replace(f"{store}/", "")
+    page.write_text(re.sub(r"<code>/\S+/reprise ", "<code>./reprise ", text), encoding="utf-8")
+    return page
+
+
 def picture_of_night(folder: Path) -> None:
     """Run the nights in `folder`, and save the top of the last one's page."""
-    index = run_nights(folder)
+    index = as_in_a_checkout(run_nights(folder), folder / "store")
     with open_browser() as browser:
         browser.page(index, width=NIGHT_WIDTH).screenshot(folder / "page.png", ".verdict.night")
     save(Image.open(folder / "page.png").convert("RGB"), "night.png")
@@ -109,8 +116,7 @@ def picture_of_night(folder: Path) -> None:
 def picture_of_report(folder: Path) -> None:
     """Run the example of docs/reference-cluster.md in `folder`, and save parts of its page."""
     main(["run", "registry", "--compat", "original", "--seed", "1", "--store", str(folder)])
-    # Outside the store, the page does not put the temporary folder into its commands.
-    report = Path(shutil.copy(folder / "latest" / "report.html", folder))
+    report = as_in_a_checkout(folder / "latest" / "report.html", folder)
     with open_browser() as browser:
         page = browser.page(report, width=WIDTH)
         page.settle()
@@ -141,7 +147,7 @@ def picture_of_crash(folder: Path) -> None:
 
 def save_first_finding(folder: Path, name: str) -> None:
     """Save the page of the newest run in `folder`, down to the end of its first story."""
-    report = Path(shutil.copy(folder / "store" / "latest" / "report.html", folder))
+    report = as_in_a_checkout(folder / "store" / "latest" / "report.html", folder / "store")
     with open_browser() as browser:
         page = browser.page(report, width=WIDTH)
         bottom = page.evaluate("document.querySelector('.lines').getBoundingClientRect().bottom")

@@ -47,6 +47,11 @@ def _called() -> str:
 
 
 CALLED = os.environ.get(CONTROL_COMMAND) or _called()
+_WHOLE_PATH = (
+    shlex.quote(str(Path(*shlex.split(CALLED)).absolute()))
+    if "/" in CALLED and not IN_CONTROL_CONTAINER
+    else CALLED
+)
 
 
 def stored_command(*arguments: str) -> str:
@@ -57,3 +62,9 @@ def stored_command(*arguments: str) -> str:
 def as_called(command: str) -> str:
     """Return a stored command as it works in this terminal."""
     return _PROGRAM.sub(lambda _: CALLED, command)
+
+
+def for_any_folder(command: str) -> str:
+    """Return a command of `as_called` for a page, whose reader may be in any folder."""
+    is_ours = command.startswith(f"{CALLED} ")
+    return _WHOLE_PATH + command.removeprefix(CALLED) if is_ours else command

@@ -5,6 +5,7 @@
         activity.msgpack messages and disk calls of a simulated system, unless the run passed
         nodes/<node>/    its log and node.times; its disk in data/, unless the run passed
         state/           the crash state from which it began, if it is one
+        runs/            the other runs of its search or job (`records.run_names`)
     STORE/latest -> <test name>/<start time>
 
 Paths inside the store are built here only. Files and links appear complete or not at all (write,

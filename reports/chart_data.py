@@ -19,6 +19,8 @@ from reprise.reports.replica_lanes import lanes
 SCRIPTS: Final = (
     "data.js",
     "view.js",
+    "tips.js",
+    "address.js",
     "panels.js",
     "story_chart.js",
     "clocks.js",

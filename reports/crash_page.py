@@ -5,10 +5,11 @@ could leave. It shows each cause of failure, with the file operations that the c
 import shlex
 from pathlib import Path
 
-from reprise.cluster.command_name import CALLED, as_called
+from reprise.cluster.command_name import as_called, stored_command
 from reprise.harness.checkers.checker import verdict_word
 from reprise.harness.records.crash_causes import STATE_KINDS, CrashCause, Exploration
 from reprise.reports.page import render_template
+from reprise.reports.verdicts import portable_command
 from reprise.reports.wording import counted
 
 
@@ -19,7 +20,9 @@ def render_crash_page(found: Exploration) -> str:
             "cause": cause,
             "folder": Path(cause.image).name,
             "remarks": cause_remarks(cause, prepared="prepare" in found.steps),
-            "command": f"{CALLED} replay {shlex.quote(cause.image)}" if found.steps else "",
+            "command": portable_command(stored_command("replay", cause.image))
+            if found.steps
+            else "",
         }
         for cause in found.causes
     ]
@@ -31,6 +34,7 @@ def render_crash_page(found: Exploration) -> str:
         counts=exploration_headline(found) if main_finding(found) else "",
         tried=tried_phrase(found),
         command=as_called(found.command),
+        project=shlex.quote(str(Path.cwd())),
         causes=causes,
     )
 

@@ -6,7 +6,7 @@ A cause that breaks no listed guarantee gets a line of its own, so a failure alw
 leaves the others undecided: a node that cannot start may well have lost synced writes.
 """
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from typing import Final, NamedTuple
 from urllib.parse import quote
 
@@ -16,6 +16,7 @@ from reprise.harness.checkers.run.node_agreement import AGREED, REPLAYS
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.checkers.stored_traits import stored_traits
 from reprise.harness.checkers.traits import Tick, Traits
+from reprise.harness.records.run_names import INCLUDED, name_in_store
 from reprise.harness.run_result import (
     BrokenGuarantee,
     Guarantee,
@@ -75,9 +76,11 @@ def finding_of(cause: Cause, *, is_accepted: bool = False) -> Finding:
     )
 
 
-def link_to_run(folder: str) -> str:
-    """Return the address of a run's findings, for a page of another run in the same store."""
-    return quote("/".join(["../..", *folder.split("/")[-2:], "report.html"])) + "#findings"
+def link_to_run(run: str, included: Collection[str]) -> str:
+    """Return the address of the findings of a folder's own run, or of an `included` one."""
+    name = name_in_store(run)
+    folder = f"{INCLUDED}/{quote(name)}/" if name in included else ""
+    return f"{folder}report.html#findings"
 
 
 def breaches_of_search(shown: RunResult, link: Callable[[str], str]) -> Iterator[GuaranteeBreach]:

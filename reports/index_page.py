@@ -8,7 +8,7 @@ from __future__ import annotations
 import os
 import tomllib
 from collections import Counter
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from pathlib import Path
 from typing import Any, Literal
@@ -21,9 +21,11 @@ from reprise.harness.checkers.finding_order import finding_kinds, summary
 from reprise.harness.errors import UserMistake
 from reprise.harness.fault_names import fault_name
 from reprise.harness.migration.formats import NewerFormat
+from reprise.harness.records.cause_groups import signature_of
+from reprise.harness.records.failure_cause import signatures_of
 from reprise.harness.records.job import JOB_PAGE, Job, JobPart, stored_job
 from reprise.harness.records.night_evidence import Commit
-from reprise.harness.run_result import RunResult
+from reprise.harness.run_result import RunResult, Summary
 from reprise.harness.store import (
     NotARunFolder,
     RunFolder,
@@ -37,6 +39,8 @@ from reprise.reports.wording import counted, options_phrase, start_phrase, time_
 
 _UNFINISHED = "unfinished"
 _FAULTS_MAX = 3
+_OF_FINDINGS = ("checker", "invariant", "what", "kind", "symptom", "entry")
+"""The fields with the words of a check's finding, or of an exploration's cause."""
 
 _END_OF_TITLE = " \N{EN DASH} Reprise</title>".encode()
 """Each page of every release has this."""
@@ -68,8 +72,12 @@ class IndexRow(msgspec.Struct, frozen=True, kw_only=True):
     """What tells it from other runs of its name."""
     planted: str = ""
     """The bugs that were planted in the nodes."""
+    further_words: tuple[str, ...] = ()
+    """What else the terminal has said of it, such as its causes and the names of its bugs."""
     job: Job | None = None
     """The job that a run is part of. The row of its main run stands for the whole job."""
+    other_runs: tuple[IndexRow, ...] = ()
+    """The further runs of that job, which the list leaves out."""
 
     @property
     def parts(self) -> tuple[JobPart, ...]:
@@ -103,11 +111,20 @@ class StoreIndex:
     def rows(self) -> list[IndexRow]:
         """See `index_rows`."""
         rows = self.rows_of_folders()
-        jobs = {(row.name, row.started) for row in rows if row.parts}
+        others: dict[tuple[str, str], list[IndexRow]] = {
+            (row.name, row.started): [] for row in rows if row.parts
+        }
+        shown = []
+        for row in rows:
+            if row.job and not row.parts and (row.name, row.job.main_run) in others:
+                others[row.name, row.job.main_run].append(row)
+            else:
+                shown.append(row)
         return [
-            row
-            for row in rows
-            if row.parts or not row.job or (row.name, row.job.main_run) not in jobs
+            msgspec.structs.replace(row, other_runs=tuple(others[row.name, row.started]))
+            if row.parts
+            else row
+            for row in shown
         ]
 
     def rows_of_folders(self) -> list[IndexRow]:
@@ -212,6 +229,7 @@ def _row(store: Store, folder: RunFolder) -> IndexRow:
         options=options_phrase(results.system_options),
         about=_about(results),
         planted=planted_bug(str(results.bug), str(results.compat)),
+        further_words=_words_of_run(results),
         job=stored_job(results),
     )
     if not row.job or not row.parts:
@@ -221,8 +239,23 @@ def _row(store: Store, folder: RunFolder) -> IndexRow:
         verdict=verdict_word(row.job.valid),
         seed="",
         duration="",
+        further_words=(*row.further_words, row.remark, f"seed {row.seed}"),
         remark=row.job.reason or row.remark,
         link=f"{row.path}/{JOB_PAGE}" if (folder.path / JOB_PAGE).exists() else row.link,
+    )
+
+
+def _words_of_run(results: RunResult) -> tuple[str, ...]:
+    search = results.search or Summary()
+    groups = (*search.causes, *search.accepted, *results.accepted)
+    findings = [kind.first for kind in finding_kinds(results.checkers)]
+    return (
+        results.system,
+        *signatures_of(results),
+        *(signature_of(group).words for group in groups),
+        *(f"{found.checker}: {summary(found)} {found.meaning}" for found in findings),
+        f"{counted(search.seed_count, 'seed')} in {search.wall_s:.1f} s" if results.search else "",
+        f"{search.not_valid_count} not valid" if search.seeds_not_valid else "",
     )
 
 
@@ -247,6 +280,7 @@ class _CheckResults(msgspec.Struct):
     file: str = ""
     wall_s: float = -1.0
     evidence: list[dict[str, Any]] = []
+    causes: list[dict[str, Any]] = []
 
 
 def _check(store: Store, path: Path) -> IndexRow:
@@ -263,17 +297,34 @@ def _check(store: Store, path: Path) -> IndexRow:
         name=path.parent.parent.name,
         started=path.parent.name,
         remark=str(evidence[0].get("what", "") or results.file),
+        further_words=(results.file, *_texts([*evidence, *results.causes], _OF_FINDINGS)),
         link=str(report.relative_to(store.root)) if report.exists() else "",
     )
 
 
+def _texts(records: Iterable[dict[str, Any]], fields: Sequence[str]) -> list[str]:
+    return [str(record[name]) for record in records for name in fields if record.get(name)]
+
+
+class _Named(msgspec.Struct):
+    """The words for a bug or a cause of a night. The rest is long, and is skipped unread."""
+
+    name: str = ""
+    title: str = ""
+    signature: str = ""
+    what: str = ""
+    is_history: bool = False
+
+
 class _NightResults(msgspec.Struct):
-    """What a row needs of a night's results. Their causes are long, and are skipped unread."""
+    """What a row needs of a night's results."""
 
     ended: bool = False
     counts: dict[str, int] = {}
     entries: list[dict[str, Any]] = []
     commits: list[Any] = []
+    bugs: list[_Named] = []
+    causes: list[_Named] = []
 
 
 def _night(store: Store, path: Path) -> IndexRow:
@@ -289,6 +340,7 @@ def _night(store: Store, path: Path) -> IndexRow:
     verdict = "invalid" if bad else "unknown" if proves_nothing else "valid"
     page = path.with_name("index.html")
     entries = [entry for entry in results.entries if entry.get("grade") == "failed"]
+    named = [one for one in (*results.bugs, *results.causes) if not one.is_history]
     return IndexRow(
         kind="night",
         verdict=verdict if results.ended else _UNFINISHED,
@@ -297,6 +349,10 @@ def _night(store: Store, path: Path) -> IndexRow:
         commits=_commits(results.commits),
         planted=", ".join(str(entry["planted"]) for entry in entries if entry.get("planted")),
         remark=", ".join(f"{count} {grade}" for grade, count in counts.items()),
+        further_words=(
+            *_texts(results.entries, ["name"]),
+            *(f"{one.name} {one.title} {one.signature} {one.what}" for one in named),
+        ),
         link=str(page.relative_to(store.root)) if page.exists() else "",
     )
 

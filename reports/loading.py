@@ -12,6 +12,9 @@ from reprise.cluster.trace import Reported
 from reprise.cluster.worlds.activity import ACTIVITY, Activity
 from reprise.harness.records.coverage_files import coverage_file
 from reprise.harness.records.explanation import read_explanation
+from reprise.harness.records.run_copies import include_run
+from reprise.harness.records.run_names import included_in, name_in_store
+from reprise.harness.run_result import Summary
 from reprise.harness.store import RunFolder
 from reprise.reports.node_log import NodeLog
 from reprise.reports.page import ReportData
@@ -32,6 +35,7 @@ def read_run(folder: RunFolder) -> ReportData:
         activity=_activity(folder),
         explanation=read_explanation(folder.path),
         short_stories=[*short_stories(folder)],
+        included=included_in(folder.path),
     )
 
 
@@ -52,7 +56,23 @@ def _activity(folder: RunFolder) -> Activity | None:
 
 
 def write_report(folder: RunFolder) -> None:
-    """Write the report of a run into its folder, and the coverage of its search if there is one."""
+    """Write the report of a run into its folder, with the coverage and the other runs of its search
+    if it stands for one.
+    """
+    search = folder.read_results().search or Summary()
+    # A page for a run that was cut off is not worth more time after the budget.
+    cut_off = {group["run"] for group in search.set_aside if group["outcome"] == "cut_off"}
+    for run in search.kept_runs:
+        # The store may have been moved.
+        other = RunFolder(folder.path.parent.parent / name_in_store(run))
+        if other.path != folder.path and other.results.exists():
+            if not other.report.exists() and run not in cut_off:
+                _write_pages(other)
+            include_run(folder.path, other.path)
+    _write_pages(folder)
+
+
+def _write_pages(folder: RunFolder) -> None:
     from reprise.reports.coverage_page import write_coverage_page  # noqa: PLC0415 - imports jinja2
     from reprise.reports.page import render  # noqa: PLC0415
 

@@ -286,11 +286,9 @@ def _past(plan: NightPlan, night: NightFolder) -> list[PastNight]:
             break
         if other.path.name < night.path.name and other.results.exists():
             try:
-                past = past_of(other.read_results())
+                found.append(past_of(other.read_results()))
             except (msgspec.MsgspecError, KeyError) as error:
                 raise UserMistake(f"{other.results} is damaged: {error}; remove it") from None
-            # The store may have been moved since.
-            found.append(msgspec.structs.replace(past, index=str(other.index)))
     return found
 
 

@@ -64,14 +64,11 @@ class NightRow(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class PastNight(msgspec.Struct, frozen=True, kw_only=True):
-    """An earlier nightly run: its start time, number of entries by grade, grade of each entry, and
-    index page.
-    """
+    """An earlier nightly run: its start time, number of entries by grade, and grade of each."""
 
     started: str
     counts: dict[str, int]
     grades: dict[str, str]
-    index: str
     code: str = ""
     operations: dict[str, int] = {}
     """Entry -> how many operations have succeeded, if all its runs were valid."""
@@ -153,7 +150,6 @@ def past_of(results: Mapping[str, Any]) -> PastNight:
         started=results["started"],
         counts=results["counts"],
         grades={entry["name"]: entry["grade"] for entry in results["entries"]},
-        index=results["index"],
         code=results["code"],
         operations={
             entry["name"]: sum(run.get("all_operations", 0) for run in entry["runs"])

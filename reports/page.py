@@ -7,8 +7,8 @@ searched without a script.
 
 import os
 import sys
-from collections.abc import Mapping, Sequence
-from functools import cache
+from collections.abc import Callable, Collection, Mapping, Sequence
+from functools import cache, partial
 from pathlib import Path
 from typing import Any, Final
 from zlib import crc32
@@ -16,6 +16,7 @@ from zlib import crc32
 import msgspec
 from jinja2 import Environment, FileSystemBytecodeCache, FileSystemLoader, StrictUndefined
 
+from reprise.cluster.command_name import for_any_folder
 from reprise.cluster.node_names import first_service
 from reprise.cluster.trace import Event
 from reprise.cluster.worlds.activity import Activity
@@ -97,7 +98,7 @@ class ReportData(msgspec.Struct, frozen=True, kw_only=True):
     `results` is the content of results.json. `history` is in index order, `trace` in time order;
     both may be empty. `scenario` is the text of scenario.toml. `coverage` says whether the page
     coverage.html is beside this one. `logs` are read while the page is made. Only a simulated
-    system has an `activity`.
+    system has an `activity`. `included` names the other runs that its folder has.
     """
 
     results: RunResult
@@ -109,6 +110,7 @@ class ReportData(msgspec.Struct, frozen=True, kw_only=True):
     activity: Activity | None = None
     explanation: Explanation = Explanation()
     short_stories: Sequence[ShortStory] = ()
+    included: Collection[str] = ()
 
     @property
     def context(self) -> FindingContext:
@@ -147,6 +149,7 @@ def render(data: ReportData) -> str:
     idle = idle_facts_of_raft(results.facts) if results.system else []
     violations = found if results.valid is False else []
     stories = [story for card in violations if (story := story_chart(card))]
+    link = partial(link_to_run, included=data.included)
     return render_template(
         "report.html",
         verdict=verdict_word(results.valid),
@@ -154,16 +157,15 @@ def render(data: ReportData) -> str:
         headline=headline(results, found, len(evidence), needed, data.explanation.needed_faults),
         short_stories=data.short_stories,
         scope=_scope(results),
-        job=stored_job(results),
-        job_page=JOB_PAGE,
+        **_of_job(results),
         is_thin=results.valid is True and bool(results.search and results.search.thin),
         proved=guarantees([of_all_seeds(results)]),
-        standing=_standing(results, shown[: len(found)]),
+        standing=_standing(results, shown[: len(found)], link),
         faults=faults_phrase([of_all_seeds(results)]),
         window=window_of([of_all_seeds(results)]),
         slowed=slowdown_phrase(results),
         planted=planted_bug(str(results.bug), str(results.compat)),
-        **_of_search(results),
+        **_of_search(results, link),
         **_of_crash(results),
         **_of_findings(results, found),
         seed=results.seed,
@@ -197,7 +199,9 @@ def render(data: ReportData) -> str:
     )
 
 
-def _standing(results: RunResult, shown: Sequence[Incident]) -> GuaranteeStatus:
+def _standing(
+    results: RunResult, shown: Sequence[Incident], link: Callable[[str], str]
+) -> GuaranteeStatus:
     """Return the guarantees of a run that has not passed, and of its search."""
     if results.valid is True:
         return GuaranteeStatus()
@@ -221,7 +225,7 @@ def _standing(results: RunResult, shown: Sequence[Incident]) -> GuaranteeStatus:
         for found in violations_in(results)
     ]
     if search := results.search:
-        breaches += breaches_of_search(results, lambda run: link_to_run(run) if run else "#search")
+        breaches += breaches_of_search(results, lambda run: link(run) if run else "#search")
         results = results.replace(facts={**results.facts, **search.facts})
     return standing_of([results], breaches)
 
@@ -247,7 +251,13 @@ def _of_crash(results: RunResult) -> dict[str, Any]:
     }
 
 
-def _of_search(results: RunResult) -> dict[str, Any]:
+def _of_job(results: RunResult) -> dict[str, Any]:
+    """Return the job of a run, and its page if that is in the same folder."""
+    job = stored_job(results)
+    return {"job": job, "job_page": JOB_PAGE if job and job.main_run == results.started else ""}
+
+
+def _of_search(results: RunResult, link: Callable[[str], str]) -> dict[str, Any]:
     """Return what the page shows of the search that its run stands for."""
     search = results.search
     return {
@@ -256,7 +266,7 @@ def _of_search(results: RunResult) -> dict[str, Any]:
         "group_phrase": group_phrase,
         "crash_windows": windows_to_show(search.causes) if search else [],
         "window_phrase": window_phrase,
-        "link_to_run": link_to_run,
+        "link_to_run": link,
         "tested": table_of(search, results) if search else None,
         "states": states_phrase(search) if search else "",
         "happened": happened_phrase(search.happened) if search else "",
@@ -293,6 +303,7 @@ def environment() -> Environment:
         after_meaning,
         badge_of,
         counted,
+        for_any_folder,
         signature_of,
         summary,
         verdict_word,

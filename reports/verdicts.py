@@ -4,7 +4,6 @@ pass to count), and the commands that repeat and shrink it.
 The headline of a failed run is its first finding, in the words of the checker that made it.
 """
 
-import re
 import shlex
 from collections.abc import Sequence
 from pathlib import Path
@@ -13,6 +12,7 @@ from typing import Final
 from reprise.cluster.command_name import REPRISE, as_called
 from reprise.cluster.node_names import first_service
 from reprise.harness.checkers.finding_order import after_meaning
+from reprise.harness.records.run_names import from_name_on
 from reprise.harness.run_result import RunResult
 from reprise.harness.verdict import OWN, Stimulus
 from reprise.reports.accounts import lack_phrase
@@ -22,8 +22,6 @@ from reprise.reports.incidents import accepted_phrase
 from reprise.reports.wording import counted, fact_name
 
 _FAULTS_NAMED: Final = 3
-_STORED_RUN: Final = re.compile(r"(/|/.*/)([^/]+/\d{8}T\d{6}[^/]*(?:/.*)?)")
-"""The absolute path of a run, or of a file in it: its folder is named after the start time."""
 
 
 def stimuli(results: RunResult) -> list[Stimulus]:
@@ -99,20 +97,21 @@ def badge_of(planted: str) -> str:
 
 
 def portable_command(command: str) -> str:
-    """Return a stored `command` as it works in the current folder.
+    """Return a stored `command` with the shortest paths that find its runs from the current folder.
 
-    Runs are named relative to the store, so that it also works beside a copy of the store.
+    Elsewhere these find a copy of the run by its name, see `harness.records.run_names`.
     """
     try:
         arguments = shlex.split(command)
     except ValueError:
         return command
-    runs = [_STORED_RUN.fullmatch(word) for word in arguments]
-    arguments = [run[2] if run else word for word, run in zip(arguments, runs, strict=True)]
-    if store := next((Path(run[1]) for run in runs if run), None):
-        store = store.relative_to(Path.cwd()) if store.is_relative_to(Path.cwd()) else store
-        arguments += [] if store == Path("store") else ["--store", str(store)]
-    return as_called(shlex.join(arguments))
+    here = f"{Path.cwd()}/"
+    return as_called(
+        shlex.join(
+            word.removeprefix(here).removeprefix("store/") if from_name_on(word) else word
+            for word in arguments
+        )
+    )
 
 
 def reproduce_command(results: RunResult) -> str:

@@ -4,8 +4,8 @@ processes. The run or search in each world is a *part*.
 It has the lines that the console prints, and links the report of each part.
 """
 
-import os
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
+from functools import partial
 from itertools import zip_longest
 from pathlib import Path
 from typing import NamedTuple
@@ -14,6 +14,8 @@ from reprise.cluster.atomic_files import write_atomically
 from reprise.harness.checkers.checker import UNKNOWN, verdict_word
 from reprise.harness.records.job import JOB_PAGE, JobPart, job_of, main_part
 from reprise.harness.records.night_evidence import Commit
+from reprise.harness.records.run_copies import include_run
+from reprise.harness.records.run_names import included_in
 from reprise.harness.run_result import Guarantee, Summary
 from reprise.reports.catalogue import keys_and_gaps, window_of
 from reprise.reports.fault_counts import faults_phrase
@@ -38,26 +40,32 @@ class WorldPart(NamedTuple):
     reproduce: str
     shrink: str
     link: str
-    link_from_latest: str
-    """A browser does not know that ``STORE/latest`` leads one folder deeper."""
 
 
 def write_worlds_page(summaries: Sequence[Summary], world_labels: Sequence[str]) -> str:
-    """Write the page into the folder of each run; return that of the main run, or ``""``.
+    """Write the page into the folder of the main run, which gets all other runs with their reports.
+    Return its path, or ``""`` if no part has a run.
 
     `world_labels` say what was to run in each world. After an interrupt there are fewer
     `summaries`.
     """
-    for folder in [Path(run) for summary in summaries for run in summary.kept_runs]:
-        write_atomically(folder / JOB_PAGE, _render(summaries, world_labels, folder).encode())
-    main = main_part(summaries)
-    return str(Path(main.run, JOB_PAGE)) if main.run else ""
+    if not (main := main_part(summaries).run):
+        return ""
+    for run in {run for summary in summaries for run in summary.kept_runs} - {main}:
+        Path(run, JOB_PAGE).unlink(missing_ok=True)  # it was the main run until a later part ended
+        include_run(Path(main), Path(run))
+    link = partial(link_to_run, included=included_in(Path(main)))
+    page = Path(main, JOB_PAGE)
+    write_atomically(page, _render(summaries, world_labels, link).encode())
+    return str(page)
 
 
-def _render(summaries: Sequence[Summary], world_labels: Sequence[str], folder: Path) -> str:
+def _render(
+    summaries: Sequence[Summary], world_labels: Sequence[str], link: Callable[[str], str]
+) -> str:
     job, main = job_of(summaries, world_labels), main_part(summaries)
     parts = [
-        _part(summary or Summary(), part, folder)
+        _part(summary or Summary(), part, link)
         for summary, part in zip_longest(summaries, job.parts)
     ]
     verdict = verdict_word(job.valid)
@@ -74,7 +82,7 @@ def _render(summaries: Sequence[Summary], world_labels: Sequence[str], folder: P
         proved=guarantees(summaries) if job.valid is True else [],
         standing=GuaranteeStatus()
         if job.valid is True
-        else job_standing(all_parts, world_labels, link_to_run),
+        else job_standing(all_parts, world_labels, link),
         faults=faults_phrase(summaries),
         rollbacks=rollbacks_phrase(summaries),
         explained=explained(main.workload, main.system),
@@ -92,8 +100,7 @@ def _render(summaries: Sequence[Summary], world_labels: Sequence[str], folder: P
     )
 
 
-def _part(summary: Summary, part: JobPart, folder: Path) -> WorldPart:
-    latest = folder.parent.parent / "latest"
+def _part(summary: Summary, part: JobPart, link: Callable[[str], str]) -> WorldPart:
     return WorldPart(
         place=part.place,
         verdict=verdict_word(part.valid),
@@ -102,6 +109,5 @@ def _part(summary: Summary, part: JobPart, folder: Path) -> WorldPart:
         faults=faults_phrase([summary]),
         reproduce="" if part.valid is True else reproduce_command(summary),
         shrink=shrink_command(summary),
-        link=os.path.relpath(summary.report, folder) if summary.run else "",
-        link_from_latest=os.path.relpath(summary.report, latest) if summary.run else "",
+        link=link(summary.run).removesuffix("#findings") if summary.run else "",
     )

@@ -129,6 +129,7 @@ NEEDS: dict[str, Callable[[], str | None]] = {
     "etcd": _program("etcd"),
     "etcdctl": _program("etcdctl"),
     "ext4": _loop("mkfs.ext4"),
+    "firefox": _program("firefox-esr"),
     "fuse": _fuse,
     "gdb": _program("gdb"),
     "git-lfs": _program("git-lfs"),

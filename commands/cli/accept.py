@@ -25,10 +25,11 @@ def command(name: str, ticket: str, plan: Path | None, store: Path) -> int:
     The next night calls it accepted, and does not fail for it.
     """
     from reprise.commands.campaign.named_bugs.accepting import accept_bug
-    from reprise.commands.campaign.named_bugs.lookup import bug_named
+    from reprise.commands.campaign.named_bugs.lookup import bug_named, store_of_bug
     from reprise.commands.cli.fitting import from_here
     from reprise.harness.history.shown import printable
 
+    store = store_of_bug(store, name)
     for file, lines in accept_bug(bug_named(store, name), store, plan, ticket).items():
         heading = f"added to {file}:" if lines else f"{file} has accepted {name} already"
         click.echo(printable("\n  ".join([from_here(heading), *lines])))

@@ -4,11 +4,10 @@ single file.
 
 from __future__ import annotations
 
-import shlex
 import sys
 import time
 from collections.abc import Iterator, Sequence
-from contextlib import AbstractContextManager, contextmanager, nullcontext
+from contextlib import AbstractContextManager, ExitStack, contextmanager, nullcontext
 from functools import cache
 from itertools import count
 from pathlib import Path
@@ -18,8 +17,9 @@ from typing import Any, BinaryIO, Final
 import click
 import msgspec
 
-from reprise.cluster.command_name import CALLED
+from reprise.cluster.command_name import stored_command
 from reprise.commands.cli.exit_codes import Exit, exit_for
+from reprise.commands.cli.find_run import StoredPath
 from reprise.commands.cli.help_page import Command
 from reprise.commands.cli.parameter_types import DURATION, LIST_OR_NOTHING
 from reprise.harness.checkers.checker import merge_valid
@@ -33,6 +33,9 @@ STANDARD_INPUT: Final = Path("-")
 PIPED_BYTES_MAX: Final = 1 << 32
 """Maximum size of a history from standard input or a pipe, which is copied to a file."""
 
+KEPT_BYTES_MAX: Final = 64_000_000
+"""Maximum size of a history that has not passed, of which the folder of its report gets a copy."""
+
 
 @click.command(
     name="check",
@@ -41,7 +44,7 @@ PIPED_BYTES_MAX: Final = 1 << 32
     common="--model --consistency-models --independent --format --json",
 )
 @click.argument(
-    "files", nargs=-1, required=True, metavar="FILE...", type=click.Path(path_type=Path)
+    "files", nargs=-1, required=True, metavar="FILE...", type=StoredPath(path_type=Path)
 )
 @click.option(
     "-m",
@@ -198,9 +201,11 @@ def command(files: tuple[Path, ...], json: bool, quiet: bool, **values: Any) -> 
         on_compilation(_print_compiling)
     all_results: list[CheckResult] = []
     worst = Exit.VALID
+    copies = click.get_current_context().with_resource(ExitStack())
     for path in files:
         try:
-            with providing_compiler(fetch_compiler), _regular_file(path) as file:
+            file = copies.enter_context(_regular_file(path))
+            with providing_compiler(fetch_compiler):
                 checked = check(file, options)
         except Exception as error:
             if len(files) == 1:
@@ -220,7 +225,7 @@ def command(files: tuple[Path, ...], json: bool, quiet: bool, **values: Any) -> 
             click.echo(result_line(checked.results))
         else:
             print_check(checked.results)
-        page = _write_report(checked, path, values, files)
+        page = _write_report(checked, path, file, values, files)
         if page is not None and len(files) == 1:
             click.echo(from_here(f"  report: {page}"))
     valid = merge_valid([results.valid for results in all_results])
@@ -286,22 +291,29 @@ def _stream(path: Path) -> AbstractContextManager[BinaryIO]:
 
 
 def _write_report(
-    checked: Any, path: Path, values: dict[str, Any], files: Sequence[Path]
+    checked: Any, path: Path, readable: Path, values: dict[str, Any], files: Sequence[Path]
 ) -> Path | None:
     """Write the report of a file, if one is wanted, and return its path. If that fails, print a
-    warning: the verdict stands without it.
+    warning: the verdict stands without it. `readable` has the content of `path`.
     """
-    from reprise.commands.cli.check_file import write_check_report
+    from reprise.commands.cli.check_file import keep_history, write_check_report
     from reprise.harness.formats.catalogue import find_history
+    from reprise.reports.verdicts import portable_command
 
     folder = None
     try:
         folder = _report_folder(path, values, files)
         if folder is None:
             return None
-        called = f"{CALLED} {shlex.join(sys.argv[1:])}"
         source = find_history(path) if path.is_dir() else path
         is_new = values["out"] is None
+        history = source if readable == path else readable
+        if is_new and checked.results.valid is not True and _is_small_file(history):
+            named = keep_history(history, folder)
+        else:
+            named = path if path == STANDARD_INPUT else path.absolute()
+        words = [str(named) if Path(word) == path else word for word in sys.argv[1:]]
+        called = portable_command(stored_command(*words))
         return write_check_report(checked, folder, called, source=source, is_new=is_new)
     except UserMistake as mistake:
         location, reason = folder, str(mistake)
@@ -311,6 +323,10 @@ def _write_report(
         location, reason = folder, "not enough memory"
     click.echo(f"reprise: warning: no report was written to {location}: {reason}", err=True)
     return None
+
+
+def _is_small_file(history: Path) -> bool:
+    return history.is_file() and history.stat().st_size <= KEPT_BYTES_MAX
 
 
 def _check_options(values: dict[str, Any]) -> Any:

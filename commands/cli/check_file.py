@@ -293,6 +293,14 @@ def write_check_report(
     return folder / _PAGE
 
 
+def keep_history(history: Path, folder: Path) -> Path:
+    """Copy a history into the folder of its report, so that this can be sent; return the copy."""
+    copy = folder.absolute() / "checked" / history.name
+    copy.parent.mkdir(parents=True, exist_ok=True)
+    write_atomically(copy, history.read_bytes(), mode_like(history))
+    return copy
+
+
 def _report_files(checked: CheckedFile, command: str) -> dict[str, bytes]:
     """Return the files of a report by their names. The page comes last, as it needs the others."""
     from reprise.reports.check_page import FINDINGS_MAX, render_check

@@ -1,12 +1,13 @@
 """Find a run by its path, its name in the store or the name of its bug, and choose a cause.
 
-Pages name runs relative to the store (``registry/20261224T012723.591Z``), so that their commands
-work on any machine that has a copy of it.
+Pages name runs relative to the store (``registry/20261224T012723.591Z``), and that name also
+finds a folder that was sent to another machine.
 """
 
 from __future__ import annotations
 
 import os
+from itertools import chain
 from pathlib import Path
 from typing import Any, NamedTuple
 
@@ -21,12 +22,17 @@ cause_option = click.option(
 
 
 def find_run_path(path: Path, store: Path = Path("store")) -> Path:
-    """Return the first that exists of `path`, the same in `store`, in `store` as the folder of a
-    nightly run, and in the usual store, to which a run of another one may have been copied; else
-    `path`.
+    """Return `path` if it exists, and otherwise the run of the same name: in `store`, in `store` as
+    the folder of a nightly run, in the usual store, or in a folder that was sent here; else `path`.
     """
-    candidates = (path, store / path, store / "runs" / path, "store" / path)
-    return next(filter(os.path.exists, candidates), path)
+    if os.path.exists(path):  # noqa: PTH110 - it raises nothing
+        return path
+    from reprise.harness.records.run_names import INCLUDED, from_name_on, places_around
+
+    named = from_name_on(str(path))
+    in_stores = [top / (named or path) for top in (store, store / INCLUDED, Path("store"))]
+    sent = places_around(named, Path.cwd()) if named else ()
+    return next(filter(os.path.exists, chain(in_stores, sent)), path)
 
 
 class ChosenRun(NamedTuple):
@@ -47,8 +53,9 @@ def chosen_run(run: Path, store: Path, cause: str | None = None) -> ChosenRun:
 
     if os.path.lexists(run) or not NAME.fullmatch(str(run)):
         return ChosenRun(run, run, cause)
-    from reprise.commands.campaign.named_bugs.lookup import bug_named, reproducer_of
+    from reprise.commands.campaign.named_bugs.lookup import bug_named, reproducer_of, store_of_bug
 
+    store = store_of_bug(store, str(run))
     bug = bug_named(store, str(run))
     whole, smallest, own_cause = reproducer_of(bug, store)
     return ChosenRun(whole, whole if cause else smallest, cause or own_cause or None, bug.names[0])

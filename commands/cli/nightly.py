@@ -68,7 +68,8 @@ def command(
             with naming_the_line(plan, text):
                 loaded, built = build_and_load(plan, text, accepting, say)
             night = begin_night(loaded, store, print_notice)
-            note_plan_place(store, name, plan, accepting["accept"])
+            for folder in (store, night.path):  # the night may be sent alone
+                note_plan_place(folder, name, plan, accepting["accept"])
             announcer.summary = night.summary
             output = NightOutput(partial(progress, quiet=quiet), print_notice, ENTRY_OUTPUT)
             run_night(loaded, built, night, scheduler, output)

@@ -106,7 +106,8 @@ def finish(summary: Summary, *, quiet: bool, verbose: bool = False, all_runs: bo
     groups = [*summary.causes, *summary.violations, *summary.accepted, *others]
     windows = [window for group in summary.causes for window in windows_in(group)]
     runs = [summary.run, *(group["run"] for group in groups), *(window.run for window in windows)]
-    for run in [*dict.fromkeys(filter(None, runs))][:PAGES_MAX]:
+    # The run of the summary comes last, since its folder gets the pages of the others.
+    for run in reversed([*dict.fromkeys(filter(None, runs))][:PAGES_MAX]):
         write_report(open_run(Path(run)))
     if not quiet:
         print_summary(summary, verbose=verbose, all_runs=all_runs)

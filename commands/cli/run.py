@@ -40,6 +40,7 @@ from reprise.commands.cli.output import (
     print_job_verdict,
     print_json,
     print_notice,
+    print_summary,
     print_worlds,
 )
 from reprise.commands.cli.parameter_types import LIST
@@ -214,10 +215,9 @@ def _in_each_world(scenarios: list[Scenario], request: CommandRequest) -> list[S
                 break
             if len(summaries) < len(scenarios):
                 # If this process is killed now, the parts so far must not stand as a pass.
-                _store_job(store, summaries, world_labels)
-                finish(summary, quiet=True)
+                _write_pages(store, summaries, world_labels, is_job=True)
     finally:
-        page = _store_job(store, summaries, world_labels) if is_job else ""
+        page = _write_pages(store, summaries, world_labels, is_job=is_job)
         _report(summaries, world_labels, page, request)
     return summaries
 
@@ -229,25 +229,31 @@ def _seeds_phrase(summary: Summary) -> str:
     return f"{invalid} of {seeds}" if 0 < invalid < summary.seed_count else seeds
 
 
-def _store_job(store: Store, summaries: list[Summary], world_labels: list[str]) -> str:
-    """Store the job as it stands, and return the path of its page."""
+def _write_pages(
+    store: Store, summaries: list[Summary], world_labels: list[str], *, is_job: bool
+) -> str:
+    """Write the report of each run. Store a job as it stands, and return the path of its page."""
     from reprise.reports.worlds_page import write_worlds_page
 
-    store_job(store, summaries, world_labels)
-    return write_worlds_page(summaries, world_labels)
+    if is_job:
+        store_job(store, summaries, world_labels)
+    for summary in summaries:
+        if summary.run:
+            finish(summary, quiet=True)
+    return write_worlds_page(summaries, world_labels) if is_job else ""
 
 
 def _report(
     summaries: list[Summary], world_labels: list[str], page: str, request: CommandRequest
 ) -> None:
-    """Write the report of each run, and print the verdict. Only a job has a `page`."""
+    """Print the verdict. Only a job has a `page`."""
     from reprise.commands.cli.world_comparison import compare, print_comparison
 
     silent = request.json and request.quiet
     together = bool(page) and not request.verbose
     for summary in summaries:
-        if summary.run:
-            finish(summary, quiet=silent or together, verbose=request.verbose)
+        if summary.run and not (silent or together):
+            print_summary(summary, verbose=request.verbose)
     if silent or not page:
         return
     if together:

@@ -2,7 +2,7 @@
 real processes. It has one verdict.
 
 Each world is a *part* with a run of its own. The results of each of these runs hold the `Job`, so
-that any of their reports can show the whole.
+that any of their reports can give its verdict.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from reprise.harness.run_result import RunResult, Summary
 from reprise.harness.store import RunFolder, Store
 
 JOB_PAGE: Final = "summary.html"
-"""The page of a job, in the folder of each of its runs."""
+"""The page of a job, in the folder of its main run."""
 
 _WORST_FIRST: Final = (False, UNKNOWN, True)
 

@@ -30,12 +30,12 @@ from reprise.harness.records.night_folder import NightFolder
 from reprise.harness.records.night_progress import RunLine
 from reprise.harness.records.night_sightings import (
     explored_files,
-    name_in_store,
     options_in,
     program_parts,
     seen_from,
     seen_in_exploration,
 )
+from reprise.harness.records.run_names import name_in_store
 from reprise.harness.store import RunFolder
 from reprise.harness.toml_reader import parse_toml
 

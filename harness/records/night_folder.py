@@ -1,7 +1,7 @@
 """The folder of a nightly run: its plan, its journal, and the results of its entries.
 
     STORE/nights/<plan>/<start time>/
-        plan.toml  journal.jsonl  build.txt
+        plan.toml  plan.json  journal.jsonl  build.txt
         steps/<number>/   log.txt, one JSON file per finished run, the finished seeds of a search,
                           and what the runs have shown about causes (`night_memory`)
         origins.json      the guilty changes that it has found (`night_blame`)
@@ -21,7 +21,6 @@ import re
 from collections.abc import Iterator
 from contextlib import contextmanager
 from datetime import datetime, timedelta
-from itertools import takewhile
 from pathlib import Path
 from typing import Any
 
@@ -40,8 +39,8 @@ from reprise.harness.records.night_progress import (
     RunLine,
     fold,
 )
-from reprise.harness.records.project import COPIES
-from reprise.harness.store import link_or_copy, link_tree
+from reprise.harness.records.run_copies import include_run
+from reprise.harness.records.run_names import INCLUDED
 
 START_FORMAT = "%Y%m%dT%H%M%SZ"
 """Of the name of a night's folder."""
@@ -76,7 +75,7 @@ class NightFolder:
         self.summary = path / "summary.txt"
         self.results = path / "results.json"
         self.tracing = path / "origins.json"
-        self.runs = path / "runs"
+        self.runs = path / INCLUDED
 
     @property
     def store(self) -> Path:
@@ -109,7 +108,7 @@ class NightFolder:
 
     def include(self, run: Path) -> None:
         """Add a run folder, see `copy_run`."""
-        copy_run(run, self.runs / run.parent.name / run.name)
+        include_run(self.path, run)
 
     @contextmanager
     def writing(self) -> Iterator[Journal]:
@@ -126,27 +125,6 @@ class Journal:
 
     def write(self, line: JournalLine) -> None:
         append_whole(self._file, msgspec.json.encode(line) + b"\n")
-
-
-def copy_run(run: Path, folder: Path) -> None:
-    """Put the files of a run into `folder`, without those of its nodes. They are links, which take
-    no space, where the file system has them.
-    """
-    for file in run.rglob("*"):
-        name = file.relative_to(run)
-        of_a_node = "nodes" in takewhile(lambda part: part != COPIES, name.parts)
-        copy = folder / name
-        if name.parts[0].startswith("cause-"):  # an image needs its links and empty folders
-            if len(name.parts) == 1 and not copy.exists():
-                link_tree(file, copy)
-            continue
-        if of_a_node or file.is_symlink() or not file.is_file():
-            continue
-        if copy.exists() and copy.samefile(file):
-            continue
-        copy.parent.mkdir(parents=True, exist_ok=True)
-        copy.unlink(missing_ok=True)
-        link_or_copy(file, copy)
 
 
 def open_night(

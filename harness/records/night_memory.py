@@ -31,7 +31,8 @@ from reprise.harness.records.night_blame import Tracing
 from reprise.harness.records.night_bugs import bugs_after_night, with_bugs
 from reprise.harness.records.night_causes import CauseMemory, KnownCause
 from reprise.harness.records.night_evidence import Observation
-from reprise.harness.records.night_folder import NightFolder, copy_run, nights_of
+from reprise.harness.records.night_folder import NightFolder, nights_of
+from reprise.harness.records.run_copies import copy_run
 from reprise.harness.toml_reader import NotToml, parse_toml
 
 RECHECK, OWN_RUNS, RATES, FIXES = "1-reproducers", "2-runs", "3-rates", "4-fixes"

@@ -23,11 +23,6 @@ SCENARIO_KEYS: Final = {"bug": "", "compat": "", "zeros": True}
 """The keys of a scenario that count as options of the program, with their defaults."""
 
 
-def name_in_store(run: str | Path) -> str:
-    """Return the folder of a run relative to the store, which may have been moved since."""
-    return "/".join(Path(run).parts[-2:])
-
-
 def options_in(scenario: Mapping[str, Any]) -> dict[str, Any]:
     """Return `TestedProgram.options` for the keys of a scenario."""
     keys = {name: scenario.get(name, default) for name, default in SCENARIO_KEYS.items()}

@@ -160,7 +160,7 @@ function defaultMoment(stories) {
 function connectButtons(view, choice, stories) {
   const showStory = (story) => {
     view.showStory(story);
-    choice.select({ ...momentOfStory(story), anchor: "charts" });
+    choice.select({ ...momentOfStory(story), anchor: "charts", isJump: true });
   };
   const words = document.getElementById("window");
   view.followers.push(() => { words.textContent = `${seconds(view.left, view.span / 1000)} to ${seconds(view.right, view.span / 1000)}` + (view.span < view.end ? ` of ${duration(view.end)}` : ""); });
@@ -171,8 +171,8 @@ function connectButtons(view, choice, stories) {
       const chosen = stories.find((one) => one.number === Number(button.dataset.card));
       if (chosen) view.showStory(chosen);
       else view.focus(Number(button.dataset.at));
-      choice.select({ ...momentOfButton(button), anchor: "charts" });
-      document.getElementById("charts").scrollIntoView();
+      choice.select({ ...momentOfButton(button), anchor: "charts", isJump: true });
+      goTo(document.getElementById("charts"));
     });
   }
 }
@@ -194,9 +194,10 @@ async function main() {
   const faultNames = new Map(Object.entries(raw.fault_names));
   const bands = raw.bands.map((band) => ({ ...band, name: faultNames.get(band.label) ?? band.label }));
   const panels = addPanels(stage, view, choice, { raw, operations, bands, counts });
-  const overlays = { tip: document.getElementById("tip"), hair: addOverlay(stage, "hair"), range: addOverlay(stage, "range") };
+  const overlays = { hair: addOverlay(stage, "hair"), range: addOverlay(stage, "range") };
   listen(stage, view, panels, choice, overlays);
   listenToKeys(stage, view);
+  connectTips(stage, panels, choice, operations);
   followMoment(stage, panels[0], choice, raw.stories);
   connectButtons(view, choice, raw.stories);
 
@@ -204,7 +205,6 @@ async function main() {
   connectFilter(choice, operations.keys.names);
   connectShortcuts();
   choice.select(defaultMoment(raw.stories));
-  new Address(choice, storyLines, raw.end_us).connect();
   // An observer also reports the first size, and to draw a long run twice takes time.
   let drawnWidth = stage.clientWidth;
   new ResizeObserver(() => {
@@ -213,8 +213,9 @@ async function main() {
   }).observe(stage);
   matchMedia("(prefers-color-scheme: dark)").addEventListener("change", () => view.changed());
 
-  view.redraw();
   document.getElementById("counts").textContent = countWords(counts);
+  // This draws the charts, and only then goes to a place, which they move.
+  new Address(choice, view, storyLines).connect();
   window.REPRISE = Object.assign(counts, { view });
   window.DONE = true;
 }

@@ -134,9 +134,15 @@ function entryCell(log, [first, last], descriptions, choice) {
   if (description) cell.title += `\nAt its first apply: ${description}`;
   entry.append(term ?? "?");
   entry.dataset.index = first;
+  entry.tabIndex = 0;
+  const explain = ({ left, top }) => showTip(cell.title.split("\n"), left, top);
+  entry.addEventListener("focus", () => explain(entry.getBoundingClientRect()));
+  entry.addEventListener("keydown", (event) => { if (event.key === "Enter") entry.click(); });
   entry.addEventListener("click", () => {
+    const box = entry.getBoundingClientRect();
     const at = timeOfApply(replica, first, term, choice.moment.at);
     if (at !== undefined) choice.select({ at, node: replica.node, group: replica.group });
+    explain(box);
   });
   return cell;
 }
@@ -145,7 +151,7 @@ function logRow(log, cells) {
   const { node, group } = log.replica;
   const marks = Object.keys(LOG_MARKS).map((name) => `${name} ${log[name]}`);
   const entries = tag("div", "entries", ...cells);
-  entries.setAttribute("role", "img");
+  entries.setAttribute("role", "group");
   entries.setAttribute("aria-label", [...marks, `last ${log.last}`].join(", "));
   const name = tag("div", "whose", tag("b", "", node), " ", STATE_WORDS[log.role] ?? log.role);
   const row = tag("div", log.isOld ? "replica old" : "replica", name, entries, tag("p", "", logWords(log)));

@@ -117,7 +117,8 @@ class Panel {
 }
 
 function ticks(pen) {
-  const wanted = pen.span / Math.max(2, (pen.width - GUTTER) / 110);
+  // A step is up to 2.5 times what is wanted, so even a phone has two ticks.
+  const wanted = pen.span / Math.max(5, (pen.width - GUTTER) / 110);
   const power = 10 ** Math.floor(Math.log10(wanted));
   const step = Math.max(1, [1, 2, 5, 10].map((factor) => factor * power).find((size) => size >= wanted));
   const found = [];
@@ -144,12 +145,16 @@ function drawRuler(pen) {
   context.fillStyle = colour.soft;
   context.font = "12px " + pen.sans;
   context.textBaseline = "middle";
+  let taken = -Infinity;
   for (const at of found) {
     const words = seconds(at, step);
     const x = pen.x(at);
     const half = context.measureText(words).width / 2;
     context.fillRect(Math.round(x), pen.height - 5, 1, 5);
-    context.fillText(words, Math.max(GUTTER - 8, Math.min(pen.width - 2 * half, x - half)), pen.height / 2 - 3);
+    const left = Math.max(GUTTER - half, Math.min(pen.width - 2 * half, x - half));
+    if (left < taken + 6) continue;
+    context.fillText(words, left, pen.height / 2 - 3);
+    taken = left + 2 * half;
   }
 }
 
@@ -179,7 +184,7 @@ function drawText(pen, text, x, y, space, ink, font) {
 }
 
 // Handle gestures on all charts.
-function listen(stage, view, panels, choice, { tip, hair, range }) {
+function listen(stage, view, panels, choice, { hair, range }) {
   const place = (event) => {
     const box = stage.getBoundingClientRect();
     const canvas = panels[0].canvas.getBoundingClientRect();
@@ -203,7 +208,6 @@ function listen(stage, view, panels, choice, { tip, hair, range }) {
     if (event.target.tagName !== "CANVAS" || event.button !== 0) return;
     drag = { from: place(event), moving: event.shiftKey, left: view.left, right: view.right };
     event.target.setPointerCapture(event.pointerId);
-    tip.hidden = true;
   });
 
   stage.addEventListener("pointermove", (event) => {
@@ -222,8 +226,7 @@ function listen(stage, view, panels, choice, { tip, hair, range }) {
     const panel = panels.find((candidate) => candidate.canvas === event.target);
     hair.hidden = !panel;
     hair.style.left = here.onStage + "px";
-    if (panel) explain(panel, event, tip);
-    else tip.hidden = true;
+    showTip(panel && wordsAt(panel, event), event.clientX, event.clientY);
   });
 
   stage.addEventListener("pointerup", (event) => {
@@ -232,13 +235,25 @@ function listen(stage, view, panels, choice, { tip, hair, range }) {
     if (!drag.moving && !range.hidden) view.show(Math.min(drag.from.us, here.us), Math.max(drag.from.us, here.us));
     const panel = panels.find((candidate) => candidate.canvas === event.target);
     if (panel && !drag.moving && range.hidden && event.offsetX >= GUTTER) {
-      choice.select({ at: Math.round(here.us), ...wordsAt(panel, event)?.moment, anchor: "charts" });
+      const words = wordsAt(panel, event);
+      choice.select({ at: Math.round(here.us), ...words?.moment, anchor: "charts" });
+      showTip(words, event.clientX, event.clientY);
     }
     range.hidden = true;
     drag = null;
   });
 
-  stage.addEventListener("pointerleave", () => { tip.hidden = hair.hidden = true; });
+  // A finger that goes on to scroll the page.
+  stage.addEventListener("pointercancel", () => {
+    range.hidden = true;
+    drag = null;
+  });
+
+  stage.addEventListener("pointerleave", (event) => {
+    hair.hidden = true;
+    // A finger leaves as soon as it has tapped.
+    if (event.pointerType === "mouse") showTip(null);
+  });
   stage.addEventListener("dblclick", (event) => { if (event.target.tagName === "CANVAS") view.whole(); });
 }
 
@@ -258,22 +273,4 @@ function listenToKeys(stage, view) {
 function wordsAt(panel, event) {
   const box = panel.canvas.getBoundingClientRect();
   return panel.find?.(event.clientX - box.left, event.clientY - box.top, panel.pen());
-}
-
-function explain(panel, event, tip) {
-  const words = wordsAt(panel, event);
-  tip.hidden = !words;
-  if (!words) return;
-  const [title, ...lines] = words;
-  const heading = document.createElement("b");
-  heading.textContent = title;
-  tip.replaceChildren(heading, ...lines.filter(Boolean).map((line) => {
-    const row = document.createElement("div");
-    row.textContent = line;
-    return row;
-  }));
-  const { width, height } = tip.getBoundingClientRect();
-  const x = event.clientX + 16 + width > innerWidth ? event.clientX - 16 - width : event.clientX + 16;
-  tip.style.left = Math.max(4, x) + "px";
-  tip.style.top = Math.max(4, Math.min(innerHeight - height - 4, event.clientY + 16)) + "px";
 }

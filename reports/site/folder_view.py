@@ -77,7 +77,9 @@ def pack(store: Path, folder: Path) -> IO[bytes]:
     """Return a zip archive of `folder`, in a file that disappears when it is closed."""
     archive = tempfile.TemporaryFile()  # noqa: SIM115 - closed with the response
     with zipfile.ZipFile(archive, "w", zipfile.ZIP_DEFLATED, strict_timestamps=False) as packed:
-        for path in sorted(_files(store, folder)):
+        # The image of a crash may have empty folders.
+        folders = [path for path in folder.rglob("*") if path.is_dir() and not path.is_symlink()]
+        for path in sorted([*folders, *_files(store, folder)]):
             packed.write(path, f"{folder.name}/{path.relative_to(folder).as_posix()}")
     archive.seek(0)
     return cast("IO[bytes]", archive)

@@ -3,7 +3,7 @@
     /                       the list, with a search
     /causes/PLAN            the causes of a plan, as its newest night has them
     /folder/PATH            the files and pictures of a run, check or nightly run
-    /files/PATH             one file, as it is
+    /files/PATH             one file as it is, or the files of a folder
     /zip/PATH               a folder as a zip archive
     /picture/PATH/NAME      a plot of a run, drawn if it is not there
     /compare?run=A&run=B    two runs side by side
@@ -48,6 +48,9 @@ REPORT_POLICY: Final = (
     "script-src 'unsafe-inline'; style-src 'unsafe-inline'; img-src 'self' data:"
 )
 """Reports draw with scripts of their own; the sandbox keeps these from every other page."""
+_NAME: Final = b'<span class="name">Reprise</span>'
+_LINK_TO_LIST: Final = b'<a href="/">All runs</a>'
+"""A stored page gets it beside the name in its header."""
 _TEXT: Final = frozenset({".toml", ".json", ".jsonl", ".txt", ".log", ".edn", ".py", ".xml", ""})
 
 
@@ -103,15 +106,24 @@ class _Site:
             abort(404)
         files = stored_files(self._root, folder)
         pictures = PICTURES if any(file.name == "history.jsonl" for file in files) else ()
-        return render_template("site_folder.html", row=row, files=files, pictures=pictures)
+        return render_template(
+            "site_folder.html", row=row, path=path, files=files, pictures=pictures
+        )
 
-    def send_stored(self, path: str) -> Response:
-        """Send one file; whatever is no page or picture is text."""
+    def send_stored(self, path: str) -> Response | str:
+        """Send one file, or list those of a folder; whatever is no page or picture is text."""
         file = self._existing(path)
+        if file.is_dir() and file.relative_to(self._root.resolve()).parts[2:]:  # it is in a run
+            files = stored_files(self._root, file)
+            return render_template("site_files.html", path=path.rstrip("/"), files=files)
         if not file.is_file():
             abort(404)
-        kind = "text/plain; charset=utf-8" if file.suffix in _TEXT else None
-        response = send_file(file, mimetype=kind, conditional=True)
+        if file.suffix == ".html":
+            page = file.read_bytes().replace(_NAME, _NAME + _LINK_TO_LIST, 1)
+            response = Response(page, mimetype="text/html")
+        else:
+            kind = "text/plain; charset=utf-8" if file.suffix in _TEXT else None
+            response = send_file(file, mimetype=kind, conditional=True)
         response.headers["Content-Security-Policy"] = REPORT_POLICY
         return response
 

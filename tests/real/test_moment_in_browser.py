@@ -211,6 +211,84 @@ def test_the_address_keeps_moment_and_filter_past_a_plain_anchor(page: Page) -> 
     assert page.evaluate("document.getElementById('checkers').getClientRects()[0].y < innerHeight")
 
 
+def go_back(page: Page) -> None:
+    page.evaluate("new Promise((done) => { onpopstate = () => done(); history.back(); })")
+    page.settle()
+
+
+def window(page: Page) -> list[float]:
+    return page.evaluate("[REPRISE.view.left, REPRISE.view.right]")
+
+
+def test_back_undoes_a_filter_and_a_jump(page: Page) -> None:
+    """All letters of the filter are one step, and the keyboard goes on in the charts."""
+    page.evaluate("document.querySelector('.jump').focus(); document.activeElement.click()")
+    assert page.evaluate("document.activeElement.id") == "stage"
+    press(page, "/", *"kill")
+
+    go_back(page)
+    assert texts(page, ".filtered") == []
+    assert page.evaluate("location.hash").startswith("#charts&at=0.414&")
+    go_back(page)
+    assert page.evaluate("[location.hash, Boolean(window.DONE)]") == ["", True]
+
+
+def test_the_address_keeps_the_zoom(page: Page) -> None:
+    """Back leaves it."""
+    opening = window(page)
+    page.evaluate("REPRISE.view.show(200e3, 250e3)")
+    page.wait_until("location.hash === '#charts&from=0.2&to=0.25'")
+
+    page.evaluate("window.DONE = false; location.reload()")
+    page.wait_until("Boolean(window.DONE)")
+    assert window(page) == [200_000, 250_000]
+    page.evaluate("history.back()")
+    page.wait_until("!location.hash && Boolean(window.DONE)")
+    assert window(page) == opening
+
+
+@pytest.mark.parametrize("part", ["checkers", "facts"])
+def test_a_shared_address_lands_on_its_part(page: Page, part: str) -> None:
+    """The charts above it are drawn first, and a fold opens."""
+    address = page.evaluate("location.href").partition("#")[0]
+
+    page.navigate("about:blank", "!window.DONE")
+    page.navigate(f"{address}#{part}", "Boolean(window.DONE)")
+    page.settle()
+
+    assert 0 <= page.evaluate(f"{part}.getClientRects()[0].y / innerHeight") < 0.9
+    assert page.evaluate("facts.open") == (part == "facts")
+
+
+def test_a_key_and_a_finger_read_an_operation(page: Page) -> None:
+    """Its values stay when the finger has left."""
+    follow(page, "#charts&at=0.1&from=0&to=0.3")
+
+    press(page, "n")
+    assert texts(page, "#tip b") == ['ok: write ["k1",1]']
+    assert texts(page, "#moment b") == ["0.1500 s"]
+    press(page, "Escape")
+    assert texts(page, "#tip") == []
+    press(page, "Enter")
+    assert texts(page, "#tip") != []
+
+    chart = "document.querySelector('canvas[aria-label=Operations]')"
+    page.evaluate(f"{chart}.scrollIntoView({{block: 'center'}})")
+    box = page.evaluate(f"{chart}.getBoundingClientRect().toJSON()")
+    finger = {"x": box["x"] + 104 + (box["width"] - 104) * 260 / 300, "y": box["y"] + 9}
+    for kind, points in (("touchStart", [finger]), ("touchEnd", [])):
+        page.command("Input.dispatchTouchEvent", {"type": kind, "touchPoints": points})
+    page.settle()
+    assert texts(page, "#tip b") == ['ok: write ["k11",1]']
+
+
+def test_the_time_axis_of_a_phone_has_two_ticks(page: Page) -> None:
+    """That holds at any zoom."""
+    pens = [{"left": 7, "right": 7 + span, "span": span, "width": 330} for span in range(99, 999)]
+
+    assert page.evaluate(f"Math.min(...{pens}.map((pen) => ticks(pen).found.length))") >= 2
+
+
 def test_nonsense_in_the_address_does_no_harm(page: Page) -> None:
     """Its text is neither markup nor a pattern."""
     follow(page, "#%&at=soon&line=-4&node=n99&key=(&text=<img src=x>[")

@@ -4,7 +4,6 @@ follows gestures.
 
 from __future__ import annotations
 
-import shlex
 from collections.abc import Callable, Iterator
 from pathlib import Path
 from typing import Any
@@ -75,31 +74,6 @@ def test_page_draws_without_a_problem(opened: Callable[..., Page], valid: Any, d
     assert (counts["lanes"], counts["threads"]) == (5, 11)
     assert len(rows(data.history, 0)) == counts["operations"] == counts["total"]
     assert (3 if valid is False else 0) == counts["findings"]
-
-
-def test_commands_work_in_every_folder(browser: Browser, tmp_path: Path) -> None:
-    """A page in a store that was moved names the run where it is now, in quotes if that
-    is needed.
-    """
-    data = synthetic_run(False)
-    command = "./reprise replay /old/store/registry/20261224T111651.239Z"
-    data = msgspec.structs.replace(
-        data, results=RunResult.from_json({**data.results.as_json(), "command": command})
-    )
-    file = tmp_path / "my store" / "registry" / "20261224T111651.239Z" / "report.html"
-    file.parent.mkdir(parents=True)
-    file.write_text(render(data), encoding="utf-8")
-
-    page = browser.page(file)
-    shown = page.evaluate(
-        "[...document.querySelectorAll('.command code')].map((one) => one.textContent)"
-    )
-
-    assert page.problems == []
-    assert [shlex.split(command) for command in shown] == [
-        ["./reprise", "replay", str(file.parent)],
-        ["./reprise", "shrink", str(file.parent)],
-    ]
 
 
 @pytest.mark.parametrize("width", [390, 1400])

@@ -158,7 +158,7 @@ def test_the_page_of_a_night_fits_desktop_and_phone(
     assert len(page.requests) == 1
     assert HOSTILE in text
     assert "new" in page.evaluate("document.querySelector('.glance .mark').innerText")
-    assert f"/reprise replay {night.path}/runs/set/20260101T000000.000Z" in text
+    assert f"/reprise replay {run}" in text
     assert page.evaluate("document.documentElement.scrollWidth <= innerWidth")
     assert page.evaluate(CUT_OFF) == []
     page.evaluate("navigator.clipboard.writeText = async (text) => { window.COPIED = text; }; 0")

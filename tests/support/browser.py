@@ -81,7 +81,7 @@ class Browser:
         """Open a file, or an address on this machine, in place of the last one; return when the
         page is done.
         """
-        page = self._tab()
+        page = self.tab()
         page.navigate("about:blank", "location.href === 'about:blank'")
         page.problems, page.requests = [], []
         page.command(
@@ -98,7 +98,7 @@ class Browser:
             )
         return page
 
-    def _tab(self) -> Page:
+    def tab(self) -> Page:
         """Return the only tab: a new one would start another process."""
         if not self._pages:
             target = self.command("Target.createTarget", {"url": "about:blank"})["targetId"]
@@ -157,6 +157,10 @@ class Page:
         first.
         """
         self.command("Page.navigate", {"url": address})
+        self.wait_until(done)
+
+    def wait_until(self, done: str) -> None:
+        """Wait until the expression `done` is true."""
         deadline = time.monotonic() + ANSWER_S
         while True:
             with suppress(RuntimeError):  # the old page ended during the question

@@ -4,6 +4,7 @@ of one night.
 
 from __future__ import annotations
 
+import os
 from collections.abc import Sequence
 from contextlib import suppress
 from difflib import get_close_matches
@@ -26,6 +27,7 @@ from reprise.harness.records.night_memory import (
     memory_folder,
     restore_reproducers,
 )
+from reprise.harness.records.run_names import folders_around
 from reprise.harness.records.shrunk import shrunk_for
 from reprise.harness.store import open_run
 from reprise.reports.night_bug_rows import BugRow, symptoms_of
@@ -62,9 +64,25 @@ class Reproducer(NamedTuple):
     """The value for ``--cause``; empty if the run has no such choice."""
 
 
+def store_of_bug(store: Path, name: str) -> Path:
+    """Return `store`, unless only the folder of a night that was sent here has the bug `name`."""
+    around = map(NightFolder, folders_around(Path.cwd()))
+    nights = [
+        night.path for night in around if all(map(os.path.isfile, (night.journal, night.results)))
+    ]
+    for folder in [store, *nights] if nights else ():
+        if any(name in bug.names for bug in _bugs_in(folder)):
+            return folder
+    return store
+
+
+def _bugs_in(store: Path) -> list[NamedBug]:
+    return _bugs_of_night(store) if NightFolder(store).results.is_file() else _bugs_of_store(store)
+
+
 def bug_named(store: Path, name: str) -> NamedBug:
     """Return the bug `name`, also by a name that it had before. Raises UserMistake."""
-    bugs = _bugs_of_night(store) if NightFolder(store).results.is_file() else _bugs_of_store(store)
+    bugs = _bugs_in(store)
     found = [bug for bug in bugs if name in bug.names]
     if found[1:]:
         plans = " and ".join(bug.plan for bug in found)

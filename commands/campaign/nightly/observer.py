@@ -47,12 +47,12 @@ from reprise.harness.records.night_memory import (
 from reprise.harness.records.night_plan import PlanEntry
 from reprise.harness.records.night_sightings import (
     SCENARIO_KEYS,
-    name_in_store,
     options_in,
     program_parts,
     seen_from,
 )
 from reprise.harness.records.project import read_project
+from reprise.harness.records.run_names import name_in_store
 from reprise.harness.records.shrunk import shrunk_for
 from reprise.harness.run_result import RunResult
 from reprise.harness.scenario import Scenario

@@ -20,7 +20,7 @@ from reprise.harness.errors import HarnessError
 from reprise.harness.records.night_evidence import digest
 from reprise.harness.records.night_folder import NightFolder
 from reprise.harness.records.night_memory import observations_of
-from reprise.harness.records.night_sightings import name_in_store
+from reprise.harness.records.run_names import name_in_store
 from reprise.harness.store import Store
 
 OWN_FILES: Final = "stored.json"

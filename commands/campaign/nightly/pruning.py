@@ -3,8 +3,7 @@ stops growing.
 
 These runs stay: the reproducer of each cause, the newest runs of each cause that is not fixed, and
 all that a remaining night shows. So does whatever the night has not stored itself, see `own_files`.
-An old night's folder keeps its list while one of its runs stays, and a short page while a remaining
-night links to it.
+An old night's folder keeps its list while one of its runs stays.
 
 The memory is first copied beside the nights, because it can no longer be derived from them alone.
 Each step may be repeated, so the next night finishes what a kill has cut short.
@@ -39,17 +38,12 @@ from reprise.harness.records.night_memory import (
     read_memory,
     reproducer_folders,
 )
-from reprise.harness.records.night_sightings import name_in_store
+from reprise.harness.records.run_names import name_in_store
 from reprise.harness.store import RunFolder, Store
 from reprise.reports.index_page import write_index
 
 NEWEST_RUNS: Final = 2
 """So many runs of a cause stay beside its reproducer, however old they are."""
-
-_PAGE_OF_A_DELETED_NIGHT: Final = (
-    b'<!doctype html>\n<html lang="en">\n<meta charset="utf-8">\n<title>Deleted night</title>\n'
-    b"<p>This night was deleted, because it is older than <code>keep</code> in its plan.</p>\n"
-)
 
 
 class Pruned(msgspec.Struct, frozen=True):
@@ -78,17 +72,15 @@ def prune(tonight: NightFolder, keep_s: float, now_s: float) -> Pruned:
     memory = read_memory(store, name)
     write_atomically(checkpoint_of_nights(store, name), msgspec.json.encode(memory))
     needed = _needed_runs(memory, own.values(), remaining)
-    pages = [night.index.read_bytes() for night in remaining if night.index.exists()]
     emptied = deleted = kept = 0
     for night in old:
         emptied += night.journal.exists()
         runs = [run for run in own[night.path].runs if (store / run).exists()]
         unneeded = {run: own[night.path].runs[run] for run in runs if run not in needed}
-        is_linked = any(f"../{night.path.name}/index.html".encode() in page for page in pages)
-        _empty_folder(night, own[night.path], is_linked=is_linked)
+        _empty_folder(night, own[night.path])
         gone = _remove_unchanged(store, unneeded, Store(store))
         deleted, kept = deleted + gone, kept + len(runs) - gone
-        if not is_linked and needed.isdisjoint(runs):
+        if needed.isdisjoint(runs):
             (night.path / OWN_FILES).unlink()
             with suppress(OSError):  # it has files of the user
                 night.path.rmdir()
@@ -122,15 +114,10 @@ def _needed_runs(
     return needed | {name_in_store(run) for night in remaining for run in night.runs.glob("*/*")}
 
 
-def _empty_folder(night: NightFolder, own: OwnFiles, *, is_linked: bool) -> None:
+def _empty_folder(night: NightFolder, own: OwnFiles) -> None:
     """The journal goes first: without it no reader takes the rest for a night."""
     night.journal.unlink(missing_ok=True)
-    files = {**own.files}
-    if is_linked and night.index.exists():
-        files.pop(night.index.name, None)
-        if night.index.read_bytes() != _PAGE_OF_A_DELETED_NIGHT:
-            write_atomically(night.index, _PAGE_OF_A_DELETED_NIGHT)
-    _remove_unchanged(night.path, files, Store(night.store))
+    _remove_unchanged(night.path, own.files, Store(night.store))
     with suppress(OSError):  # it is gone, or has files of the user
         night.runs.rmdir()
 

@@ -12,6 +12,7 @@ from pathlib import Path
 import pytest
 
 from reprise.commands.cli import main
+from reprise.commands.cli.find_run import find_run_path
 from reprise.reports.verdicts import portable_command
 
 pytestmark = pytest.mark.slow
@@ -21,25 +22,51 @@ pytestmark = pytest.mark.slow
     ("command", "portable"),
     [
         (
-            "./reprise replay '/srv/a b/set/20261224T012728.904Z-2'",
-            "./reprise replay set/20261224T012728.904Z-2 --store '/srv/a b'",
+            "./reprise replay HERE/store/set/20261224T012728Z-2",
+            "./reprise replay set/20261224T012728Z-2",
         ),
         (
-            (
-                "./reprise run --scenario /s/set/20261224T012728.904Z/scenario.toml --ssh-key "
-                "/root/.ssh/id"
-            ),
-            (
-                "./reprise run --scenario set/20261224T012728.904Z/scenario.toml --ssh-key "
-                "/root/.ssh/id --store /s"
-            ),
+            "./reprise run --scenario 'HERE/a b/set/20261224T012728Z/scenario.toml' HERE/id",
+            "./reprise run --scenario 'a b/set/20261224T012728Z/scenario.toml' HERE/id",
         ),
+        ("./reprise replay /s/set/20261224T012728Z", "./reprise replay /s/set/20261224T012728Z"),
         ("./reprise run set --seed 3", "./reprise run set --seed 3"),
     ],
 )
 def test_only_paths_of_runs_become_relative(command: str, portable: str) -> None:
     """Other paths stay, and so does what is no path at all."""
-    assert portable_command(command) == portable
+    here = str(Path.cwd())
+
+    assert portable_command(command.replace("HERE", here)) == portable.replace("HERE", here)
+
+
+NAME = "set/20261224T012728Z"
+
+
+@pytest.mark.parametrize(
+    ("folder", "here", "typed", "found"),
+    [
+        ("Downloads/20261224T012728Z", "Downloads", NAME, ""),
+        ("Downloads/bug 7", "Downloads/bug 7", f"/gone/{NAME}/scenario.toml", "scenario.toml"),
+        ("Downloads/bug 7", "Downloads/bug 7/shrunk", f"{NAME}/shrunk", "shrunk"),
+        ("Downloads/bug 7", "Downloads", "bank/20261224T012728Z", "runs/bank/20261224T012728Z"),
+        ("store/set/20261224T012728Z", ".", f"/gone/{NAME}", ""),
+        ("Downloads/20261224T012728Z", "Downloads", "queue/20261224T012728Z", None),
+        ("Downloads/20261224T012728Z", "Downloads", f"{NAME}-2", None),
+    ],
+)
+def test_a_run_is_found_by_its_name(tmp_path, monkeypatch, *, folder, here, typed, found) -> None:
+    """Its folder may have another name by now, and no other run of that time is taken for it."""
+    run = tmp_path / folder
+    for name in ("shrunk", "runs/bank/20261224T012728Z"):
+        (run / name).mkdir(parents=True)
+    (run / "scenario.toml").touch()
+    (run / "results.json").write_text(f"""{{"command": "reprise replay '/a store/{NAME}'"}}""")
+    monkeypatch.chdir(tmp_path / here)
+
+    path = find_run_path(Path(typed))
+
+    assert path.absolute() == (Path(typed).absolute() if found is None else run / found)
 
 
 def test_the_command_of_a_page_works_after_the_store_was_moved(
@@ -77,7 +104,7 @@ def test_the_commands_of_a_page_work_where_the_run_was_made(tmp_path: Path, stor
     done = subprocess.run(shlex.split(command), cwd=folder, capture_output=True, check=False)
 
     assert (done.returncode, done.stdout[:7]) == (0, b"INVALID")
-    assert f"<code>{html.escape(str(program))} shrink registry/" in text
+    assert command.replace(" replay ", " shrink ") in html.unescape(text)
 
 
 def test_the_scenario_of_a_run_is_found_in_the_store(tmp_path: Path, monkeypatch) -> None:

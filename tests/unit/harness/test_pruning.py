@@ -126,7 +126,7 @@ def test_what_others_have_stored_stays(tmp_path, keep_days):
 
 
 def test_no_remaining_page_has_a_dead_link(tmp_path):
-    """A deleted night leaves a short page for the history of later ones."""
+    """A night tells of earlier ones, but links only to what its own folder has."""
     for day in range(5):
         night_of(tmp_path, day, keep_days=2)
         if day == 0:
@@ -139,6 +139,6 @@ def test_no_remaining_page_has_a_dead_link(tmp_path):
         for link in re.findall(r'href="([^"#:]+)["#]', page.read_text())
     ]
 
-    assert sum("was deleted" in page.read_text() for page in pages) == 2
-    assert any(link.match("20260102T000000Z/index.html") for link in links)
+    assert len(pages) == 3
+    assert any(link.match("20260104T000000Z/index.html") for link in links)
     assert [link for link in links if not link.exists()] == []

@@ -80,8 +80,10 @@ def test_a_cause_of_another_seed_breaks_its_guarantee_too():
     summary = failed(registry=[NO_HALT]).replace(violations=violations_of([other]))
 
     assert marks(summary) == "✓✓✗✗"
-    links = job_standing([summary], ["seeds"], link_to_run).links
-    assert links["synced writes survived"] == "../../registry/second/report.html#findings"
+    links = job_standing(
+        [summary], ["seeds"], lambda run: link_to_run(run, ["registry/second"])
+    ).links
+    assert links["synced writes survived"] == "runs/registry/second/report.html#findings"
 
 
 @pytest.mark.parametrize(("guarantee", "mark"), [(SURVIVED, "✗"), ("", "?")])

@@ -170,7 +170,7 @@ def test_later_nights_show_how_each_entry_did_before(tmp_path: Path) -> None:
     write_pages(PLAN, night)
     page = night.index.read_text(encoding="utf-8")
 
-    assert 'href="../20260101T000000Z/index.html"' in page
+    assert "<td>2026-01-01 00:00:00 UTC</td>" in page
     assert '<i class="invalid" title="failed">f</i>' in page
     assert json.loads(night.results.read_bytes())["counts"] == {"unfinished": 4}
 
@@ -230,7 +230,7 @@ def test_a_failure_is_told_from_the_entry_that_caused_it_to_the_command(
     assert set(re.findall(r'class="mark planted"[^>]*>([^<]*)', pages)) == {"rules of elastickv"}
     assert badge_of(planted_bug("B-S1", "original")) == "planted bug"
     capsys.readouterr()
-    assert main([*re.findall(r"<code>./reprise (.*?)</code>", failure)[0].split(), *store]) == 0
+    assert main([*re.findall(r"<code>\S*/reprise (.*?)</code>", failure)[0].split(), *store]) == 0
     assert "  ! registry: n4 halted at entry" in capsys.readouterr().out
 
 

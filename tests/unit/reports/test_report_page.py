@@ -12,7 +12,7 @@ import pytest
 from synthetic_runs import synthetic_run
 
 from reprise.harness.records.coverage_files import Coverage, coverage_file, page_file
-from reprise.harness.run_result import RunResult
+from reprise.harness.run_result import RunResult, Summary
 from reprise.harness.store import NotARunFolder, RunFolder, Store
 from reprise.reports.index_page import index_rows, render_index, write_index
 from reprise.reports.loading import read_run, write_report
@@ -46,7 +46,7 @@ def test_invalid_run_says_what_broke_first() -> None:
         "What went wrong",
         "equal: a replay, no change",
         "What led to it",
-        "./reprise run crash-replay --world sim",
+        "/reprise run crash-replay --world sim",
         "--seed 4711 --bug B-S1",
         "What a pass needs",
     ]
@@ -67,12 +67,12 @@ def test_invalid_run_says_what_broke_first() -> None:
 def test_a_failing_run_that_can_be_replayed_can_be_shrunk(
     command: str, valid: bool, named: bool
 ) -> None:
-    """The page names both commands, with the run as the store names it."""
+    """The page names both commands, with the same run."""
     page = words(
         render(ReportData(results=RunResult.from_json({"valid": valid, "command": command})))
     )
 
-    assert ("./reprise shrink set-redis/20260102T030405.678Z" in page) is named
+    assert ("/reprise shrink /s/set-redis/20260102T030405.678Z" in page) is named
 
 
 def test_valid_run_says_what_the_pass_rests_on() -> None:
@@ -278,3 +278,21 @@ def test_unknown_is_headed_by_its_reason() -> None:
 def test_empty_index_is_a_page() -> None:
     """A store without runs says so."""
     assert "No runs yet." in words(render_index([], "store"))
+
+
+def test_the_folder_of_a_search_has_the_run_of_a_further_cause(tmp_path: Path) -> None:
+    """So its link still leads there when that run has left the store."""
+    data, store = synthetic_run(False, operations=20), Store(tmp_path)
+    other, shown = (store.create(name, "20260102T000000.000Z") for name in ("set", "bank"))
+    lost = {"checker": "set", "meaning": "nothing must be lost", "run": str(other.path), "seed": 7}
+    search = Summary(valid=False, seeds=2, violations=[lost])
+    for run, results in ((other, data.results), (shown, data.results.replace(search=search))):
+        run.write_scenario(data.scenario)
+        run.write_results(results)
+
+    write_report(shown)
+    store.remove(other)
+
+    [link] = re.findall(r'href="([^"#]+)#findings"', shown.report.read_text())
+    assert link == "runs/set/20260102T000000.000Z/report.html"
+    assert 'id="findings"' in (shown.path / link).read_text()

@@ -13,7 +13,7 @@ from synthetic_runs import synthetic_run
 from reprise.commands.cli import main
 from reprise.harness.run_result import RunResult
 from reprise.harness.store import RunFolder, Store
-from reprise.reports.index_page import index_rows
+from reprise.reports.index_page import IndexRow, index_rows
 from reprise.reports.results.run_data import load
 from reprise.reports.site.comparison import compare
 from reprise.reports.site.search import matching
@@ -135,11 +135,47 @@ def test_another_name_of_the_host_is_refused(client: FlaskClient) -> None:
         ({"verdict": "invalid", "version": "1.2", "since": "2026-01-02", "until": "2026-01-02"}, 1),
         ({"since": "2026-01-03"}, 0),
         ({"workload": "set"}, 0),
+        ({"q": "invalid"}, 1),
+        ({"q": "valid"}, 0),
+        ({"q": "named valid"}, 0),
+        ({"q": "2026-01-02 00:00"}, 1),
+        ({"q": "2026-01-03"}, 0),
+        ({"q": "/srv/store/named/20260102T000000.000Z/report.html"}, 1),
+        ({"q": "20260102T00"}, 1),
     ],
 )
 def test_search(run: RunFolder, wanted: dict[str, str], found: int) -> None:
     """Words look into the cause too; filters are exact, and dates include their days."""
     assert len(matching(index_rows(Store(run.path.parents[1])), wanted)) == found
+
+
+@pytest.mark.parametrize(
+    ("words", "seeds"),
+    [
+        ("seed 4", ["4"]),
+        ("INVALID  set on sim, seed 41:", ["41"]),
+        ("B-S1", ["14"]),
+        ("seed 1", []),
+    ],
+)
+def test_a_number_finds_only_itself(words: str, seeds: list[str]) -> None:
+    """Neither a longer number nor a part of the start time is that seed."""
+    rows = [
+        IndexRow(
+            verdict="invalid",
+            workload="set",
+            world="sim",
+            seed=seed,
+            name="set",
+            started="20260104T040404.004Z",
+            remark="entry 4 was lost",
+            link="",
+            planted=bug,
+        )
+        for seed, bug in (("4", ""), ("14", "B-S1 (halts)"), ("41", "B-S12"))
+    ]
+
+    assert [row.seed for row in matching(rows, {"q": words})] == seeds
 
 
 def test_serve_refuses_a_store_that_is_not_there(

@@ -250,12 +250,15 @@ def test_the_folder_of_a_run_has_the_name_of_its_system() -> None:
 
 
 def test_the_page_of_two_worlds_has_links_that_hold_from_latest(tmp_path: Path) -> None:
-    """A browser resolves them without following that link."""
+    """They stay within its folder, which has the other part too."""
     runs = [tmp_path / "registry" / start for start in ("1", "2")]
     for run in runs:
         run.mkdir(parents=True)
-    parts = [Summary(valid=True).replace(run=str(run), report=f"{run}/r.html") for run in runs]
+        (run / "report.html").write_text(run.name)
+    parts = [Summary(valid=True).replace(run=str(run)) for run in runs]
 
     page = Path(write_worlds_page(parts, ["seeds", "processes"])).read_text()
 
-    assert 'href="../1/r.html" data-from-latest="../registry/1/r.html"' in page
+    links = re.findall(r'href="(.*report.html)"', page)
+    assert links == ["runs/registry/1/report.html", "report.html"]
+    assert [(runs[1] / link).read_text() for link in links] == ["1", "2"]
