@@ -42,6 +42,7 @@ from reprise.commands.campaign.subjects.catalogue import subject_of_run
 from reprise.commands.campaign.subjects.known_names import known_in
 from reprise.commands.campaign.systems.repeats import folder_for_repeats
 from reprise.harness.errors import UserMistake
+from reprise.harness.git import git_text
 from reprise.harness.records.bisection import Bisection, Cure, Runs, TestedCommit
 from reprise.harness.records.changes import Hunk
 from reprise.harness.records.explanation import add_to_explanation, read_explanation
@@ -133,6 +134,8 @@ def bisect_run(order: BisectionOrder) -> tuple[Bisection, Path]:
             alike = (
                 earlier.guilty_hunks for earlier in order.likely if earlier.commit == result.commit
             )
+            if order.known_rate:  # its user is in a hurry, and has just seen the parent pass
+                _share_runs_of_parent(order, clone.folder, result.commit, reverts)
             test_hunks = without(_still_in(result.commit, earlier_bugs), test)
             result.cure = cure_of(result.commit, reverts, test_hunks, next(filter(None, alike), ()))
     keeps_program = tomllib.loads(run.read_scenario()).get("keep_program", True)
@@ -195,6 +198,15 @@ def _test(
         return replace(tested, runs=as_before) if tested.mark == "bad" else tested
     finally:
         order.keep()
+
+
+def _share_runs_of_parent(
+    order: BisectionOrder, clone: Path, commit: str, reverts: Reverts
+) -> None:
+    """Let the runs of the parent count for `commit` without all its hunks, if that is the same."""
+    parent, reverted = History(clone).parents(commit)[0], reverts.commit_without(reverts.edits)
+    if parent in order.made and not git_text(clone, "diff-tree", parent, reverted):
+        order.made.setdefault(reverted, order.made[parent])
 
 
 def _still_in(commit: str, changes: Sequence[GuiltyChange]) -> list[GuiltyChange]:
