@@ -42,6 +42,7 @@ RUN_BY = {
     r" --debug |^gdb |^py-spy ": "tests/real/test_debugger.py",
     r" -o (first_)?versions=": "tests/real/test_system_upgrades.py",
     r"reprise bisect ": "tests/real/test_bisect.py",
+    r"sphinx-build ": "tests/real/test_manual_site.py",
     r"reprise serve": "tests/real/test_small_commands.py",
     r"reprise fetch|-m pip install PACKAGE": "tests/real/test_entry_script.py",
     r"reprise test": ".ci/run",
