@@ -1,7 +1,7 @@
 """Three bugs of PySyncObj 0.3.17, shown with the library alone: messages are handed from node to
 node.
 
-examples/systems/README.md explains the first two, and benchmarks/README.md the third.
+examples/systems/README.md explains them.
 
     python benchmarks/pysyncobj_bugs.py
 """
