@@ -10,7 +10,7 @@ from reprise.harness.version import VERSION
 
 
 def describe_release() -> str:
-    """Return ``0.3.0 (commit 1832cac)``, or only the number."""
+    """Return ``0.3.0 (commit 1a2b3c4)``, or only the number."""
     commit = _commit_of_checkout() if IN_CHECKOUT else installed_commit()
     return f"{VERSION} (commit {commit[:7]})" if commit else VERSION
 

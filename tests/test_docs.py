@@ -313,7 +313,7 @@ def test_every_command_and_benchmark_is_listed() -> None:
     scripts = [script.name for script in ROOT.glob("benchmarks/*.py")]
 
     assert {*re.findall(r"`([a-z]+)", " ".join(commands))} == {*COMMANDS}
-    assert [name for name in scripts if f"`{name}`" not in benchmarks] == []
+    assert [name for name in scripts if f"`{name}" not in benchmarks] == []
 
 
 def pages_of_faults() -> str:

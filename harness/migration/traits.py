@@ -1,8 +1,8 @@
 """Give the checkers in results of format 1 (before release 0.3.0) the *traits* that today's results
 store: the kind of guarantee that each checks, and its *ticks*, the lines that a pass prints. Pure.
 
-Results up to commit 912d6c69 have no traits, so they are looked up by the checker's name. The keys
-are those of `harness.checkers.traits.Traits`, and a tick is its text, its evidence, and whether it
+Some results of format 1 have no traits, so they are looked up by the checker's name. The keys are
+those of `harness.checkers.traits.Traits`, and a tick is its text, its evidence, and whether it
 is optional.
 """
 
