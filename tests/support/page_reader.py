@@ -68,6 +68,7 @@ def _is_page(address: str, source: str) -> bool:
         return address.endswith(".html")
     try:
         with urlopen(address) as answer:
+            answer.read()
             return answer.headers.get_content_type() == "text/html"
     except OSError as error:
         raise AssertionError(f"{address} in {source} is dead: {error}") from None

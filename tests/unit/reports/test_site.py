@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import io
+import json
 import zipfile
 from pathlib import Path
 
@@ -176,6 +177,21 @@ def test_a_number_finds_only_itself(words: str, seeds: list[str]) -> None:
     ]
 
     assert [row.seed for row in matching(rows, {"q": words})] == seeds
+
+
+def test_a_run_is_found_by_its_cause_and_a_night_by_its_bug(run: RunFolder) -> None:
+    """A night that only remembers a bug which was fixed before is not found by it."""
+    store = Store(run.path.parents[1])
+    for night, is_history in (("20260103T000000Z", False), ("20260104T000000Z", True)):
+        (folder := store.root / "nights/plan" / night).mkdir(parents=True)
+        bugs = [{"name": "shy-eagle", "is_history": is_history}]
+        (folder / "results.json").write_text(json.dumps({"ended": True, "bugs": bugs}))
+
+    def found(words: str) -> list[str]:
+        return [row.started for row in matching(index_rows(store), {"q": words})]
+
+    assert found("shy-eagle") == ["20260103T000000Z"]
+    assert found(load(run.path).causes[0]) == [run.start_time]
 
 
 def test_serve_refuses_a_store_that_is_not_there(
