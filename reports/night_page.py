@@ -183,11 +183,10 @@ def render_summary(view: NightView, index: Path, *, is_portable: bool = True) ->
 
     A chat may cut it, so the answer comes first.
     """
-    lines = [heading_of(view), *answer_lines(view)]
+    lines = [heading_of(view), *answer_lines(view), *_details_of_bugs(view)]
     lines += ["entries:"] if lines[1:] else []
     for row in view.rows:
         lines += entry_lines(view, row, is_portable=is_portable)
-    lines += _details_of_bugs(view)
     return printable("\n".join([*lines, *tested_code_lines(view), f"  index: {index}", ""]))
 
 
