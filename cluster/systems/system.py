@@ -34,8 +34,9 @@ class Missing(Fail):
 class Node:
     """One node of a system: where it listens and where its files are.
 
-    `data` is its disk, which loses unsynced data at a power loss. `folder` is kept with the run and
-    never loses anything: configuration files belong there (`write`).
+    `name`, `address` and `port` identify the node, and `number` counts from 1 within its service.
+    `data` is the folder of its disk, which loses unsynced data at a power loss. `folder` is for
+    configuration files (see `write`). It never loses anything, and is kept with the run.
     """
 
     _incarnation_token: Callable[[], object] | None = None
@@ -53,13 +54,14 @@ class Node:
         runs: Callable[[Sequence[str]], None],
         writes: Callable[[str, str], Path] | None = None,
     ) -> None:
-        """`number` counts from 1 in its service; `runs` runs a command where the node runs.
+        """Reprise creates the nodes.
 
-        `writes` writes a file (name, text) there; None: that is this machine.
+        `runs` runs a command on the node's machine. `writes` takes a name and a text, and writes a
+        file there. Without `writes`, files are written on this machine.
         """
         self.name = name
         self.first_name = name
-        """Its name in steps and results. `name` and `address` change if it becomes a new node."""
+        """The node's name in steps and results. It stays when the node gets a new `name`."""
         self.number = number
         self.address = address
         self.port = port
@@ -69,15 +71,15 @@ class Node:
         self.service = service_of(name)
         """The name of its service; ``"system"`` for the system's own nodes."""
         self.nodes: tuple[Node, ...] = (self,)
-        """All nodes of its service, this one included. Their number differs from `System.nodes`
-        with ``--nodes``, and is 1 where ``explore`` starts a single node.
+        """All nodes of its service, including this node. There may be more or fewer than
+        `System.nodes`: ``--nodes`` changes the number, and ``explore`` may start a single node.
         """
         self.services: Mapping[str, tuple[Node, ...]] = {self.service: self.nodes}
         """The nodes of each service of the run."""
         self.version = ""
-        """The version that it runs or starts with; ``""``: the system has only one."""
+        """The key in `System.versions` that the node runs, or ``""`` if there are no versions."""
         self.rejoined = False
-        """Whether it was removed from its cluster, and is added again with an empty disk."""
+        """Whether the node was removed from its cluster, and now joins again with an empty disk."""
         self._runs = runs
         self._writes = writes
 
@@ -87,15 +89,18 @@ class Node:
         return tuple(node for node in self.nodes if node is not self)
 
     def run(self, command: Sequence[str]) -> None:
-        """Run a command on this node, with the `Service.environment`, and wait until it ends. A
-        failure ends the run with its output.
+        """Run a command on this node, with the `Service.environment`, and wait until it ends.
+
+        If the command fails, the run ends with an error that shows the output. The output also goes
+        to the node's log, where a finding may take it for the node's own. So keep repeated commands
+        quiet.
         """
         self._runs([str(word) for word in command])
 
     def write(self, name: str | Path, text: str) -> Path:
         """Write a configuration file and return its path.
 
-        `name` is relative to `folder`; a file on the node's disk has a whole path.
+        `name` is relative to `folder`. To write a file on the node's disk, give an absolute path.
         """
         self._configuration.add(path := self.folder / name)
         if self._writes is not None:
@@ -116,11 +121,11 @@ def configuration_of(node: Node) -> set[Path]:
 class Service(ABC):
     """A group of nodes that run the same program. Only `command` is required.
 
-    A `System` is the service of its own nodes, and may name further ones in `System.services`.
-    A method that takes `nodes` gets those of its service.
+    A `System` is itself the service of its main nodes, and may name further services in
+    `System.services`. A method that takes `nodes` gets the nodes of its own service.
 
-    The methods with a node may be ``async def`` or plain functions, which run in a thread of their
-    own, so that blocking libraries work; `command`, `launcher` and `environment` are plain.
+    `command`, `launcher` and `environment` are plain functions. The other methods may also be
+    ``async def``. If they are plain, they run in their own thread, so they may block.
     """
 
     nodes: ClassVar[int] = 1
@@ -132,43 +137,50 @@ class Service(ABC):
     install: str = ""
     """The command that installs the program, for the message when it is missing."""
     image: str = ""
-    """The container image that has the program, for the world docker; ``""``: one
-    with `install`. A further service that has neither runs in the image of its system.
+    """The container image that has the program, for the world ``docker``.
+
+    By default, Reprise builds an image with `install`. A further service with neither `image` nor
+    `install` runs in the image of its system.
     """
     dockerfile: str = ""
-    """Instead of `image`, a Dockerfile that makes it, relative to the system's file."""
+    """A Dockerfile to build in place of `image`. The path is relative to the system's file."""
     version: Sequence[str] = ()
     """A command that prints the program's version."""
     log_errors: Sequence[str] = tuple(LOG_ERRORS)
     """Regular expressions; a matching line in a node's log is a finding."""
     raft_events: str | Mapping[str, Any] = ""
-    """How lines of its log become events of Raft: ``"etcd"`` or ``"hashicorp"`` for a store on that
-    library, or regular expressions by the kind of event. Events in JSON need none.
+    """Turns lines of the node's log into Raft events.
+
+    Give ``"etcd"`` or ``"hashicorp"`` for a store on that library, or a regular expression for each
+    kind of event. A store that prints its events as JSON does not need this attribute.
     """
     unset_variables: Sequence[str] = ()
-    """Regular expressions for the names of variables that its program and commands do not inherit
-    from the shell, where they may be meant for another installation.
+    """Regular expressions for variables of your shell that the program and its commands must not
+    inherit, for example because they point to another installation.
     """
     known_weaknesses: Sequence[Weakness] = ()
-    """The documented ways in which it fails. A run names them, but accepts none unasked."""
+    """The program's documented failures. The output explains such a failure, but the run still
+    fails until you accept the cause.
+    """
     assertions: bool = True
     """Whether the program's assertions from Antithesis's SDKs are checked."""
     may_exit: bool = False
-    """Whether the program may end by itself, for instance while it cannot reach its peers."""
+    """Whether the program may exit by itself, for instance while it cannot reach its peers.
+
+    A SIGSEGV, or an uncaught error such as a `KeyError`, is still a finding.
+    """
     in_order: bool = False
-    """Whether each node is prepared and started when the one before is ready, also after
-    a crash.
+    """Whether each node waits to be prepared and started until the previous node is ready. This
+    also applies after a crash.
     """
     faults: Sequence[str] | None = None
-    """The only random faults that may hit its nodes; None: all that the run has."""
+    """The random faults that may hit the nodes of this service. None allows all of the run's."""
     options: Mapping[str, Any] = {}
     """The options of the system, with the values of the run."""
     value_bytes: int = 0
-    """The option of this name: the size to which a client should pad what it stores."""
+    """The size to which a client should pad each value. A search or ``-o`` sets it."""
     slow: bool = False
-    """The option of this name: whether a client should make its writes take the server long to
-    apply.
-    """
+    """Whether a client should send writes that are slow to apply. A search or ``-o`` sets it."""
 
     def __init_subclass__(cls, **more: Any) -> None:
         """Let an optional method that is None be that of a service which never had it."""
@@ -189,7 +201,7 @@ class Service(ABC):
         """Return the command that runs the program in the foreground."""
 
     def launcher(self, node: Node) -> Sequence[str]:
-        """Return the beginning of a command that runs `command`, such as ``strace -f``."""
+        """Return words to put before `command`, such as ``["strace", "-f"]``."""
         return ()
 
     def environment(self, node: Node) -> Mapping[str, str]:
@@ -203,9 +215,10 @@ class Service(ABC):
         """
 
     async def ready(self, node: Node) -> Any:
-        """Return when the node serves clients, and raise an exception while it does not.
+        """Return if the node serves clients, and raise an exception if it does not yet.
 
-        By default a connection to `port` is enough; without a port, that the program runs.
+        By default, the node is ready when `port` accepts a connection. A worker without a port is
+        ready when it has run for half a second.
         """
         if node.port:
             _, writer = await asyncio.open_connection(node.address, node.port)
@@ -232,9 +245,7 @@ class Service(ABC):
         return ""
 
     def recover(self, nodes: Sequence[Node]) -> Any:
-        """Prepare a restart after all nodes were down, where the program needs more than
-        a start.
-        """
+        """Prepare a restart after all nodes were down, if starting them is not enough."""
 
 
 class System(Service):
@@ -243,20 +254,21 @@ class System(Service):
     name: ClassVar[str] = ""
     """The name in results; by default that of the class in lower case."""
     nodes: ClassVar[int] = 1
-    """How many own nodes a run has unless ``--nodes`` says otherwise; 1: it is no cluster."""
+    """The number of main nodes. ``--nodes`` overrides it, unless it is 1: then the system is no
+    cluster, and a larger number is refused.
+    """
     services: Mapping[str, type[Service] | str] = {}
-    """Further services by name. Each starts when the one before is ready, the own nodes last.
+    """Further services by name. They start in this order, and the main nodes start last.
 
-    The name of a database that ships stands for that, as a dependency which is not under test.
+    A value is a subclass of `Service`, or the name of a built-in database. Such a database is a
+    dependency, which is not under test.
     """
     compose: ClassVar[str] = ""
     """A compose file, relative to the system's file, in place of `command`, `nodes` and
     `services`.
     """
     sizes: Sequence[int] = ()
-    """The numbers of nodes with which it keeps its promises, for a search to draw; empty: only
-    `nodes`.
-    """
+    """The numbers of nodes from which a search may choose. By default it uses only `nodes`."""
     options: Mapping[str, Any] = {}
     """Options for ``-o`` with their defaults; a tuple or list has the allowed values, the default
     first. An option with a type such as `str` instead of a default must be given.
@@ -264,42 +276,58 @@ class System(Service):
     Instances have the values of the run.
     """
     draws: Mapping[str, Sequence[Any]] = {}
-    """Option -> safe values that make rare things frequent; a search draws one for each seed."""
+    """Safe values for each option. A search chooses one of them for each seed.
+
+    Use values that make rare things frequent: ``{"snapshot_every": (50, 10000)}``.
+    """
     maintenance: Sequence[str] = ()
-    """Methods of the client without arguments that act at its node, such as ``snapshot`` or
-    ``compact``.
+    """Names of client methods without arguments, such as ``snapshot`` or ``compact``.
+
+    A search calls them under load, and crashes the node meanwhile. A subclass that replaces
+    `client` must name them again.
     """
     snapshot_received: str = ""
-    """A regular expression for a line of the log, or the name of a file, that a node writes only
-    when a peer sends it a snapshot; ``""``: its files tell, if the client has `local_state`.
+    """A regular expression for a log line, or a file name, that appears only at a node that
+    receives a snapshot.
+
+    By default, Reprise guesses from the node's disk writes. That needs the client's `local_state`.
     """
     majority_serves: bool = False
     """Whether the cluster must take writes while a minority of its nodes is down or cut off."""
     one_log: bool = False
-    """Whether all nodes apply all writes in the order of one log, as in a single Raft group. A node
-    that has applied a new write and still has other data is then wrong at once.
+    """Whether all nodes apply all writes in one order, as in a single Raft group.
+
+    If a node has applied a new write and its other data still differs, Reprise then reports that at
+    once, and does not wait for the node to catch up.
     """
     on_old_disk: str = ""
-    """What a node must do when it starts on an older copy of its disk: ``"refuse"``, by an exit, or
-    ``"catch up"``; ``""``: no search tries that.
+    """What a node must do when it starts on an older copy of its disk: ``"refuse"`` (exit) or
+    ``"catch up"``. By default, a search does not try old disks.
     """
     old_disk_message: str = ""
-    """A regular expression for a line that a node must log when it refuses."""
+    """A regular expression for a line that a node must log when it refuses an old disk.
+
+    Without it, Reprise cannot tell a refusal from another failure, and the guarantee gets no check
+    mark.
+    """
     on_wiped_disk: str = ""
+    """Like `on_old_disk`, for a member that starts with an empty disk without being removed."""
     wiped_disk_message: str = ""
-    """The same for a member that has lost its disk, and starts as it did the first time."""
+    """A regular expression for a line that a node must log when it refuses a wiped disk."""
     restores_online: bool = False
-    """Whether `restore_backup` needs a new cluster that runs, and not nodes that are down."""
+    """Whether `restore_backup` needs a running cluster. By default, all nodes are down for it."""
     joins_as_new_node: bool = False
     """Whether a member that was removed may be added under a new name and address."""
     restores_to_new_nodes: bool = False
     """Whether a backup may be restored into nodes that all have new names and addresses."""
     files_without_data: Sequence[str] = ()
-    """Mapped files whose content no start uses, such as ``"lock.mdb"`` or ``"*-shm"``: patterns for
-    a name, or for a path below `Node.data`. A crash state may have an older content of them.
+    """Patterns for memory-mapped files whose content the program never uses when it starts.
+
+    A pattern matches a name, such as ``"lock.mdb"`` or ``"*-shm"``, or a path below `Node.data`. In
+    a crash state, these files may have an older content.
     """
     shares_data: Sequence[str] = ()
-    """Workloads whose methods use the keys or the table of another; a search runs them alone."""
+    """Workloads that use the keys or the table of another workload. A search runs them alone."""
     keep_variables: Sequence[str] = ()
     """Variables whose values are no secrets, so that a run may store and show them."""
     workloads: Sequence[str] = ()
@@ -312,36 +340,46 @@ class System(Service):
     source: str = ""
     """Where the promises are documented."""
     versions: Mapping[str, str | Sequence[str]] = {}
-    """Versions for upgrades, the oldest first: name -> what replaces the first word of `command`.
+    """The versions for upgrades, the oldest first. Each name maps to the program that replaces the
+    first word of `command`.
 
-    With ``""`` nothing is replaced; `command` can look at `Node.version`. If a shell starts the
-    program, the one that `version` asks is replaced.
+    With ``""`` nothing is replaced, and `command` can look at `Node.version`. If a shell starts the
+    program, Reprise replaces the program that the attribute `version` names.
 
-    A new version gets the files of the old one. That works from Redis 7.0 to 8.8, Valkey 9.0 to
-    9.1, MongoDB 8.0 to 8.3 and RabbitMQ 4.1 to 4.2; major versions of PostgreSQL need pg_upgrade.
+    A new version starts on the files of the old version. That works from Redis 7.0 to 8.8, Valkey
+    9.0 to 9.1, MongoDB 8.0 to 8.3 and RabbitMQ 4.1 to 4.2. Major versions of PostgreSQL need
+    pg_upgrade.
     """
     upgrades_after_crash: bool = False
-    """Whether a version must start on what a crash of the one before has left."""
+    """Whether a version must start on the files that the previous version left in a crash."""
     may_downgrade: bool = False
-    """Whether a version must start on what a clean stop of the next one has left."""
+    """Whether a version must start on the files that the next version left at a clean stop."""
     faults: Sequence[str] = ("kill", "power", "pause", "partition", "upgrade")
     """The faults of a run without ``--nemesis``, as far as the system can have them."""
     settle_s: float = 0.0
-    """How long nodes may need after the last fault until all have the same data."""
+    """How long nodes may need after the last fault until all have the same data.
+
+    For an application, this is the time until the job of a crashed worker runs again.
+    """
     timeout_s: float = 2.0
     """How long a client waits for an operation; then its outcome is unknown."""
     final_timeout_s: float | None = None
-    """The same for the final operations, which may read everything; None: 60 s, or the time limit
-    of the run if that is longer.
+    """How long a client waits for a final operation, which may read all data. The default is 60 s,
+    or the time limit of the run if that is longer.
     """
     ready_timeout_s: float = 30.0
-    """How long the first start may take."""
+    """How long the first start may take, and each call of `after_start`, `repair` or a hook for
+    members.
+
+    `prepare`, `setup`, `recover` and the hooks for backups may take five times as long, and at
+    least 20 s.
+    """
     recovery_timeout_s: float | None = None
-    """How long the system may take to serve again after a fault; None: `ready_timeout_s`, or more
-    if the first start was slow.
+    """How long the system may take to serve again after a fault. The default is `ready_timeout_s`,
+    or more if the first start was slow.
     """
     failover_timeout_s: float = 15.0
-    """How long an episode waits for a new leader, until the run has seen one take over."""
+    """How long a run waits for the first election, and an episode for the first failover."""
     stop_timeout_s: float = 3.0
     """How long a clean stop may take; then the node is killed, as an init system would do."""
 
@@ -385,15 +423,17 @@ class System(Service):
         """
 
     def remove_member(self, node: Node, members: Sequence[Node]) -> Any:
-        """Take `node` out of the cluster; `members` are the other nodes that run.
+        """Remove `node` from the cluster. `members` are the other running nodes.
 
-        Return only when that is certain, also if an earlier call has done it: the node's disk is
-        wiped next. After an exception it is called again.
+        Return only when the node is certainly removed, because its disk is wiped next. After an
+        exception the method is called again, so it must also succeed if the node is already
+        removed.
         """
 
     def add_member(self, node: Node, members: Sequence[Node]) -> Any:
-        """Let the cluster expect a `node` that was removed; it is started next. As `remove_member`,
-        this is called again after an exception.
+        """Announce a removed `node` to the cluster, just before the node starts again.
+
+        After an exception the method is called again.
         """
 
     def promote_member(self, node: Node, members: Sequence[Node]) -> Any:
@@ -411,8 +451,9 @@ class System(Service):
     def restore_backup(self, node: Node, path: Path) -> Any:
         """Restore the backup at `path`, after all nodes were wiped and prepared again.
 
-        It is called once for each node, while all are down. With `restores_online` they have
-        started as a new cluster, and it is called for the leader until it raises no exception.
+        The method is called once for each node, while all nodes are down. With `restores_online`,
+        the nodes first start as a new cluster. The method is then called for the leader, and again
+        after each exception.
         """
 
 

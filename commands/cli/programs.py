@@ -41,17 +41,21 @@ def run(
     must_reach: Mapping[str, Any] | None = None,
     **settings: Any,
 ) -> Result:
-    """Run `workload`, or a `scenario`, write its report and return its result.
+    """Run a `workload` or a `scenario`, write the report, and return the `Result`.
 
-    `system` is a name or a file, as for ``--system``; without it the reference cluster runs in
-    simulation, with up to 100 seeds unless `seed` names one. `scenario` is the path of a scenario
-    file, or its text, whose paths are relative to `folder`. `settings` are those of a scenario, and
-    override it: `nodes`, `concurrency`, `rate`, `time_limit_s`, `seed`, `nemesis`, `options`,
-    `world` ... Raises a `HarnessError` for anything unknown, and if the system does not start.
+    `system` is a name or a file, as for ``--system``. Without a system, the reference cluster runs
+    in simulation. It then tries up to 100 seeds, unless you give `seed` or a scenario.
 
-    `accept` is a file of causes that do not fail the run; `accept_all` adds its causes to that.
-    A regression test gives the faults of its failure as `must_reach`: a run that passes without
-    them is unknown.
+    `scenario` is the path of a scenario file, or the text of such a file. Paths in a text are
+    relative to `folder`, which defaults to the current folder. `settings` are keys of a scenario,
+    and override those in the file: `nodes`, `concurrency`, `rate`, `time_limit_s`, `seed`,
+    `nemesis`, `options`, `world` and so on. `store` is the results folder.
+
+    `accept` is a file of causes that do not fail the run. `accept_all` adds the causes of this run
+    to that file. `must_reach` is for regression tests, and names the faults of the original
+    failure. A run that passes without reaching those faults is unknown.
+
+    Raises a `HarnessError` if an argument is wrong, or if the system does not start.
     """
     from reprise.cluster.systems.compose.loading import forget_deployments
     from reprise.commands.campaign.subjects.catalogue import subject_of
@@ -106,8 +110,13 @@ def _reaching(
 
 
 def search(workload: str = "", **given: Any) -> Result:
-    """Run `seeds`, or for a `budget` such as ``"10m"``, as ``reprise search`` does; also takes what
-    `run` takes. Return the most interesting run, with the verdict and the totals of all.
+    """Make many runs, as ``reprise search`` does.
+
+    `seeds` is the number of runs, and `budget` is a time such as ``"10m"``. The function also takes
+    `jobs`, `keep_going`, `wide` and the arguments of `run`.
+
+    Returns the `Result` of the run that the command's output names, with the verdict and the totals
+    of the whole search.
     """
     return _of_many_seeds(_in_child("search", workload=workload, **given))
 
@@ -119,13 +128,22 @@ def _of_many_seeds(answer: Answer) -> Result:
 
 
 def replay(run: Result | str | Path, **given: Any) -> Answer:
-    """Repeat a stored run, as ``reprise replay`` does. The answer is true if it was reproduced."""
+    """Repeat a stored run, as ``reprise replay`` does. The answer is true if it was reproduced.
+
+    `run` is a `Result` or the folder of a run. `times`, `world` and `system` work like the
+    command's options.
+    """
     return _in_child("replay", run=getattr(run, "folder", run), **given)
 
 
 def shrink(run: Result | str | Path, **given: Any) -> Answer:
-    """Reduce a failing run, as ``reprise shrink`` does. The answer is true if the result fails
-    reliably.
+    """Reduce a failing run to a smaller scenario, as ``reprise shrink`` does.
+
+    `run` is a `Result` or the folder of a run. `budget`, `jobs` and `system` work like the
+    command's options.
+
+    The answer is true if the smaller scenario fails reliably. Its ``data["scenario"]`` is the file
+    of that scenario.
     """
     return _in_child("shrink", run=getattr(run, "folder", run), **given)
 
@@ -136,13 +154,16 @@ def explore(
     prepare: str | Callable[[Path], object] | None = None,
     **given: Any,
 ) -> Answer:
-    """Check every crash state of `run`, as ``reprise explore --run`` does. The answer is true if
-    all pass.
+    """Check every crash state of a program, as ``reprise explore --run`` does. The answer is true
+    if all states pass.
 
-    Each step is a command, or a function that gets the folder of the data; `check` also gets the
-    text of the output, and fails by raising an exception or returning False. Functions run in
-    forked children. `given` are `depth`, `errors`, `only`, `accept`, `accept_all`, `exempt`,
-    `budget`, `names`, `zeros` and `store`.
+    `prepare` creates the initial data, `run` is the program that crashes, and `check` examines each
+    state that a crash can leave. Each is a command, or a function that gets the data folder and
+    runs in a forked child. A `check` function also gets the output of `run` as text. It fails by
+    raising an exception or returning False.
+
+    The further arguments are `depth`, `errors`, `only`, `accept`, `accept_all`, `exempt`, `budget`,
+    `names`, `zeros` and `store`.
     """
     return _answered(explore_in_fork({"run": run, "check": check, "prepare": prepare, **given}))
 
