@@ -31,6 +31,7 @@ from reprise.harness.fault_names import (
 )
 from reprise.harness.scenario import REFERENCE, After, At, ExactFault, InOrder, OnEvent, Scenario
 from reprise.nemesis.catalogue import ARGUMENTS, CATALOGUE
+from reprise.nemesis.episodes import steps
 from reprise.nemesis.episodes.steps import _WORDS, ROLES, VERBS
 from reprise.nemesis.targets import DOWN, TARGETS
 from reprise.workloads.catalogue import WORKLOADS
@@ -322,9 +323,10 @@ def pages_of_faults() -> str:
 
 
 def test_every_nemesis_exact_fault_and_step_is_listed() -> None:
-    """Each stands in the first column of a table of faults."""
+    """Each stands in a table of faults; a step that only a search writes, in a docstring."""
     cells = re.findall(r"(?m)^\| (`.*?) \|", pages_of_faults())
     listed = {*re.findall(r"`([a-z-]+)", " ".join(cells))}
+    listed.update(re.findall(r"(?m)^\* ``([a-z-]+)", steps.__doc__ or ""))
 
     stored = {*VERBS, *ARGUMENTS, *(row.name for row in CATALOGUE if row.name)}
 

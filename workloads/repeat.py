@@ -6,6 +6,9 @@ Operations: ``add`` element, the first copy of a request; ``repeat`` element, a 
 A session sends its next request only when the one before was acknowledged, as in Raft's client
 sessions (Ongaro's dissertation, 6.3). It ends at a failure or an unknown outcome, or after a few
 requests. So many requests stay the newest of their session, and a store must know their answers.
+
+Requests of unknown outcome are repeated at once, later under load, and after the faults. So are
+some acknowledged ones, also old ones. A copy may be sent while another is under way.
 """
 
 from __future__ import annotations

@@ -3,7 +3,8 @@
 It takes what a program has written in its first start and never synced, such as its identity or its
 first log file. Only a run with this step leaves such files un-synced, so its world must know of the
 step before the nodes start; `services_hit` tells it. See
-`cluster.worlds.disks.mounted.first_files`.
+`cluster.worlds.disks.mounted.first_files`. In such a run, the first power loss of each node of that
+service takes these files, whichever step causes it.
 """
 
 from __future__ import annotations

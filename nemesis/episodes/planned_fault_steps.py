@@ -8,7 +8,7 @@ a *crash site* such as the rename of one kind of file. The faults in
 An episode ends when the system has done its earlier work, so that the next fault cannot cure what
 this one has left stuck.
 
-A step is a verb and its nodes (docs/faults.md lists them). ``touched`` are the nodes that the
+A step is a verb and its nodes (`nemesis.episodes.steps`). ``touched`` are the nodes that the
 episode's first fault has hit, and ``latest`` those of its most recent one. ``restore`` undoes their
 faults, ``await-calm`` undoes all faults, and ``await-work`` also waits for the earlier work. The
 *scope* of an episode has the nodes and verbs that it may use, and what the system can do.

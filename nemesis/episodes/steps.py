@@ -6,6 +6,31 @@ and gives shrinking shorter versions of an episode.
 
 To add a verb, add a row to `VERBS` and a method with its name to `nemesis.episodes.runner`, or to
 `nemesis.episodes.faults` if it waits for nothing.
+
+docs/faults.md has the steps that users write. Only a search writes these:
+
+* ``arm ROLE HOW PHASE SEED`` arms a crash point that the run has learned. PHASE is ``load``,
+  ``start`` or a maintenance operation.
+* ``arm-error ROLE ERROR PHASE SEED`` lets a kind of file fail that the program has used in this
+  run. SEED picks the kind.
+* ``rejoin ROLE`` restores the nodes, but their disks go on failing.
+* ``kill-child ROLE N`` kills the child process with this number.
+* ``hold-clients`` holds back reads as well as writes.
+* ``await-start ROLE`` waits until the nodes run, for as long as for a leader. A node that was
+  removed starts only once it has been added.
+* ``await-busy`` waits up to 2 s until the answers of a promise show work in the background.
+* ``await-majority`` waits until a write succeeds, or the recovery timeout has expired.
+* ``await-install ROLE`` waits until nodes that were out have caught up: until they agree, or else
+  up to 5 s for the hint ``snapshot_received``.
+* ``await-file ROLE FILES`` waits up to 5 s until one of the nodes creates such a file.
+* ``watch-messages ROLE`` learns which messages the nodes send.
+* ``await-messages ROLE`` then waits up to 15 s until the nodes send again.
+* ``crash-at-message ROLE HOW SEED`` crashes one node at a learned message, or at once if none was
+  seen.
+* ``crash-at-next-message ROLE HOW SEED`` learns the nodes' messages, and crashes one node at the
+  next kind of message that has not been tried. It does nothing if all kinds have been tried.
+* ``crash-at-other-messages ROLE HOW SEED`` restarts the nodes and crashes one of them for each kind
+  of message that has not been tried, up to 20 times.
 """
 
 import re

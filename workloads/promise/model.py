@@ -253,7 +253,11 @@ def _first_rows(values: Sequence[Any]) -> list[int]:
 
 
 def _matches(expected: Any, result: Any) -> bool:
-    """Return whether the client's `result` is the model's. JSON has no sets and no tuples."""
+    """Return whether the client's `result` is the model's.
+
+    JSON has no sets and no tuples. So a set matches a list in any order, also inside a list or a
+    dict.
+    """
     if isinstance(expected, set | frozenset) and isinstance(result, list):
         rows = [tuple(row) if isinstance(row, list) else row for row in result]
         try:
