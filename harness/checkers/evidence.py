@@ -119,7 +119,12 @@ def capped(evidence: Sequence[dict[str, Any]]) -> list[dict[str, Any]]:
 def finding(
     checker: str, invariant: str, what: str, event: Event | None = None, **fields: Any
 ) -> dict[str, Any]:
-    """Return a finding; node, group, index, epochs and time come from `event` where it has them.
+    """Return a finding of the checker named `checker`, with the description `what`.
+
+    `invariant` names the broken rule, and is part of the signature. A user's finding that names no
+    invariant is identified by its text, without the numbers. In a user's `fields`, a value that
+    JSON cannot hold becomes a string, and a `time_ns` of the wrong type is kept as `given_time_ns`.
+    The node, group, index, epochs and time come from `event`, where it has them.
 
     An `invariant` that has a code is stored by that (`harness.checkers.invariant_names`).
     """

@@ -3,6 +3,9 @@ client, until all lists are right or the time is over.
 
 This happens before the load, after faults are healed, and at the end of the run. The last answers
 go into the trace, and `harness.checkers.run.member_agreement` judges them.
+
+Nodes are asked only while every member runs, because a store may remove a dead member by itself.
+Runs on crash states compare no lists, because the crash may have cut off a change of members.
 """
 
 from __future__ import annotations
