@@ -39,6 +39,7 @@ from reprise.workloads.catalogue import WORKLOADS
 ROOT = Path(__file__).parents[1]
 _PATTERNS = ("*.md", "docs/*.md", "benchmarks/**/README.md", "examples/*/*.md", "cluster/*/*.md")
 PAGES = sorted(page for pattern in _PATTERNS for page in ROOT.glob(pattern))
+INSIDE_THE_CLUSTER = ROOT / "cluster/reference/README.md"
 TOPS = "cluster|commands|harness|nemesis|workloads|reports|benchmarks|examples|tests|docs"
 CODE = (
     "cluster",
@@ -272,7 +273,8 @@ def public_keys() -> set[str]:
 @pytest.mark.slow
 def test_every_option_and_key_is_documented() -> None:
     """Each is explained by ``--help``, or stands in the manual as code."""
-    manual = "".join(page.read_text(encoding="utf-8") for page in ROOT.glob("docs/*.md"))
+    pages = (*ROOT.glob("docs/*.md"), INSIDE_THE_CLUSTER)
+    manual = "".join(page.read_text(encoding="utf-8") for page in pages)
     code = " ".join(re.findall(r"(?ms)^```.*?^```|`[^`\n]+`", manual))
     names = public_keys()
     for name in COMMANDS:
@@ -319,7 +321,8 @@ def test_every_command_and_benchmark_is_listed() -> None:
 
 def pages_of_faults() -> str:
     """The text that describes faults, those of the reference cluster included."""
-    return prose(ROOT / "docs/faults.md") + prose(ROOT / "docs/reference-cluster.md")
+    pages = (ROOT / "docs/faults.md", ROOT / "docs/reference-cluster.md", INSIDE_THE_CLUSTER)
+    return "".join(map(prose, pages))
 
 
 def test_every_nemesis_exact_fault_and_step_is_listed() -> None:
