@@ -1,7 +1,8 @@
 """Decide which findings about a system break the guarantee that synced writes survive. Pure.
 
 The checker of that guarantee only counts, and the checker of a workload knows nothing of faults. A
-finding breaks it if a write is gone for good, and a power loss is the fault to blame.
+finding breaks it if a write is gone for good, and a power loss is the fault to blame. Other changes
+of disks, such as damaged files, a wipe or a repair, could explain the loss too, and rule that out.
 """
 
 from collections.abc import Sequence
