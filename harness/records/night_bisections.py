@@ -51,6 +51,7 @@ def write_bisection(store: Path, plan: str, cause: KnownCause, kept: KeptBisecti
 
 
 def _file(store: Path, plan: str, cause: KnownCause) -> Path:
-    """A cause that comes back has another good commit, and so a new bisection."""
-    name = digest([cause.entry, cause.signature, cause.good_commit])
+    """A cause that comes back, or that outlives its guilty hunks, gets a new bisection."""
+    earlier_bugs = [blame.commit for blame in cause.origin.hidden_by]
+    name = digest([cause.entry, cause.signature, cause.good_commit, *earlier_bugs])
     return memory_folder(store, plan) / "bisections" / f"{name}.json"

@@ -115,18 +115,16 @@ def _after_fix(
 
 
 def _is_seen_after(cause: KnownCause, lead: KnownCause) -> bool:
-    """Return whether `cause` has shown in a commit in which the lead had no failure any more."""
+    """Return whether `cause` has shown in a program in which the lead had no failure any more."""
     later, earlier = cause.last_seen, lead.last_seen
-    return later.night > earlier.night and later.commit != earlier.commit
+    is_one_commit = later.commit == earlier.commit and later.commit.id and not later.commit.is_dirty
+    return later.night > earlier.night and not is_one_commit
 
 
 def _with_bugs(memory: CauseMemory, tonight: NightStamp) -> CauseMemory:
+    memory = _with_rewritten_rejoined(memory)
     causes = _without_refuted(memory.causes)
     earlier = {bug.name: bug for bug in memory.bugs}
-    for position, cause in enumerate(causes):
-        if same := next((bug for bug in memory.bugs if _goes_on(bug, cause)), None):
-            is_vacant = not any(other.bug == same.name and other.is_lead for other in causes)
-            causes[position] = replace(cause, bug=same.name) if is_vacant else cause
     taken = {name for bug in memory.bugs for name in (bug.name, *bug.other_names)}
     bugs: list[Bug] = []
     for group in _groups(causes):
@@ -143,6 +141,29 @@ def _with_bugs(memory: CauseMemory, tonight: NightStamp) -> CauseMemory:
     bugs += [_without_symptoms(bug, tonight) for bug in earlier.values()]
     bugs.sort(key=lambda bug: bug.first_seen.night)
     return replace(memory, causes=tuple(causes), bugs=tuple(bugs))
+
+
+def _with_rewritten_rejoined(memory: CauseMemory) -> CauseMemory:
+    """Give a bug back the cause that had left it, if its guilty lines were only rewritten.
+
+    The bisection that shows this may end in a later night, when the cause has another bug.
+    """
+    causes, bugs = [*memory.causes], {bug.name: bug for bug in memory.bugs}
+    for cause in memory.causes:
+        for bug in [bug for bug in bugs.values() if bug.name != cause.bug and _goes_on(bug, cause)]:
+            has_lead = any(other.bug == bug.name and other.is_lead for other in causes)
+            if has_lead and not bug.is_replaced:  # it was fixed, and the cause has outlived that
+                continue
+            if between := bugs.pop(cause.bug, None):
+                names = (*bug.other_names, between.name, *between.other_names)
+                bugs[bug.name] = replace(bug, other_names=names)
+            causes = [
+                replace(other, bug=bug.name)
+                if other is cause or (between and other.bug == between.name)
+                else other
+                for other in causes
+            ]
+    return replace(memory, causes=tuple(causes), bugs=tuple(bugs.values()))
 
 
 def _without_refuted(causes: Sequence[KnownCause]) -> list[KnownCause]:
@@ -211,9 +232,14 @@ def _are_apart(one: KnownCause, other: KnownCause) -> bool:
 
 def _order_of_leads(cause: KnownCause, entries: Collection[str]) -> tuple[object, ...]:
     """A lead stays, because its rate is what proves the fix."""
-    is_unfit = (cause.entry not in entries, cause.state == "accepted", not cause.example.can_run)
-    is_lead = cause.is_lead and bool(cause.bug)
-    return is_unfit, not is_lead, not cause.origin.is_bisected, order_of_study(cause)
+    is_lead, is_fixed = cause.is_lead and bool(cause.bug), cause.state == "fixed"
+    is_unfit = (
+        cause.entry not in entries,
+        is_fixed and not is_lead,  # it would fix the others
+        cause.state == "accepted",
+        not cause.example.can_run,
+    )
+    return is_unfit, not is_lead, is_fixed, not cause.origin.is_bisected, order_of_study(cause)
 
 
 def _bug_of(
@@ -226,7 +252,7 @@ def _bug_of(
     """`records` are those that the `symptoms` had before this night, the oldest first."""
     states = {cause.state for cause in symptoms}
     if records:
-        oldest, *others = sorted(records, key=lambda bug: bug.state == "fixed")
+        oldest, *others = records
         merged = [name for bug in others for name in (bug.name, *bug.other_names)]
         bug = replace(oldest, other_names=(*oldest.other_names, *merged))
     else:

@@ -19,6 +19,7 @@ import msgspec
 from msgspec.structs import force_setattr
 
 from reprise.cluster.decoding import prepared
+from reprise.cluster.masking.mask import Mask
 from reprise.harness.checkers.signature import Cause
 from reprise.harness.checkers.traits import PromiseKind
 from reprise.harness.records.night_contents import Contents
@@ -36,6 +37,10 @@ class Commit(msgspec.Struct, frozen=True):
     def words(self) -> str:
         """The short id, marked if tracked files had changes."""
         return self.id[:7] + (" (dirty)" if self.is_dirty else "")
+
+    def masked(self, mask: Mask) -> Commit:
+        """Return it without the secrets that its subject quotes."""
+        return Commit(self.id, mask.text(self.subject), self.is_dirty)
 
     @classmethod
     def of(cls, fields: object) -> Commit:

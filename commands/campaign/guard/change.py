@@ -11,6 +11,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import NamedTuple
 
+from reprise.cluster.systems.secrets_around import secrets_around
 from reprise.commands.campaign.bisect.clone import top_of
 from reprise.commands.campaign.bisect.history import History, commit_named, last_common_commit
 from reprise.commands.campaign.bisect.reverts import NOBODY
@@ -41,14 +42,15 @@ def change_since(base: str, plan: Path) -> Change:
     repository = top_of(plan.parent) or top_of(Path.cwd())
     if repository is None:
         raise UserMistake("guard compares two commits; run it in the git checkout of your program")
-    head = commit_in(repository)
+    mask = secrets_around(plan.parent).mask()
+    head = commit_in(repository).masked(mask)
     merge_base = last_common_commit(repository, commit_named(repository, "--base", base), "HEAD")
     if not merge_base:
         raise UserMistake(
             f"--base {base} has no commit in common with HEAD; "
             "a shallow clone needs git fetch --unshallow"
         )
-    first = Commit(merge_base, History(repository).subject(merge_base))
+    first = Commit(merge_base, History(repository).subject(merge_base)).masked(mask)
     return Change(repository, first, head, _commit_of_files(repository, merge_base))
 
 

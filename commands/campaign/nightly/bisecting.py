@@ -23,6 +23,7 @@ from reprise.commands.campaign.bisect.job import (
     try_commit,
     try_known_cure,
 )
+from reprise.commands.campaign.bisect.known_cures import is_gone
 from reprise.commands.campaign.nightly.bisection_start import (
     begin_or_resume,
     budget_s,
@@ -30,7 +31,12 @@ from reprise.commands.campaign.nightly.bisection_start import (
     is_quick,
     setting_of,
 )
-from reprise.commands.campaign.nightly.origins import blame_for, note_origin, repository_of
+from reprise.commands.campaign.nightly.origins import (
+    blame_for,
+    note_lost_blame,
+    note_origin,
+    repository_of,
+)
 from reprise.commands.campaign.nightly.passwords import supply_passwords
 from reprise.commands.campaign.nightly.project import BUILD_LOG, build
 from reprise.commands.campaign.run.cutting_off import OutOfTime
@@ -108,6 +114,10 @@ class Bisections:
             if blame and blame != cause.origin.blame:
                 origin = replace(cause.origin, blame=blame, is_bisected=is_bisected)
                 note_origin(self._night, cause, origin)
+                # The bisection may have begun before the commit was reverted.
+                is_resumed = own.bad != cause.last_seen.commit.id
+                if is_resumed and self._has_outlived(cause, blame):
+                    note_lost_blame(self._night, cause, blame)
         except (HarnessError, OSError) as error:
             own.reason = self._mask(step).text(str(error)).partition("\n")[0]
         write_bisection(self._night.store, self._plan.name, cause, own)
@@ -119,10 +129,12 @@ class Bisections:
         own, known, blame = self._kept(cause), self._kept(other).result, other.origin.blame
         if not (blame and known and known.cure and known.guilty_hunks):
             return
-        self._bar.say(
-            f"{cause.entry}: trying the cure of {other.bug} on {printable(cause.signature)}"
-        )
         with suppress(HarnessError, OSError):  # its own bisection says what is in the way
+            # A bug that no longer shows may have been reverted.
+            if other.last_seen.night != self._night.path.name and self._has_outlived(cause, blame):
+                return
+            shown = printable(cause.signature)
+            self._bar.say(f"{cause.entry}: trying the cure of {other.bug} on {shown}")
             order, now_s = self.order_for(cause, own), time.monotonic()
             end_s = now_s + _SHARE_OF_A_CURE * (order.end_s - now_s)
             order = replace(order, end_s=end_s, without=other.origin.hidden_by)
@@ -181,6 +193,13 @@ class Bisections:
             made=own.made,
             keep=partial(write_bisection, self._night.store, plan.name, cause, own),
         )
+
+    def _has_outlived(self, cause: KnownCause, blame: Blame) -> bool:
+        """Return whether `cause` has shown tonight without these hunks. Raises UserMistake."""
+        if blame.rewritten_by or cause.last_seen.night != self._night.path.name:
+            return False
+        repository = repository_of(cause, self._steps[cause.entry], self._night)
+        return is_gone(repository, blame, cause.last_seen.commit.id)
 
     def _end_s(self, cause: KnownCause) -> float:
         return self.began_s + budget_s(self._plan, cause, self._steps[cause.entry])

@@ -58,9 +58,12 @@ def build_and_load(
     systems = _systems_of(loaded)
     kept = frozenset(name for system in systems for name in kept_variables(system))
     images = _built_images(loaded, systems, began_s) if build_command else None
-    steps = tuple(replace(with_commit(step), built_images=images) for step in loaded.steps)
-    built = built.masked(secrets_around(plan.parent, kept=kept).mask())
-    return replace(loaded, steps=steps, keep_variables=kept), built
+    mask = secrets_around(plan.parent, kept=kept).mask()
+    steps = tuple(
+        replace(step, commit=step.commit.masked(mask), built_images=images)
+        for step in map(with_commit, loaded.steps)
+    )
+    return replace(loaded, steps=steps, keep_variables=kept), built.masked(mask)
 
 
 def _systems_of(plan: NightPlan) -> list[type[System]]:

@@ -54,8 +54,13 @@ def check_blame(plan: NightPlan, night: NightFolder) -> None:
                 repository = repository_of(cause, steps[cause.entry], night)
                 answers[blame, commit] = is_gone(repository, blame, commit)
             if answers[blame, commit]:
-                origin = Origin(hidden_by=(*cause.origin.hidden_by, blame))
-                note_origin(night, cause, origin, has_lost_blame=True)
+                note_lost_blame(night, cause, blame)
+
+
+def note_lost_blame(night: NightFolder, cause: KnownCause, blame: Blame) -> None:
+    """Let `cause` begin anew, as the bug that the one of `blame` has hidden."""
+    origin = Origin(hidden_by=(*cause.origin.hidden_by, blame))
+    note_origin(night, cause, origin, has_lost_blame=True)
 
 
 def repository_of(cause: KnownCause, step: PlanEntry, night: NightFolder) -> Path:

@@ -69,7 +69,7 @@ class _Study:
         self, plan: NightPlan, night: NightFolder, bar: ProgressReporter, bisections: Bisections
     ) -> None:
         self._plan, self._night, self._bar, self._bisections = plan, night, bar, bisections
-        self._tried: set[tuple[str, str, str]] = set()
+        self._tried: set[tuple[object, ...]] = set()
         self._shrunk: Counter[str] = Counter()
 
     def trace_causes(self) -> None:
@@ -113,7 +113,7 @@ class _Study:
     def _is_new(self, cause: KnownCause, work: str) -> bool:
         """Note that `cause` gets this `work`, and return whether that is the first time."""
         count = len(self._tried)
-        self._tried.add((cause.entry, cause.signature, work))
+        self._tried.add((cause.entry, cause.signature, cause.origin.hidden_by, work))
         return len(self._tried) > count
 
     def _shrink(self, cause: KnownCause) -> None:

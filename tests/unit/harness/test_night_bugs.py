@@ -29,9 +29,9 @@ class Nights:
     """A plan with two entries. A symptom is named like ``one:lost``."""
 
     def __init__(self):
-        self.memory = CauseMemory()
+        self.memory, self.has_git = CauseMemory(), True
 
-    def __call__(self, commit, *runs, clean=(), origins=None, lost=()):
+    def __call__(self, commit, *runs, clean=(), origins=None, lost=(), accepted=()):
         """Add a night whose `runs` show these symptoms. The reproducers of `clean` pass."""
         day = len(self.memory.nights) + 1
         seen = {entry: {} for entry in ENTRIES}
@@ -42,11 +42,12 @@ class Nights:
                 sighting = SeenCause(
                     cause=cause(name), run=f"set/{day}-{number}", world="sim", beside=beside
                 )
-                seen[entry].setdefault(name, sighting)
+                is_accepted = f"{entry}:{name}" in accepted
+                seen[entry].setdefault(name, replace(sighting, is_accepted=is_accepted))
         observations = [
             Observation(
                 entry=entry,
-                commit=Commit(commit),
+                commit=Commit(commit if self.has_git else ""),
                 program=TestedProgram({"server": commit}),
                 accept=(),
                 seen=tuple(seen[entry].values()),
@@ -195,6 +196,53 @@ def test_guilty_lines_that_are_only_rewritten_fix_nothing():
     bugs = night("tidied", "one:lost", origins=origins, lost=["one:lost"])
 
     assert (bugs, night.names()) == (["open one:lost two:stale"], names)
+
+
+@pytest.mark.parametrize("others", [["two:stale"], []])
+def test_a_rewrite_that_is_recognised_a_night_later_gives_the_bug_its_cause_back(others):
+    """The name that it had meanwhile still leads to it, and no fix is announced."""
+    night = Nights()
+    origins = {"one:lost": bisected(FIRST)} | dict.fromkeys(others, Origin(blame=FIRST))
+    night("bad", "one:lost", *others, origins=origins)
+    night("tidied", "one:lost", origins={"one:lost": Origin(hidden_by=(FIRST,))}, lost=["one:lost"])
+    first, between = night.names()
+    origins = {"one:lost": bisected(replace(FIRST, rewritten_by="tidied"), hidden_by=(FIRST,))}
+
+    bugs = night("tidied", "one:lost", origins=origins)
+
+    assert bugs == [" ".join(["open one:lost", *others])] == night("tidied", "one:lost", *others)
+    assert [(bug.name, bug.other_names) for bug in night.memory.bugs] == [(first, (between,))]
+
+
+def test_a_symptom_outlives_a_fix_without_git_too():
+    """It has shown in a program in which the lead did not, so the lead's runs say nothing of it."""
+    night = Nights()
+    night.has_git = False
+    night("a", "one:lost one:torn")
+    night("b", "one:torn")
+
+    assert night("c", clean=["one:lost"]) == ["fixed one:lost", "open one:torn"]
+
+
+def test_a_symptom_that_has_ended_does_not_fix_a_bug_that_is_accepted():
+    """It must not become the lead."""
+    night = one_bug_in_two_entries()
+    night("later", "one:lost", clean=["two:stale"])
+
+    for _ in range(2):
+        assert night("later", "one:lost", accepted=["one:lost"]) == ["accepted one:lost two:stale"]
+
+
+def test_a_bug_that_returns_by_another_symptom_first_is_back_under_its_name():
+    """Until its lead shows, that symptom counts as a bug of its own."""
+    night = one_bug_in_two_entries()
+    names = night.names()
+    night("mended", clean=["one:lost"])
+    night("again", "two:stale", origins={"two:stale": bisected(SECOND)})
+
+    bugs = night("again", "one:lost", "two:stale", origins={"one:lost": Origin(blame=SECOND)})
+
+    assert ([bug.split()[0] for bug in bugs], night.names()) == (["back"], names)
 
 
 def test_two_bugs_that_turn_out_to_be_one_keep_both_names():
