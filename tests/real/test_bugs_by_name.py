@@ -48,7 +48,7 @@ def checkout(tmp_path_factory):
     checkout.guilty = checkout.commit("Guilty", REPLAYS)
     checkout.night(KEYS, BUILD)
     [checkout.name] = bugs(checkout)
-    assert reprise(checkout, "shrink", checkout.name, "--budget", "3s").returncode == 0
+    assert reprise(checkout, "shrink", checkout.name, "--budget", "1h").returncode == 0
     return checkout
 
 

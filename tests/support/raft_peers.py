@@ -13,7 +13,7 @@ def restored(hard_state=NEW, snapshot=NO_SNAPSHOT, entries=(), applied=0):
     return Restored(hard_state=hard_state, snapshot=snapshot, entries=entries, applied=applied)
 
 
-def make(name="n2", voters=VOTERS, snapshots=None, disk=None, **settings):
+def make(name="n2", voters=VOTERS, snapshots=None, disk=None, *, kind=Raft, **settings):
     config = RaftConfig(
         id=name,
         voters=voters,
@@ -21,7 +21,7 @@ def make(name="n2", voters=VOTERS, snapshots=None, disk=None, **settings):
         heartbeat_interval_ns=100 * MS,
         **settings,
     )
-    return Raft(config, disk or restored(), snapshots or Snapshots(), lambda _count: 0, 0)
+    return kind(config, disk or restored(), snapshots or Snapshots(), lambda _count: 0, 0)
 
 
 def entries(first, last, term=1, size=1):

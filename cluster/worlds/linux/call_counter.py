@@ -18,8 +18,8 @@ from reprise.cluster.worlds.linux import entering
 
 _PERF_EVENT_OPEN = {"x86_64": 298, "aarch64": 241}
 _FSOPEN, _FSCONFIG, _FSMOUNT, _CREATE, _CLOSE_ON_EXEC = 430, 431, 432, 6, 1
-_TRACEPOINT, _INHERIT, _EVENT_CLOSE_ON_EXEC = 2, 2, 8
-_SET_FILTER = 0x40082406
+_TRACEPOINT, _DISABLED, _INHERIT, _EVENT_CLOSE_ON_EXEC = 2, 1, 2, 8
+_SET_FILTER, _ENABLE = 0x40082406, 0x2400
 _EVENT = struct.Struct("IIQ24xQ16x")
 """Of a ``perf_event_attr``: type, size, which tracepoint, and flags."""
 
@@ -49,6 +49,7 @@ class CallCounter:
                 self._events.append(event := _open_event(point, thread))
                 if condition:
                     fcntl.ioctl(event, _SET_FILTER, f"{condition}\0".encode())
+                fcntl.ioctl(event, _ENABLE, 0)  # before its filter, it would count every such call
 
     @property
     def calls(self) -> int:
@@ -85,7 +86,7 @@ def _tracepoint(call: str) -> int | None:
 
 
 def _open_event(point: int, thread: int) -> int:
-    event = _EVENT.pack(_TRACEPOINT, _EVENT.size, point, _INHERIT if thread else 0)
+    event = _EVENT.pack(_TRACEPOINT, _EVENT.size, point, _DISABLED | _INHERIT if thread else 0)
     number = _PERF_EVENT_OPEN.get(os.uname().machine, -1)
     return _call(number, event, thread, -1, -1, _EVENT_CLOSE_ON_EXEC)
 

@@ -153,7 +153,7 @@ def test_an_exploration_that_lacked_time_is_not_clean(root, monkeypatch, left_ou
         left_out=left_out,
     )
 
-    assert exploration._observation(step, found, [], root / "store").search.clean == clean
+    assert exploration._observation(step, found, [], root / "store", []).search.clean == clean
 
 
 def test_an_image_of_the_plans_build_counts_by_its_sources(root) -> None:

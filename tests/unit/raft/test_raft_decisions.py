@@ -12,8 +12,9 @@ def decided(raft, event):
     return [fields for ready in work(raft) for kind, fields in ready.decisions if kind is event]
 
 
-def voter(vote=""):
-    return make("n2", disk=restored(HardState(3, vote, 0), entries=entries(1, 5, term=3)))
+def voter(vote="", kind=Raft):
+    disk = restored(HardState(3, vote, 0), entries=entries(1, 5, term=3))
+    return make("n2", disk=disk, kind=kind)
 
 
 def asked(raft, term, index, last_term, *, pre=False, now_ns=0):
@@ -54,13 +55,7 @@ def test_removed_entries_are_reported_with_their_sender():
 
 def test_a_follower_commits_no_further_than_an_append_has_matched():
     """Its entries 4 and 5 may be of an old leader; the seeded bug R-D2 commits them."""
-
-    class Seeded(Raft):
-        __slots__ = ()
-        _matched_up_to = CommitsOwnTail._matched_up_to
-
-    right, wrong = voter(), voter()
-    wrong.__class__ = Seeded
+    right, wrong = voter(), voter(kind=CommitsOwnTail)
 
     for raft in (right, wrong):
         raft.step(Append("n1", "n2", 4, 2, 3, 5, entries(3, 3, term=3)), 0)

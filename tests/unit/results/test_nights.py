@@ -99,7 +99,7 @@ def summary(verdicts: dict[str, bool], past: list[dict[str, str]]) -> list[tuple
         )
         lines.append(EntryDone(number, EntryOutcome(state="done", wall_s=1, runs=(run,))))
     progress: NightProgress = fold(lines)
-    before = [PastNight(started="", counts={}, grades=grades, index="") for grades in past]
+    before = [PastNight(started="", counts={}, grades=grades) for grades in past]
     view = night_view(
         NightPlan(name="n", text="", steps=tuple(steps)), progress, started="", past=before
     )
