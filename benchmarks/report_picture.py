@@ -5,7 +5,7 @@
 docs/crash.png has the bug of etcd 3.4.7, which must come first in the PATH.
 docs/story.png has the story of an order that an example shop loses; it needs Redis.
 docs/report.png has the verdict and timeline of docs/reference-cluster.md. docs/night.png has the
-list of causes after four short nights of a small server, whose planted bugs come and go. What the
+rows of the bugs after four short nights of a small server, whose planted bugs come and go. What the
 nights find depends on their seeds and on the load of the machine, so look at the result.
 docs/window.png has the picture on the main job's page, and docs/latency.png the plot in
 docs/results.md.

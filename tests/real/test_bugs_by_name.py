@@ -48,7 +48,8 @@ def checkout(tmp_path_factory):
     checkout.guilty = checkout.commit("Guilty", REPLAYS)
     checkout.night(KEYS, BUILD)
     [checkout.name] = bugs(checkout)
-    assert reprise(checkout, "shrink", checkout.name, "--budget", "1h").returncode == 0
+    # A whole shrink takes minutes. This is time for its first run even on a busy machine.
+    assert reprise(checkout, "shrink", checkout.name, "--budget", "25s").returncode == 0
     return checkout
 
 
