@@ -292,9 +292,10 @@ def test_no_name_is_given_twice():
             "A node fails: torn record",
         ),
         (
-            SeenCause(cause=cause("x"), world="sim", what="a b c d e f g h i j, k"),
-            "A b c d e f g h i j…",
+            SeenCause(cause=cause("torn"), world="sim", what="a b c d e f g h i j, k"),
+            "Set: torn",
         ),
+        (SeenCause(cause=cause("x"), what="a b c d e f g h i j, k"), "A b c d e f g h i j…"),
         (SeenCause(cause=cause("torn")), "set: torn"),
     ],
 )
