@@ -317,6 +317,8 @@ class Summary(RunResult, frozen=True, kw_only=True):
     kinds, and a ``budget`` that should do. It may also have the ``untried`` entries, lack
     ``crash_states``, and say what took the ``time``.
     """
+    is_too_short: bool = False
+    """Whether a search is unknown only for lack of time, and has seeds that passed."""
     everyday: dict[str, dict[str, str]] = {}
     """The planned faults: service, perhaps with a role -> fault, perhaps with a crash site ->
     ``tried``, ``tried earlier``, ``in part``, ``not yet``, ``never completed``, ``no effect`` or

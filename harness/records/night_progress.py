@@ -63,6 +63,7 @@ class RunLine(msgspec.Struct, frozen=True, kw_only=True):
     runs: dict[str, int] = {}
     set_aside: list[dict[str, Any]] = []
     thin: dict[str, Any] = {}
+    is_too_short: bool = False
     crash_states: dict[str, Any] = {}
     """Of a search: as in its `Summary`."""
     explored: bool = False
@@ -205,6 +206,7 @@ def run_line(summary: Summary, latencies_ns: Sequence[int] = ()) -> RunLine:
         runs=summary.runs,
         set_aside=summary.set_aside,
         thin=summary.thin,
+        is_too_short=summary.is_too_short,
         crash_states=summary.crash_states,
         operations=count,
         all_operations=_succeeded(summary),

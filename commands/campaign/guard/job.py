@@ -6,7 +6,7 @@ from __future__ import annotations
 
 import time
 from pathlib import Path
-from typing import Final, NamedTuple
+from typing import NamedTuple
 
 from msgspec.structs import replace
 
@@ -29,10 +29,8 @@ from reprise.harness.records.night_causes import CauseMemory
 from reprise.harness.records.night_folder import NightFolder
 from reprise.harness.records.night_memory import read_memory
 from reprise.harness.records.night_plan import NightPlan, PlanEntry
-from reprise.harness.records.night_progress import EntryOutcome, RunLine, grade
+from reprise.harness.records.night_progress import EntryOutcome, grade
 from reprise.reports.night_summary import outcome_phrase
-
-_ADVICE_OF_MORE_TIME: Final = "--budget"
 
 
 class GuardOrder(NamedTuple):
@@ -147,7 +145,7 @@ def entry_check(step: PlanEntry, outcome: EntryOutcome | None, *, has_causes: bo
             state = "passed"
         case "failed" if has_causes and _has_only_failures_or_passes(outcome):
             state, words = "passed", "it has run, and its failures are judged as bugs"
-        case "unknown" if step.kind == "search" and [*filter(_is_only_short, outcome.runs)]:
+        case "unknown" if _is_only_too_short(outcome):
             state, words = "passed", f"no failure, but a night tests more: {outcome.runs[0].words}"
     return Check(kind="entry", name=step.name, state=state, words=words)
 
@@ -157,8 +155,8 @@ def _has_only_failures_or_passes(outcome: EntryOutcome) -> bool:
     return outcome.state == "done" and False in verdicts and "unknown" not in verdicts
 
 
-def _is_only_short(search: RunLine) -> bool:
-    """Return whether its runs have passed, and it lacks only the time that a night has."""
-    has_doubts = search.runs.get("unknown") or search.runs.get("not_started")
-    is_short = _ADVICE_OF_MORE_TIME in search.words
-    return bool(search.runs.get("valid")) and is_short and not has_doubts
+def _is_only_too_short(outcome: EntryOutcome) -> bool:
+    """Return whether its searches lack only the time that a night has."""
+    not_valid = [run for run in outcome.runs if run.valid is not True]
+    is_done = outcome.state == "done" and bool(not_valid)
+    return is_done and all(run.is_too_short for run in not_valid)

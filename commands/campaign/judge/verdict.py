@@ -11,7 +11,7 @@ from __future__ import annotations
 
 from collections.abc import Collection, Mapping, Sequence
 from math import ceil
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 import msgspec
 
@@ -71,6 +71,15 @@ class SearchVerdict(msgspec.Struct, frozen=True):
     thin: dict[str, Any] = {}
     lack: Lack | None = UNPROVEN
     """Why the attempts are no evidence of a fix; None if they are."""
+    is_too_short: bool = False
+    """Whether it is unknown, but seeds have passed, and more time can remove all its `reasons`."""
+
+
+class _Reason(NamedTuple):
+    """What the seeds lack for a pass."""
+
+    words: str
+    needs_only_time: bool
 
 
 def judge(goals: Goals, attempts: Sequence[RunRecord], wall_s: float = 0.0) -> SearchVerdict:
@@ -95,8 +104,14 @@ def judge_tally(goals: Goals, tally: Tally, wall_s: float) -> SearchVerdict:
     # Enough for all kinds of fault at this pace, and at least twice as long.
     budget_s = wall_s * max(2, SEEDS_FOR_ALL_KINDS / max(1, tally.seeds - tally.masked))
     lacks = _what_seeds_lack(goals, tally, _minutes(budget_s))
-    if reasons := [*lacks, *_unmet(goals, attempts)]:
-        return SearchVerdict("unknown", reasons=reasons)
+    lacks += [_Reason(words, needs_only_time=False) for words in _unmet(goals, attempts)]
+    if lacks:
+        has_passed = tally.ended[COUNTED, "passed"] > 0
+        return SearchVerdict(
+            "unknown",
+            reasons=[reason.words for reason in lacks],
+            is_too_short=has_passed and all(reason.needs_only_time for reason in lacks),
+        )
     seeds = [seed for seed in tally.telling_seeds if not seed.is_masked]
     evidence = [lack_of_passed_run(seed, goals.fix) for seed in seeds if seed.outcome == "passed"]
     lack: Lack | None = None if None in evidence else evidence[0] if evidence else UNPROVEN
@@ -167,34 +182,41 @@ def _unmet(goals: Goals, attempts: Sequence[RunRecord]) -> list[str]:
     return [*dict.fromkeys(filter(None, missing))]
 
 
-def _what_seeds_lack(goals: Goals, tally: Tally, budget: str) -> list[str]:
+def _what_seeds_lack(goals: Goals, tally: Tally, budget: str) -> list[_Reason]:
     facts, seeds = tally.facts, tally.seeds - tally.masked
     has_no_fault = bool(_kinds_missing(goals, facts)) and not fired_kinds(facts)
     in_vain = kinds_without_effect(facts)
     reasons = []
     if workloads := ", ".join(goals.untested_workloads):
         how = " without being stopped by an accepted cause" if tally.masked else ""
-        reasons.append(f"no seed of {workloads} has ended{how}; search longer (--budget {budget})")
+        words = f"no seed of {workloads} has ended{how}; search longer (--budget {budget})"
+        reasons.append(_Reason(words, needs_only_time=True))
     elif has_no_fault and in_vain:
-        reasons.append(f"no fault had an effect ({', '.join(in_vain)}); choose another --nemesis")
+        words = f"no fault had an effect ({', '.join(in_vain)}); choose another --nemesis"
+        reasons.append(_Reason(words, needs_only_time=False))
     elif has_no_fault and not _had_other_faults(facts):
-        reasons.append(f"no run with faults has ended; search longer (--budget {budget})")
+        words = f"no run with faults has ended; search longer (--budget {budget})"
+        reasons.append(_Reason(words, needs_only_time=True))
+    too_little = f"too little happened for a pass: over all seeds ({seeds})"
     reasons += [
-        f"too little happened for a pass: over all seeds ({seeds}), {fact} must be at least {least}"
+        _Reason(f"{too_little}, {fact} must be at least {least}", needs_only_time=False)
         for fact, least in goals.facts.items()
         if fact_total(facts.get(fact)) < least
     ]
     if gaps := [
         description for fact, description in goals.guarantees.items() if not facts.get(fact)
     ]:
-        reasons.append(
+        words = (
             f"not exercised by any seed: {', '.join(gaps)}; "
             f"give the search more time (--budget {budget}), or the nemesis {CRASH_REPLAY}"
         )
+        reasons.append(_Reason(words, needs_only_time=True))
     if goals.all_operations:
         for unanswered in unanswered_kinds([facts]):
-            how_long = f" (--budget {budget})" if unanswered.reason.endswith(SEARCH_LONGER) else ""
-            reasons.append(f"{unanswered.workload}: {unanswered.reason}{how_long}")
+            was_never_called = unanswered.reason.endswith(SEARCH_LONGER)
+            how_long = f" (--budget {budget})" if was_never_called else ""
+            words = f"{unanswered.workload}: {unanswered.reason}{how_long}"
+            reasons.append(_Reason(words, needs_only_time=was_never_called))
     return reasons
 
 

@@ -261,6 +261,8 @@ def _summary(
     )
     if found.valid is False or found.accepted:
         summary = summary.replace(violations=violations_of(tally.records))
+    if found.is_too_short:
+        summary = summary.replace(is_too_short=True)
     if found.disk_control_s:
         summary = summary.replace(disk_control_s=round(found.disk_control_s, 3))
     if found.everyday:

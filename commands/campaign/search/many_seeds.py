@@ -67,6 +67,7 @@ class SearchResult(msgspec.Struct, frozen=True, kw_only=True):
     first: RunRecord | None
     reasons: Sequence[str] = ()
     thin: dict[str, Any] = {}
+    is_too_short: bool = False
     everyday: dict[str, dict[str, str]] = {}
     crash_states: StateCounts | None = None
     tally: Tally
@@ -173,6 +174,7 @@ def _result(
         first=verdict.first,
         reasons=verdict.reasons,
         thin=verdict.thin,
+        is_too_short=verdict.is_too_short,
         everyday=planner.checklist.table(),
         crash_states=states if states != StateCounts() else None,
         tally=tally,

@@ -92,6 +92,30 @@ def test_a_pass_needs_what_was_demanded_of_some_seed(goals, enough):
     assert judge(goals, [seed(), seed(facts=enough)], 1.0).valid is True
 
 
+NEVER_CALLED = {"shop_kinds_unanswered": {"buy": {"`buy` was never called; search longer": 1}}}
+REFUSED = {"shop_kinds_unanswered": {"buy": {"`buy` never got an answer; try --budget": 1}}}
+
+
+@pytest.mark.parametrize(
+    ("goals", "seeds", "is_too_short"),
+    [
+        (Goals(untested_workloads=["set"]), [seed()], True),
+        (Goals(guarantees={"replays": "replays are no-ops"}), [seed()], True),
+        (Goals(), [seed(facts=NEVER_CALLED)], True),
+        (Goals(), [seed(facts=REFUSED)], False),
+        (Goals(untested_workloads=["set"]), [seed(facts=REFUSED)], False),
+        (Goals(untested_workloads=["set"], wanted=[Goal("a", if_missing="why")]), [seed()], False),
+        (Goals(untested_workloads=["set"]), [seed(), seed("unknown")], False),
+        (Goals(), [], False),
+    ],
+)
+def test_a_search_is_too_short_only_if_time_is_all_that_it_lacks(goals, seeds, is_too_short):
+    """A guard passes such a search, so a doubt must not hide behind the advice to search longer."""
+    verdict = judge(goals, seeds, 1.0)
+
+    assert (verdict.valid, verdict.is_too_short) == ("unknown", is_too_short)
+
+
 @pytest.mark.parametrize(("seeds", "budget"), [(1, "13m"), (100, "2m")])
 def test_a_thin_pass_advises_at_least_twice_the_time(seeds, budget):
     """It names the faults that have not struck."""
