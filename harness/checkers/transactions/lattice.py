@@ -3,6 +3,21 @@
 Edit the tables here to relate a new anomaly to others; the models are in `models`. All dependencies
 are between items (there are no predicate reads), so a G-single is also a G-single-item and a
 G2-item.
+
+docs/checkers.md defines the common anomalies. These are the rarer anomalies:
+
+* ``internal``: a transaction contradicts itself.
+* ``future-read``: a transaction reads what it writes later.
+* ``dirty-update``: a committed write builds on an aborted write.
+* ``lost-update``, ``G-cursor``, ``write-skew``, ``G-monotonic``, ``G-update``: special cycles that
+  weaker models forbid; see `named_anomalies`.
+* ``incompatible-order``, ``duplicate-elements``, ``cyclic-versions``: the versions of a key fit no
+  order.
+* ``monotonic-atomic-view-cycle``, ``read-atomic-cycle``, ``causal-cycle``: a transaction saw
+  another transaction, but missed one of its writes.
+* ``prefix-cycle``: a cycle in which each read-write dependency follows a write-read or process
+  dependency.
+* ``no-order-for-MODEL``: every order of versions has a cycle that MODEL forbids.
 """
 
 from collections.abc import Iterable, Mapping
