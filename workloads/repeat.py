@@ -9,6 +9,8 @@ requests. So many requests stay the newest of their session, and a store must kn
 
 Requests of unknown outcome are repeated at once, later under load, and after the faults. So are
 some acknowledged ones, also old ones. A copy may be sent while another is under way.
+
+A backup of the store must include the ids of the requests whose effects it holds.
 """
 
 from __future__ import annotations

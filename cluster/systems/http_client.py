@@ -90,6 +90,7 @@ class HttpClient:
 
         `answers` has results for statuses that are no errors here, such as ``{404: None}``.
         With `lines`, the body is JSON Lines whatever its content type, so one row is a list too.
+        A complete 2xx reply that claims to be JSON, and is not, is a finding.
         """
         incarnation = self._incarnation_of_node() if self._incarnation_of_node else None
         try:

@@ -35,7 +35,10 @@ class Promise:
     """
 
     name: ClassVar[str] = ""
-    """The name in verdicts and signatures; by default that of the class."""
+    """The name in verdicts and signatures; by default that of the class.
+
+    Each assert has its own signature, such as ``orders: every-order-is-shipped (assert ...)``.
+    """
     model: ClassVar[type | None] = None
     """A plain class with a method for each operation, which returns what the client must return.
     The history must be linearizable with respect to it.

@@ -108,6 +108,9 @@ class _Declare:
         """Return an operation with one source for each argument; `weight` is its frequency.
 
         A `Fail` whose message contains one of `refusals` is an answer, and may last for ever.
+
+        Arguments may be numbers, strings, None, lists, and dicts with string keys. Results may also
+        be sets, tuples, bytes and any dicts.
         """
         if named:
             raise TypeError(f"give the argument {next(iter(named))} by position, without its name")
