@@ -4,7 +4,7 @@ One node at a time, because only a minority may fail. ``disk-fault`` lets the di
 until the node exits or a time has passed, then repairs the disk and starts the node. After an EIO
 the kernel has dropped dirty pages but still shows them, so a node that merely restarts reads bytes
 that are not on the disk (fsyncgate, 2018). With `power` the machine loses its power before the
-restart, and the bytes are gone.
+restart, and the bytes are gone. Random episodes cut the power after a failed fsync.
 
 ``short-reads`` restarts a node while its disk returns fewer bytes than asked for. It must refuse to
 start, change nothing, and start when the disk is well again. ``misdirect`` lets the next write of

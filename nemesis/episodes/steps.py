@@ -7,6 +7,9 @@ and gives shrinking shorter versions of an episode.
 To add a verb, add a row to `VERBS` and a method with its name to `nemesis.episodes.runner`, or to
 `nemesis.episodes.faults` if it waits for nothing.
 
+``await-writes`` and ``await-reads`` fail only if no operation succeeds at all. ``await-leader`` and
+``await-writes`` do not wait while the cluster has no majority.
+
 docs/faults.md has the steps that users write. Only a search writes these:
 
 * ``arm ROLE HOW PHASE SEED`` arms a crash point that the run has learned. PHASE is ``load``,

@@ -3,6 +3,15 @@
 Checkers leave these *idle* faults out of their counts, so that a pass does not rest on them. The
 input is what the world, which runs the nodes, has observed of each (`cluster.effects`): its peers,
 its disk operations, and the faults that it never met.
+
+These faults are idle:
+
+* a kill, a power loss or a pause of a node that was already down;
+* a failing or full disk, if no write or sync got the error;
+* a held connection, if no packet was held;
+* a torn write, if no write spanned two sectors and was cut short (``-o value_bytes`` makes writes
+  longer);
+* a partition that cuts no link which the nodes use, for example because they use Unix sockets.
 """
 
 from collections import Counter
