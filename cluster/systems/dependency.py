@@ -1,5 +1,6 @@
 """Runs one of the built-in databases beside the user's application, as a service that the
-application needs: ``services = {"db": "postgresql"}``. The database itself is not under test.
+application needs: ``services = {"db": "postgresql"}``. The database itself is not under test,
+so its Raft events are not checked.
 
 Options and a size may follow its name: ``"etcd nodes=1 snapshot_count=100"``.
 """

@@ -2,6 +2,9 @@
 and a client for its JSON gateway. ``-o reads=serializable`` gives stale reads.
 
 The client speaks HTTP itself: a library takes more processor time for a request than etcd does.
+
+Settings that depend on the release are chosen for the ``etcd`` of this machine, even if the nodes
+run elsewhere.
 """
 
 from __future__ import annotations

@@ -152,7 +152,8 @@ class Service(ABC):
     """Turns lines of the node's log into Raft events.
 
     Give ``"etcd"`` or ``"hashicorp"`` for a store on that library, or a regular expression for each
-    kind of event. A store that prints its events as JSON does not need this attribute.
+    kind of event. A store that prints its events as JSON does not need this attribute, but may
+    use both.
     """
     unset_variables: Sequence[str] = ()
     """Regular expressions for variables of your shell that the program and its commands must not
@@ -168,6 +169,10 @@ class Service(ABC):
     """Whether the program may exit by itself, for instance while it cannot reach its peers.
 
     A SIGSEGV, or an uncaught error such as a `KeyError`, is still a finding.
+
+    Without `may_exit`, a node may exit only during an outage of a node that it needs. It needs all
+    dependencies, and the earlier services that have a port. A worker needs every other service that
+    has a port.
     """
     in_order: bool = False
     """Whether each node waits to be prepared and started until the previous node is ready. This
@@ -291,6 +296,7 @@ class System(Service):
     receives a snapshot.
 
     By default, Reprise guesses from the node's disk writes. That needs the client's `local_state`.
+    The guess fails if the Raft log is memory-mapped, or kept in a database that writes whole pages.
     """
     majority_serves: bool = False
     """Whether the cluster must take writes while a minority of its nodes is down or cut off."""
@@ -331,7 +337,11 @@ class System(Service):
     keep_variables: Sequence[str] = ()
     """Variables whose values are no secrets, so that a run may store and show them."""
     workloads: Sequence[str] = ()
-    """Files with workloads, relative to the system's file, which the default search runs too."""
+    """Files with workloads, relative to the system's file, which the default search runs too.
+
+    A search runs each item separately. It skips a built-in workload that calls a client method
+    which one of these workloads calls, unless `workloads` or `promises` names the built-in one.
+    """
     promises: Mapping[str, str] = {}
     """What the program promises, by workload: ``{"append": "snapshot-isolation"}``.
 

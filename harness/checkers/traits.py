@@ -52,6 +52,7 @@ class Traits(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """The attribute ``traits`` of a checker. One without it has the defaults."""
 
     promise: PromiseKind = "data"
+    """The category of its findings, which decides the order in which causes are listed."""
     judges_part: bool = False
     """Whether a violation that it finds in the beginning of a history is one whatever follows. It
     is then also asked during a run, and about one that was cut off: see `Run.is_cut_off`.

@@ -3,6 +3,10 @@
 A period has the events of one Raft group between two faults that change a disk of its cluster. A
 line may come late, but never early. So what arrived before such a fault has happened before it, and
 the node that it has hit counts again only once it has printed more starts than it had until then.
+
+After a replaced member or a restored backup, all rules still apply. After a repair, or an old or
+wiped disk that the system promises to handle, only the states, the apply order, and each node's
+terms and votes are checked. After damage to files, nothing is checked.
 """
 
 from collections import Counter, defaultdict

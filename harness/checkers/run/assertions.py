@@ -3,6 +3,11 @@ never reached. A node may fail them after its disk was broken on purpose. A whol
 be read may be a failed assertion, so the verdict is then unknown.
 
 What must happen in some run, not in each, is only counted; `never_met` words it for a search.
+
+A search can list an assertion that no seed has reached only if the program declares its assertions
+in advance. A program in Rust calls ``antithesis_init()`` for that. For a program in Python, write a
+catalogue with the module ``antithesis.catalog``, and put its path in
+``ANTITHESIS_ASSERTION_CATALOG``.
 """
 
 from collections.abc import Mapping, Sequence

@@ -6,6 +6,10 @@ made. An entry stands for a node if it has the name or the address of that as a 
 
 The first lists are taken before any load or fault. Only if they are right are the later ones
 judged: a client may have a method of this name for something else, such as the elements of a set.
+
+The finding ``members-agree`` means that the nodes give different lists. ``members-are-right`` means
+that they agree, but their list has a removed member, lacks a member, or has the wrong length. A
+node that returns None is not compared, and a node that stops giving a list makes the run unknown.
 """
 
 import re

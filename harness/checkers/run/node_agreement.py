@@ -5,6 +5,8 @@ makes one whenever it has healed its faults (`nemesis.episodes.replica_steps`), 
 ``compare`` makes the last (`harness.runner.node_states`). Both wait for equal nodes, and record the
 keys that still differ. A finding names the node that differs from most, and the faults that it has
 had since it last agreed.
+
+If a node does not answer a comparison, the verdict is unknown.
 """
 
 import reprlib
