@@ -4,6 +4,9 @@ each. Pure.
 
 A cause that breaks no listed guarantee gets a line of its own, so a failure always has a ✗. It
 leaves the others undecided: a node that cannot start may well have lost synced writes.
+
+One finding can break several guarantees. If a power loss has taken an acknowledged write, both the
+workload's guarantee and "synced writes survived" get a ✗.
 """
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence

@@ -3,6 +3,8 @@ out a command, because a run enters namespaces and handles signals. `reprise.chi
 starts it as a script: ``child.py IMPORT_FOLDER COMMAND REQUEST``.
 
 `reprise.forked_explore` forks instead, and calls `explore`.
+
+The user's files can import in the child whatever the caller, such as pytest, can import.
 """
 
 import os

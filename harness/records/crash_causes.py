@@ -29,10 +29,15 @@ from reprise.harness.store import NotARunFolder
 from reprise.harness.version import FORMAT
 
 NOT_SYNCED: Final = "not synced before it was acknowledged"
+"""The output came before the operation was durable."""
 REORDERED: Final = "reordered"
+"""A later operation can survive without an earlier one."""
 NOT_ATOMIC: Final = "not atomic"
+"""A crash within a write, or between two operations, leaves what recovery cannot use."""
 NOT_HANDLED: Final = "error not handled"
+"""The failure needs a failed or short call."""
 NO_RECOVERY: Final = "no recovery"
+"""The check accepts a crash state, but ``--run`` fails on it."""
 KINDS_OF_A_CRASH: Final = (NOT_SYNCED, REORDERED, NOT_ATOMIC)
 """One loss can be of several of these, depending on the point at which it does harm."""
 FOR_LACK_OF_TIME = "for lack of time"

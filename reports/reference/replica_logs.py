@@ -2,6 +2,9 @@
 
 A state holds only what trace events say. They do not say which entries below a snapshot are still
 in the log, or what is on the disk of a node that is down: only its next start shows that.
+
+So an entry of such a node is struck through if its next start lacks the entry, and the applied
+index on its disk may be lower than the one that is drawn. A pale log shows an earlier moment.
 """
 
 import heapq

@@ -3,6 +3,8 @@ Docker's own, and resolves the names of the compose project.
 
 nginx, HAProxy and others never read /etc/hosts for their upstreams. This server knows the names of
 the project, and forwards nothing.
+
+It answers only over UDP.
 """
 
 from __future__ import annotations

@@ -1,5 +1,7 @@
 """Calls the user's hook ``repair`` for a node that refuses to start after a crash, as an operator
 would. That happens only if the user has accepted this refusal as a known cause.
+
+The hook may take up to ``ready_timeout_s``.
 """
 
 from __future__ import annotations

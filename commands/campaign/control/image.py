@@ -62,6 +62,8 @@ def control_base(say: Say) -> str:
 def control_image(base: str, installs: Sequence[str], requirements: bytes, say: Say) -> str:
     """Return the image in which the commands `installs` have run, and pip has installed the lines
     `requirements`.
+
+    Without a registry it gets Debian's Docker client, which may be too old for the user's engine.
     """
     # A base that was made here shows that there is no registry.
     client = _CLIENT if base != bootstrap_tag() and _obtain(_CLIENT, say) else base

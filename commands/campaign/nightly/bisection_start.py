@@ -1,5 +1,8 @@
 """Decide whether a nightly run may bisect a cause of failure, for how long, and between which
 commits. A bisection that an earlier night began is resumed.
+
+It begins at the last commit that a night has tested without seeing the bug. If that commit has the
+bug too, it goes further back, to the `earlier_commits`.
 """
 
 from __future__ import annotations

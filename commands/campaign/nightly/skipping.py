@@ -2,6 +2,8 @@
 
 That is asked before the entry begins, and nothing of the entry is built or started for it. So no
 failure of an image, a program or a run is ever excused.
+
+The open bugs of a skipped entry stay open, and still count.
 """
 
 from __future__ import annotations

@@ -4,6 +4,8 @@ moment of a finding.
 If the finding quotes an event of Raft, the replay stops at the call that prints it; with a map in
 ``raft_events``, at the first print of that moment. If the node is down then, the replay stops just
 before its last process ended. If the finding names no node, it stops at the last crash of the run.
+
+A store that buffers its events therefore stops where it flushes them.
 """
 
 from __future__ import annotations

@@ -1,6 +1,9 @@
 """Build the list of *planned faults* of a system: the short scripts of faults that a search wants
 to have tried on each of its services. It follows from the system's description, and from the *crash
 sites* (file operations and messages) that earlier runs have seen. Pure.
+
+A fault is left out where it cannot matter. For example, a worker gets no power loss, and a
+dependency gets no crashes at its files.
 """
 
 from __future__ import annotations

@@ -1,6 +1,8 @@
 """Explain a stuck node: take the stacks of all its threads while it still runs, and note which
 connections they wait for. The world decides when to look and at which nodes, and the report shows
 the result.
+
+Goroutines and coroutines are not threads, so the line at which one of them waits is not found.
 """
 
 from __future__ import annotations

@@ -4,6 +4,10 @@ the disk that simulates power losses.
 A seccomp filter in the program holds these calls (`held_calls`). `sync` and `syncfs` would store
 nothing, so a thread of the harness carries them out. Linux refuses the others by itself, and the
 disk only notes that as a difference from ext4.
+
+The filter needs a seccomp listener; the world ``docker`` uses the kernel's tracepoints for system
+calls instead. Without these, a `sync` may have gone unnoticed, so every failure after a power loss
+is unknown.
 """
 
 from __future__ import annotations

@@ -3,6 +3,9 @@ stops them at system calls (x86-64).
 
 Threads run freely between their calls. A call that is recorded runs alone from its entry to its
 return, so the order of the record is the order on the disk.
+
+The record has only this one order of threads and children, and a sync takes no time in it. It has
+no modification times.
 """
 
 from __future__ import annotations

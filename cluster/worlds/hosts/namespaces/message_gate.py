@@ -7,7 +7,8 @@ while nobody has bound that queue, so the rules stay, and end with the namespace
 arrive are only read, since they tell what the node answers.
 
 A kill takes a few milliseconds. So all packets from the crash point on are held until the node is
-dead: it gets no reply, and nobody hears what it sends meanwhile.
+dead: it gets no reply, and nobody hears what it sends meanwhile. But it may still write to its disk
+in that time.
 """
 
 from __future__ import annotations
